@@ -20,6 +20,33 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
     }
 
     [Fact]
+    public async Task Sending_a_batch_ends_with_a_summary_and_a_command_that_reaches_the_same_cluster()
+    {
+        CliRun run = await node.RunAsync("ana", $"enqueue {node.MakeFiles(2)} -i 1 -b next --node http://a:b@{node.Address}");
+        string flags = $"--batch next --node http://{node.Address}/";
+        Assert.Equal(2, LinesOf(run).Count(line => Guid.TryParse(line, out _)));
+        Assert.Equal(
+            "jobnode: the user and password in the node's address are ignored. To sign in, use --token-file.\n"
+            + $"jobnode: sent 2 files to batch next. To get the results, run: jobnode wait {flags} && jobnode results {flags}\n",
+            run.Errors);
+    }
+
+    [Fact]
+    public async Task A_name_steers_no_output_except_the_sums_that_must_spell_it()
+    {
+        const string Name = "night\u202Egpj";
+        string id = await node.UploadAsync(Name, Name);
+        foreach (string line in (string[])[$"jobs {id}", $"jobs -b {Name}", "batches", $"wait -b {Name}", $"resume -b {Name}"])
+        {
+            CliRun run = await node.RunAsync("op", line);
+            Assert.Contains("night\uFFFDgpj", run.Output + run.Errors, StringComparison.Ordinal);
+            Assert.DoesNotContain('\u202E', run.Output + run.Errors);
+        }
+
+        Assert.EndsWith($"  {Name}\n", (await node.RunAsync("op", $"results -b {Name}")).Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Files_with_identical_content_keep_their_own_jobs_when_a_run_is_continued()
     {
         string[] files = [.. Directory.GetFiles(node.MakeFiles(24)).Order(StringComparer.Ordinal)];
@@ -94,11 +121,11 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
         await node.EnqueueAsync("bob", batch, 1);
         CliRun run = await node.RunAsync("ana", $"wait --batch {batch} --timeout 0");
         Assert.Equal((0, ""), (run.Code, run.Output));
-        Assert.Contains("1 of 1 job done", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("1 of 1 job completed", run.Errors, StringComparison.Ordinal);
 
         run = await node.RunAsync("ana", $"wait --batch {batch} --all-clients --timeout 0");
         Assert.Equal(1, run.Code);
-        Assert.Contains("1 of 2 jobs done", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("1 of 2 jobs completed", run.Errors, StringComparison.Ordinal);
 
         await node.RunAsync("bob", $"cancel --batch {batch}");
         Assert.Equal(1, (await node.RunAsync("bob", $"wait --batch {batch} --timeout 0")).Code);

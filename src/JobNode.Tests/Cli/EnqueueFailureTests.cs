@@ -40,7 +40,7 @@ public sealed class EnqueueFailureTests : IDisposable
                 : FakeNode.ProblemOf("queue-full", 507))));
         CliRun run = await node.RunAsync($"enqueue {_directory} -i 3 -b night");
         Assert.Equal((1, "new\n"), (run.Code, run.Output));
-        Assert.Contains("1 of 2 files are in the cluster; repeat the command", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("1 of 2 files is in the cluster; repeat the command", run.Errors, StringComparison.Ordinal);
         Assert.Matches("^PUT /senders.*&lease=0 $", node.Changes[^1]);
     }
 

@@ -19,7 +19,7 @@ public sealed partial class PullTests
         Assert.Contains("No space left", errors.ToString(), StringComparison.Ordinal);
         Match advice = Advice().Match(errors.ToString());
         Assert.EndsWith(advice.Groups["key"].Value, Assert.Single(node.Calls), StringComparison.Ordinal);
-        Assert.Equal(@"'it'\''s'", advice.Groups["batch"].Value);
+        Assert.Equal($@"'it'\''s' --node {node.Address}", advice.Groups["batch"].Value);
     }
 
     [Fact]

@@ -72,5 +72,5 @@ public sealed class SharedNode : IAsyncLifetime
     internal async Task<int> CountAsync(string batch, string state) =>
         LinesOf(await RunAsync("op", $"jobs --all --batch {batch} --state {state}")).Length - 2;
 
-    private static string TokenOf(string client) => $"the-secret-token-of-{client}";
+    internal static string TokenOf(string client) => $"the-secret-token-of-{client}";
 }

@@ -10,7 +10,8 @@ namespace JobNode.Tests.Cli;
 
 public sealed class TableTests
 {
-    private const string Id = "0198c0de-0000-7000-8000-000000000000";
+    private const string Id = "0198c0de-0000-7000-8000-5f3a9c0e71b2";
+    private const string ShortId = "5f3a9c0e71b2";
 
     private static readonly JobView Job = new(
         Id, "running", 100_000_000, 0, 0.5, 117_000, 0, "2026-01-01T00:00:00.000Z", null, null, "holiday photos.tar", "photos");
@@ -37,23 +38,33 @@ public sealed class TableTests
 
         Assert.All($"{top}\n{jobs}".Split('\n'), line => Assert.InRange(line.TrimEnd().Length, 0, width));
         Assert.Superset(new HashSet<string>(["PROGRESS", "LEFT", "32.5", "h", "holiday", "photos.tar", Id]), WordsOf(top));
-        Assert.Superset(new HashSet<string>([Id, "running", "50.0%", "holiday", "photos.tar"]), WordsOf(jobs));
+        Assert.Superset(new HashSet<string>([ShortId, "running", "50.0%", "holiday", "photos.tar"]), WordsOf(jobs));
     }
 
     [Fact]
     public void In_80_columns_a_job_has_its_time_left_and_the_end_of_its_path()
     {
-        JobView job = Job with { Name = "holidays/2026/summer/IMG_1.jpg", EtaSeconds = 11_000 };
+        JobView job = Job with { Name = "pictures/my holidays/2026/summer/harbor/IMG_1.jpg", EtaSeconds = 11_000 };
         string[] lines = Draw(JobsVerb.BuildTable([job, Job with { State = "completed", Name = "a" }]), 80).Split('\n');
-        Assert.Matches(@"running +50.0% +~3 h  …\S*IMG_1.jpg$", lines[1]);
+        Assert.Matches(@"running +50.0% +~3 h  …\S*/2026/summer/harbor/IMG_1.jpg$", lines[1]);
         Assert.All(lines, line => Assert.InRange(line.Length, 0, 80));
     }
 
     [Fact]
-    public void In_80_columns_a_batch_has_its_state_time_left_and_owners()
+    public void In_80_columns_a_batch_has_its_state_time_left_and_clients()
     {
         var batch = new BatchView("photos", 4000, 900, 100, 0, 0.2, 0, "bob", 11_000, "running", ["ana", "bob"]);
-        Assert.Matches("photos +running +20.0% +1000/5000 +~3 h +900 +ana, bob", Draw(BatchesVerb.BuildTable([batch]), 80));
+        Assert.Matches(
+            "photos +running +20.0% +1000/5000 +~3 h +900 +ana, bob", Draw(BatchesVerb.BuildTable([batch], false), 80));
+    }
+
+    [Theory]
+    [InlineData(false, 80, "(?s)PROGRESS.*CLIENTS.* completed ")]
+    [InlineData(true, Terminal.RedirectedWidth, "(?s)DONE.*OWNERS.* done ")]
+    public void Only_scripts_get_the_old_words_for_a_batch(bool isForScript, int width, string pattern)
+    {
+        var batch = new BatchView("photos", 0, 1, 0, 0, 1, 0, "bob", null, "done", ["bob"]);
+        Assert.Matches(pattern, Draw(BatchesVerb.BuildTable([batch], isForScript), width));
     }
 
     [Fact]
@@ -63,8 +74,8 @@ public sealed class TableTests
         {
             string jobs = Draw(JobsVerb.BuildTable([Job]), width);
             string heads = jobs.Split('\n')[0];
-            Assert.Subset(new HashSet<string>(["", "ID", "STATE", "DONE", "OF", "LEFT", "NAME"]), WordsOf(heads));
-            Assert.StartsWith(Id, jobs.Split('\n')[1], StringComparison.Ordinal);
+            Assert.Subset(new HashSet<string>(["", "ID", "STATE", "PROGRESS", "ITERATIONS", "LEFT", "NAME"]), WordsOf(heads));
+            Assert.StartsWith(ShortId, jobs.Split('\n')[1], StringComparison.Ordinal);
             Assert.All(jobs.Split('\n'), line => Assert.InRange(line.Length, 0, width));
         }
     }

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Invocation;
 using System.ComponentModel;
 using JobNode.Cli.Legacy;
+using JobNode.Cli.Output;
 using JobNode.Platform;
 using JobNode.Settings;
 
@@ -40,12 +41,12 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         }
         catch (Exception error)
         {
-            await Error.WriteLineAsync("jobnode: " + error switch
+            await WriteMessageAsync(error switch
             {
                 FileNotFoundException { FileName: null } => "the current directory no longer exists. Change to another one.",
                 CliException or IOException or InvalidDataException or UnauthorizedAccessException
                     or PlatformNotSupportedException or Win32Exception => error.Message,
-                _ => $"this should not have happened: {error.Message.ReplaceLineEndings(" ").TrimEnd('.')}. "
+                _ => $"this should not have happened: {error.Message.TrimEnd('.')}. "
                     + "Please report it with the command and the output of 'jobnode version'.",
             });
             return (error as CliException)?.Code ?? ExitCode.Failed;
@@ -55,14 +56,15 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     private async Task<int> RunVerbAsync(ParsedArguments arguments, CancellationToken cancellation)
     {
         ParseResult parsed = arguments.Result;
-        foreach (string? warning in LegacyNames.FindWarnings(parsed, Variables).Append(Variables.FindUnknown(parsed)))
+        foreach (string warning in
+            LegacyNames.FindWarnings(parsed, Variables).Append(Variables.FindUnknown(parsed)).OfType<string>())
         {
-            await Error.WriteAsync(warning is null ? "" : $"jobnode: {warning}\n");
+            await WriteMessageAsync(warning);
         }
 
-        if (parsed.Action is ParseErrorAction errors)
+        if (parsed.Action is ParseErrorAction)
         {
-            await UsageErrors.ReportAsync(arguments, errors, Error, cancellation);
+            UsageErrors.Report(arguments, Error);
             return ExitCode.Usage;
         }
 
@@ -89,6 +91,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
                 + $"{cause.Name}'.");
         }
     }
+
+    private Task WriteMessageAsync(string message) => Error.WriteLineAsync(Terminal.Format(Error, $"jobnode: {message}"));
 
     /// <summary>Finds the variable that supplied the address or path in an error; the user may have forgotten it.</summary>
     private static (string? Name, string Value) FindRelatedVariable(

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
-using System.Globalization;
 using System.Numerics;
 using JobNode.Hashing;
 using JobNode.Jobs.Sharing;
@@ -77,7 +76,7 @@ internal static class Flags
             name,
             "N",
             description,
-            (string text, out string? hint) => InputParser.TryParseCount(ExpandPower(text), out ulong count, out hint)
+            (string text, out string? hint) => InputParser.TryParseCount(text, out ulong count, out hint)
                 && count >= ulong.CreateTruncating(min) && count <= ulong.CreateTruncating(max) ? T.CreateChecked(count) : null,
             $"a whole number from {min} to {max}{example}");
 
@@ -150,8 +149,10 @@ internal static class Flags
         CustomParser = result =>
         {
             var endpoints = new List<HostPort>();
-            foreach (string text in result.Tokens.SelectMany(
-                token => token.Value.Split([.. ",; \t\r\n\"'"], StringSplitOptions.RemoveEmptyEntries)))
+
+            // A password may contain separators, and its pieces would be quoted as invalid addresses.
+            string list = Printable.WithoutPassword(string.Join(' ', result.Tokens.Select(token => token.Value)));
+            foreach (string text in list.Split([.. ",; \t\r\n\"'"], StringSplitOptions.RemoveEmptyEntries))
             {
                 if (HostPort.TryParse(text, defaultPort, out HostPort endpoint, out string? hint)
                     && endpoint is { IsWildcard: false, Port: not 0 })
@@ -214,21 +215,8 @@ internal static class Flags
             },
         };
 
-    /// <summary>Writes out a power such as 2^32 or 2**32. Any other text is returned as it is.</summary>
-    private static string ExpandPower(string text) =>
-        text.Split(["^", "**"], StringSplitOptions.TrimEntries) is [var radix, var exponent]
-        && uint.TryParse(radix, NumberStyles.None, CultureInfo.InvariantCulture, out uint number)
-        && byte.TryParse(exponent, NumberStyles.None, CultureInfo.InvariantCulture, out byte power)
-        && BigInteger.Pow(number, power) is var value && value <= ulong.MaxValue
-            ? $"{(ulong)value}"
-            : text;
-
-    private static void Reject(ArgumentResult result, string name, string text, string? hint, string expected)
-    {
-        // Control characters would garble the one-line message.
-        string printable = string.Concat(text.Select(c => char.IsControl(c) ? '?' : c));
-        result.AddError($"Invalid value '{printable}' for {name}: {(hint is null ? "" : hint + "; ")}expected {expected}.");
-    }
+    private static void Reject(ArgumentResult result, string name, string text, string? hint, string expected) => result.AddError(
+        $"Invalid value '{Printable.WithoutPassword(text)}' for {name}: {(hint is null ? "" : hint + "; ")}expected {expected}.");
 
     /// <summary>Returns null if the text is invalid (<see cref="InputParser"/>).</summary>
     public delegate T? ValueParser<T>(string text, out string? hint);

@@ -1,6 +1,7 @@
 using System.CommandLine;
-using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
+using JobNode.Cli.Output;
+using JobNode.Settings;
 
 namespace JobNode.Cli;
 
@@ -9,34 +10,34 @@ internal static class UsageErrors
 {
     /// <summary>Prints the parser's errors, with suggestions.</summary>
     /// <exception cref="CliException">The command is unknown.</exception>
-    public static async Task ReportAsync(
-        ParsedArguments arguments, ParseErrorAction errors, TextWriter output, CancellationToken cancellation)
+    public static void Report(ParsedArguments arguments, TextWriter output)
     {
         ParseResult parsed = arguments.Result;
         Command command = parsed.CommandResult.Command;
         if (command.Subcommands.Count > 0 && parsed.UnmatchedTokens is [[not '-', ..] word, ..])
         {
             throw new CliException(
-                ExitCode.Usage, $"Unknown command '{word}'.{Suggestions.ForCommand(word, command)} {HelpHint(command)}");
+                ExitCode.Usage, $"Unknown command '{Echo(word)}'.{Suggestions.ForCommand(word, command)} {HelpHint(command)}");
         }
 
-        errors.ShowHelp = arguments.IsEmpty;
-        errors.ShowTypoCorrections = false;
-        await parsed.InvokeAsync(new InvocationConfiguration { Output = output, Error = output }, cancellation);
-        foreach (string flag in parsed.UnmatchedTokens.Where(token => token.StartsWith('-')))
-        {
-            await output.WriteAsync(Suggestions.ForFlag(flag, command) is { Length: > 0 } hint ? $"{hint.TrimStart()}\n" : "");
-        }
-
+        // The parser's own report would color standard error whenever standard output is a terminal.
+        List<string> lines =
+        [
+            .. parsed.Errors.Select(error => parsed.UnmatchedTokens.Aggregate(
+                error.Message, (message, token) => message.Replace($"'{token}'", $"'{Echo(token)}'", StringComparison.Ordinal))),
+            .. parsed.UnmatchedTokens.Where(token => token.StartsWith('-'))
+                .Select(flag => Suggestions.ForFlag(flag, command).TrimStart())
+                .Where(hint => hint.Length > 0),
+        ];
         if (arguments.UsedVariables is { Count: > 0 } variables)
         {
-            await output.WriteLineAsync(
-                $"Set by environment variables: {string.Join(", ", variables.Select(used => used.Name))}");
+            lines.Add($"Set by environment variables: {string.Join(", ", variables.Select(used => used.Name))}");
         }
 
-        if (!errors.ShowHelp)
+        output.WriteLine(Terminal.Format(output, [.. lines, arguments.IsEmpty ? "" : HelpHint(command)]));
+        if (arguments.IsEmpty)
         {
-            await output.WriteLineAsync(HelpHint(command));
+            command.Parse("--help").Invoke(new InvocationConfiguration { Output = output });
         }
     }
 
@@ -53,10 +54,16 @@ internal static class UsageErrors
             Command command = parsed.CommandResult.Command;
             string hint = Suggestions.ForFlag(unknown, command) is { Length: > 0 } nearest ? nearest
                 : command.Arguments.All(argument => argument.Name == "ID") ? ""
-                : $" For a file of that name, write ./{unknown}.";
-            throw new CliException(ExitCode.Usage, $"Unknown flag {unknown}.{hint} {HelpHint(command)}");
+                : $" For a file of that name, write ./{Echo(unknown)}.";
+            throw new CliException(ExitCode.Usage, $"Unknown flag {Echo(unknown)}.{hint} {HelpHint(command)}");
         }
     }
+
+    /// <summary>Quotes a word without what may be a secret: the password of an address, or the value of a flag.</summary>
+    private static string Echo(string word) =>
+        word.StartsWith("--", StringComparison.Ordinal) && word.Split('=', 2) is [var flag, _]
+            ? $"{flag}=..."
+            : Printable.WithoutPassword(word);
 
     private static string HelpHint(Command command) => $"Run '{CommandTree.PathOf(command)} --help' for usage.";
 }

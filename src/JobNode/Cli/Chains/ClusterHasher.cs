@@ -84,7 +84,7 @@ internal sealed class ClusterHasher
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
             _parsed.WriteNotice("stopped waiting, but the cluster continues. Repeat the command to resume. To give up, run: "
-                + $"jobnode cancel --batch {_batch}");
+                + $"jobnode cancel --batch {_batch}{ConnectionFlags.Repeat(_parsed)}");
             throw;
         }
         finally
@@ -222,7 +222,7 @@ internal sealed class ClusterHasher
     private async Task CleanUpAsync(bool cancelsRest, CancellationToken cancellation)
     {
         using var timeout = new TimeoutTokenSource(CleanUpTimeout, _client.Time, cancellation);
-        string remedy = $"jobnode cancel --batch {_batch}";
+        string remedy = $"jobnode cancel --batch {_batch}{ConnectionFlags.Repeat(_parsed)}";
         try
         {
             if (cancelsRest)
@@ -231,7 +231,7 @@ internal sealed class ClusterHasher
                     () => _client.SendAsync(HttpMethod.Post, $"/jobs/cancel?batch={_batch}", timeout.Token), timeout.Token);
             }
 
-            remedy = $"jobnode pull --batch {_batch} --all";
+            remedy = $"jobnode pull --batch {_batch} --all{ConnectionFlags.Repeat(_parsed)}";
             for (bool hasMore = true; hasMore;)
             {
                 hasMore = await _retries.RunAsync(() => PullAsync("", timeout.Token), timeout.Token) == Limits.MaxJobsPerCommand;

@@ -73,8 +73,8 @@ internal static class LockVerb
         checkpoint?.SaveInitial($"{state}", "Choose another --checkpoint.");
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
-        await parsed.Error.WriteLineAsync(
-            $"jobnode: creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
+        parsed.WriteNotice(
+            $"creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
             + $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
             + $"{HumanFormat.Duration(totalIterations / copies / hasher.ChainIterationsPerSecond)} on this machine, and "
             + "less on a faster core."

@@ -40,8 +40,8 @@ internal static class UnlockVerb
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         double totalIterations = (double)timeLock.Chains * timeLock.Iterations;
         double seconds = Math.Min(MaxEtaSeconds, (1 - state.Progress) * totalIterations / hasher.ChainIterationsPerSecond);
-        await parsed.Error.WriteLineAsync(
-            $"jobnode: {path} will be open in about {HumanFormat.Duration(seconds)}, on "
+        parsed.WriteNotice(
+            $"{path} will be open in about {HumanFormat.Duration(seconds)}, on "
             + $"{DateTime.Now.AddSeconds(seconds):yyyy-MM-dd 'at' HH:mm}. If interrupted, run it again to resume.");
         try
         {
@@ -75,8 +75,8 @@ internal static class UnlockVerb
 
                 if (state.IsRetrying)
                 {
-                    await parsed.Error.WriteLineAsync(
-                        "jobnode: a chain ended in the wrong digest; recomputing it on every core. To test whether this "
+                    parsed.WriteNotice(
+                        "a chain ended in the wrong digest; recomputing it on every core. To test whether this "
                         + "machine miscalculates, run 'jobnode burnin'.");
                 }
             }

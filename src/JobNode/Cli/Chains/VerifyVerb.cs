@@ -3,6 +3,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Cli.Queues;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
@@ -53,7 +54,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
             Description = "The file that was sent, or with --step the list; - is standard input.",
         });
         Argument<string?> id = verb.Define(
-            new Argument<string?>("ID") { Description = "The job ID, as printed by enqueue.", Arity = ArgumentArity.ZeroOrOne });
+            new Argument<string?>("ID") { Description = "The job ID, whole or short.", Arity = ArgumentArity.ZeroOrOne });
         Option<string?> proofFile = verb.Define(
             Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: the job's proof, if any)."));
         Option<ulong?> step = verb.Define(
@@ -156,10 +157,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
 
     private async Task<VerifiedFile> ReadJobAsync(string id, CancellationToken cancellation)
     {
+        id = await ShortIds.ExpandAsync(client, id, cancellation);
         JobView job = await client.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
         return job.Result is not null
             ? new VerifiedFile(options.File, job.Id, job.Iterations, job.Result, null, false, job.Hash)
-            : throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run 'jobnode wait {id}'.");
+            : throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run: "
+                + $"jobnode wait {id}{ConnectionFlags.Repeat(parsed)}");
     }
 
     /// <returns>A claim of 0 iterations if a list is to tell their number.</returns>

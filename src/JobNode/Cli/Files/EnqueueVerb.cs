@@ -82,7 +82,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         WriteFileNotices(sent, total);
         if (!waits && _fatal is null && sent.Length > 0)
         {
-            await WarnIfPausedAsync(sent[^1].Job.Id, sent.Length, cancellation);
+            WriteNextStep(await TryReadAsync(sent[^1].Job.Id, cancellation), sent.Length, isComplete: sent.Length == total);
         }
 
         if (pulls && _fatal is null)
@@ -92,10 +92,11 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
 
         string ids = sent is [var only] ? only.Job.Id : "ID...";
         string retryHint = sent.Length == 0 ? ""
-            : sent.Length < total ? $"{sent.Length} of {total} files are in the cluster; repeat the command to send the rest."
+            : sent.Length < total ? $"{sent.Length} of {total} files {(sent.Length == 1 ? "is" : "are")} in the cluster; repeat "
+                + "the command to send the rest."
             : !waits || _fatal is null ? ""
             : IsRepeatable ? "The work continues in the cluster; repeat the command to get the results."
-            : $"The work continues in the cluster. To get the results, run: jobnode wait {ids}";
+            : $"The work continues in the cluster. To get the results, run: jobnode wait {ids}{ConnectionFlags.Repeat(parsed)}";
         return _fatal switch
         {
             null when inputs.Errors.Count + inputs.Special.Count == 0 => 0,
@@ -185,7 +186,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             {
                 // Piped output has only the ID; a terminal also shows the file name.
                 string path = Utf8.IsValid(file.Path) ? Encoding.UTF8.GetString(file.Path) : file.Name;
-                output.AddLine(!asJson ? $"{job.Id}{(isTerminal ? $"\t{file.Name}" : "")}"
+                output.AddLine(!asJson ? $"{job.Id}{(isTerminal ? $"\t{Printable.Of(file.Name)}" : "")}"
                     : JsonSerializer.Serialize(new SentFile(path, job.Id, !job.Replayed, result), CliJson.Default.SentFile));
             }
 
@@ -215,21 +216,38 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         }
     }
 
-    /// <summary>A paused batch or client holds new jobs too. One job stands for all.</summary>
-    private async Task WarnIfPausedAsync(string id, int count, CancellationToken cancellation)
+    /// <summary>Sums up a batch, and names the command that comes next. A paused batch or client holds new jobs too.</summary>
+    /// <param name="last">The last job, which stands for all; null if it could not be read.</param>
+    /// <param name="count">The number of files that are in the cluster.</param>
+    /// <param name="isComplete">Whether those are all.</param>
+    private void WriteNextStep(JobView? last, int count, bool isComplete)
+    {
+        if (options.Batch is { } batch && isComplete && !parsed.AsJson)
+        {
+            string flags = new JobSelection { Batch = batch, Connection = ConnectionFlags.Repeat(parsed) }.AsFlags;
+            parsed.WriteNotice($"sent {HumanFormat.Count(count, "file")} to batch {batch}"
+                + (last?.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "")
+                + $". To get the results, run: jobnode wait{flags} && jobnode results{flags}");
+        }
+
+        if (last is { Paused: true })
+        {
+            parsed.WriteNotice(count == 1 ? PausedJobs.Describe(last, parsed)
+                : $"the jobs are paused. To resume them, run: {PausedJobs.ResumeCommand(last.Batch, parsed)}");
+        }
+    }
+
+    /// <summary>Best effort: the command has succeeded.</summary>
+    private async Task<JobView?> TryReadAsync(string id, CancellationToken cancellation)
     {
         using var timeout = new TimeoutTokenSource(NoticeTimeout, client.Time, cancellation);
         try
         {
-            if (await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, timeout.Token) is { Paused: true } job)
-            {
-                parsed.WriteNotice(count == 1 ? PausedJobs.Describe(job)
-                    : $"the jobs are paused. To resume them, run: {PausedJobs.ResumeCommand(new() { Batch = job.Batch })}");
-            }
+            return await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, timeout.Token);
         }
         catch (Exception error) when (error is CliException or OperationCanceledException)
         {
-            // Best effort: the command has succeeded.
+            return null;
         }
     }
 }

@@ -44,7 +44,8 @@ internal sealed record JobOptions
     public static Func<ParseResult, JobOptions> DefineFlags(Verb verb)
     {
         Option<ulong?> iterations = verb.Define(
-            Flags.Iterations("--iterations", "How many times to apply the function: 1000, 5M or 1e9.").Alias("-i").Required());
+            Flags.Iterations("--iterations", "How many times to apply the function: 1000, 5M, 1e9 or 2^32.")
+                .Alias("-i").Required());
         Option<HashFunction?> hash = verb.Define(Flags.Hash($"The hash function (default {HashSetting.Default})."));
         Option<int?> priority = verb.Define(
             Flags.Number("--priority", "From 0 to 9; higher runs first (default 0).", 0, Limits.MaxPriority));

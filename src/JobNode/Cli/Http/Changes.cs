@@ -27,6 +27,7 @@ internal static class Changes
             json = await client.SendAsync(method, path, cancellation, key, ownJobs: ownJobs);
         }
 
-        await parsed.Out.WriteLineAsync(parsed.AsJson ? json : ApiClient.Deserialize(json, ApiJson.Default.Done).Detail);
+        await parsed.Out.WriteLineAsync(
+            parsed.AsJson ? json : Terminal.Format(parsed.Out, ApiClient.Deserialize(json, ApiJson.Default.Done).Detail));
     }
 }

@@ -29,10 +29,26 @@ internal sealed class ConnectionFlags(Verb verb)
     /// <summary>Exists only for JOBNODE_TOKEN. Hidden because command lines are visible to all local users.</summary>
     private readonly Option<string?> _token = verb.Define(new Option<string?>("--token") { Hidden = true });
 
+    /// <summary>The flags that a suggested command needs to reach the same cluster, with a leading space.</summary>
+    public static string Repeat(ParseResult parsed)
+    {
+        ConnectionFlags flags = ((Verb)parsed.CommandResult.Command).Connection!;
+        return string.Concat(new[] { flags._node, flags._ca, flags._tokenFile }.Select(flag =>
+            parsed.GetValue(flag) is { } value && !parsed.IsFromVariable(flag)
+                ? $" {flag.Name} {InputParser.ShellQuote(NodeAddress.WithoutUser(value))}"
+                : ""));
+    }
+
     public static ApiClient Connect(ParseResult parsed)
     {
         string? ca = ValueOf(flags => flags._ca);
-        Uri address = NodeAddress.Parse(ValueOf(flags => flags._node) ?? "127.0.0.1:5000", ca is null ? "http" : "https")!;
+        string node = ValueOf(flags => flags._node) ?? "127.0.0.1:5000";
+        Uri address = NodeAddress.Parse(node, ca is null ? "http" : "https")!;
+        if (NodeAddress.WithoutUser(node) != node)
+        {
+            parsed.WriteNotice("the user and password in the node's address are ignored. To sign in, use --token-file.");
+        }
+
         if (address.Scheme == Uri.UriSchemeHttps)
         {
             Crypto.RequireTls();

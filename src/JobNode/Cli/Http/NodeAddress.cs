@@ -23,6 +23,12 @@ internal static class NodeAddress
         return new Uri($"{root.Replace(node.Host, host).TrimEnd('/')}/");
     }
 
+    /// <summary>Removes the user and password from a URL. Any other text is unchanged.</summary>
+    public static string WithoutUser(string text) =>
+        Uri.TryCreate(text, UriKind.Absolute, out Uri? url) && url.UserInfo.Length > 0
+            ? url.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped)
+            : text;
+
     public static string NameOf(Uri node) =>
         (node.Scheme == Uri.UriSchemeHttp && node.AbsolutePath == "/" ? node.OriginalString["http://".Length..]
             : node.OriginalString).TrimEnd('/');

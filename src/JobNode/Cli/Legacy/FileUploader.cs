@@ -81,7 +81,7 @@ internal sealed class FileUploader(
         catch (CliException failure) when (failure.NeedsUpgrade)
         {
             parsed.WriteNotice("a node of the cluster is older than 0.14, so the files are uploaded instead of their digests"
-                + (options.Batch is null ? "." : ", and the batch may look done before all of them have arrived."));
+                + (options.Batch is null ? "." : ", and the batch may look completed before all of them have arrived."));
             _uploads = true;
         }
 

@@ -63,10 +63,10 @@ internal static class LegacyNames
         {
             root.Subcommands.Single(command => command.Name == verb).Add(
                 new Verb(name, "No longer needed.") { Hidden = true, TreatUnmatchedTokensAsErrors = false }
-                    .WithAction(async (parsed, _) =>
+                    .WithAction((parsed, _) =>
                     {
-                        await parsed.Error.WriteLineAsync($"jobnode: '{verb} {name}' no longer exists: {replacement}.");
-                        return code;
+                        parsed.WriteNotice($"'{verb} {name}' no longer exists: {replacement}.");
+                        return Task.FromResult(code);
                     }));
         }
     }

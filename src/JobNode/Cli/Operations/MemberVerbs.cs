@@ -71,7 +71,7 @@ internal static class MemberVerbs
                     + $"{client.Node}'.");
             }
 
-            await parsed.Error.WriteLineAsync($"{node.ApiAddress} has stopped.");
+            await parsed.Error.WriteLineAsync(Terminal.Format(parsed.Error, $"{node.ApiAddress} has stopped."));
         });
     }
 
@@ -87,7 +87,8 @@ internal static class MemberVerbs
                 || (name.Length > 0 && node.Id.StartsWith(name, StringComparison.OrdinalIgnoreCase))),
         ];
         return found.Length == 1 ? found[0] : throw new CliException(
-            (found.Length == 0 ? $"no node has the ID or address '{text}'" : $"'{text}' matches {found.Length} nodes")
+            (found.Length == 0 ? $"no node has the ID or address '{Printable.WithoutPassword(text)}'"
+                : $"'{text}' matches {found.Length} nodes")
             + $": choose one of {string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"))}.");
     }
 

@@ -1,6 +1,7 @@
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Cli.Output;
+using JobNode.Cli.Queues;
 using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
@@ -28,10 +29,10 @@ internal static class StatusText
         Verdict verdict = status.Verdict;
         List<IRenderable> parts =
         [
-            new Text($"{verdict.Headline}.", StyleOf(verdict)),
-            new Text(verdict.Detail),
-            .. verdict.Findings.Select(finding => new Text($"- {finding}")),
-            .. SummarizeQueue(status).Select(line => new Text(line)),
+            new Message($"{verdict.Headline}.", StyleOf(verdict)),
+            new Message(verdict.Detail),
+            .. verdict.Findings.Select(finding => new Message($"- {finding}")),
+            .. SummarizeQueue(status).Select(line => new Message(line)),
         ];
         if (status.Nodes.Count > 0)
         {
@@ -48,15 +49,15 @@ internal static class StatusText
         Verdict verdict = status.Verdict;
         List<IRenderable> parts =
         [
-            new Text($"{verdict.Headline}. {verdict.Detail}", StyleOf(verdict)),
-            .. verdict.Findings.Select(finding => new Text($"- {finding}")),
+            new Message($"{verdict.Headline}. {verdict.Detail}", StyleOf(verdict)),
+            .. verdict.Findings.Select(finding => new Message($"- {finding}")),
             new Text(""),
-            new Text($"leader  {status.Leader ?? "none"}, term {status.Term}, log index {status.AppliedIndex}"),
-            .. DescribeWork(status).Select(line => new Text(line)),
+            new Message($"leader  {status.Leader ?? "none"}, term {status.Term}, log index {status.AppliedIndex}"),
+            .. DescribeWork(status).Select(line => new Message(line)),
         ];
         if (!status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count)
         {
-            parts.Add(new Text(
+            parts.Add(new Message(
                 $"target  {status.NodesWanted} nodes would finish each job within --drain-target, or give it a lane"));
         }
 
@@ -108,7 +109,7 @@ internal static class StatusText
         if (nodes.Count > MaxNodes)
         {
             IEnumerable<string> rest = nodes.Skip(MaxNodes).CountBy(StateOf).Select(state => $"{state.Value} more {state.Key}");
-            yield return new Text($"and {string.Join(", ", rest)}; --verbose lists all nodes");
+            yield return new Message($"and {string.Join(", ", rest)}; --verbose lists all nodes");
         }
     }
 
@@ -162,7 +163,8 @@ internal static class StatusText
             yield break;
         }
 
-        string remaining = $"{HumanFormat.Compact(status.IterationsRemaining)} iterations left";
+        string remaining = status.IterationsRemaining == 1 ? "1 iteration left"
+            : $"{HumanFormat.Compact(status.IterationsRemaining)} iterations left";
         if (queue.LastKnown)
         {
             yield return $"queue   {queue.Pending + queue.Running} unfinished, {queue.Completed} completed, "
@@ -211,8 +213,8 @@ internal static class StatusText
     private static ResponsiveTable ClientTable(IEnumerable<ClientView> clients, bool isSummary)
     {
         ResponsiveTable table = isSummary
-            ? new("~CLIENT", ">UNFINISHED", ">COMPLETED", ">LEFT")
-            : new("~CLIENT", ">TO DO", ">TO PULL", ">LEFT");
+            ? new("~/CLIENT", ">UNFINISHED", ">COMPLETED", ">LEFT")
+            : new("~/CLIENT", ">TO DO", ">TO PULL", ">LEFT");
         foreach (ClientView client in clients.OrderByDescending(client => client.Pending).Take(MaxClients))
         {
             table.AddRow(
@@ -233,13 +235,13 @@ internal static class StatusText
 
     private static ResponsiveTable JobTable(IReadOnlyList<JobView> jobs, bool isSummary)
     {
-        var table = new ResponsiveTable("?JOB", "PROGRESS", isSummary ? ">ITERATIONS" : ">OF", ">LEFT", "+?BATCH", "+~NAME");
+        var table = new ResponsiveTable("?JOB", "PROGRESS", isSummary ? ">ITERATIONS" : ">OF", ">LEFT", "+?BATCH", "+~/NAME");
         foreach (JobView job in jobs)
         {
             int filled = (int)(job.Progress * BarWidth);
             table.AddRow(
                 Style.Plain,
-                job.Id,
+                isSummary ? ShortIds.Of(job.Id) : job.Id,
                 job.State == "running"
                     ? $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}"
                     : isSummary && job.Paused ? "paused" : job.State,
@@ -247,7 +249,7 @@ internal static class StatusText
                 job.EtaSeconds is not { } seconds ? ""
                     : isSummary ? HumanFormat.Estimate(seconds) : HumanFormat.Duration(seconds),
                 job.Batch ?? "",
-                job.Name ?? job.Id);
+                job.Name ?? (isSummary ? ShortIds.Of(job.Id) : job.Id));
         }
 
         return table;

@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Runtime;
+using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -146,8 +147,8 @@ internal static class StatusVerbs
         {
             return await PollAsync(
                 (header, frame) => parsed.Out.WriteLine(
-                    parsed.AsJson ? frame.Json : $"{header}  {frame.Status.Verdict}"),
-                parsed.Error.WriteLine);
+                    parsed.AsJson ? frame.Json : Printable.Of($"{header}  {frame.Status.Verdict}")),
+                error => parsed.Error.WriteLine(Terminal.Format(parsed.Error, error)));
         }
 
         using var quit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -161,8 +162,8 @@ internal static class StatusVerbs
 
                 // An error replaces the last frame, whose "All is well" may no longer be true.
                 return PollAsync(
-                    (header, frame) => live.UpdateTarget(new Rows(new Text(header), frame.Render(parsed, isVerbose))),
-                    error => live.UpdateTarget(new Text(error, new Style(Color.Red))));
+                    (header, frame) => live.UpdateTarget(new Rows(new Message(header), frame.Render(parsed, isVerbose))),
+                    error => live.UpdateTarget(new Message(error, new Style(Color.Red))));
             });
 
         async Task<int> PollAsync(Action<string, Frame> show, Action<string> showError)

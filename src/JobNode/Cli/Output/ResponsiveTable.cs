@@ -1,10 +1,11 @@
 using System.Globalization;
+using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
 namespace JobNode.Cli.Output;
 
-/// <summary>A borderless table that adapts to the terminal's width. Only text columns wrap, at word boundaries.</summary>
+/// <summary>A borderless table that adapts to the terminal's width. One column of text may wrap, at word boundaries.</summary>
 /// <param name="headers">
 /// Column headers with optional prefixes: &gt; right-aligns, ~ allows wrapping, / keeps the end of a path that is too long, ?
 /// drops the column when space is short (rightmost first), * drops it if all its cells are empty, and + shows it only on a
@@ -14,83 +15,83 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
 {
     private const int ColumnGap = 2;
 
-    /// <summary>The most width that a wrapping column can claim at the expense of optional columns.</summary>
-    private const int MaxWrappedWidth = 30;
+    /// <summary>A wrapping column can claim this width, or half the terminal's, at the expense of optional columns.</summary>
+    private const int WrappedWidth = 30;
 
     private readonly List<(Style Style, string[] Cells)> _rows = [];
 
-    public void AddRow(Style style, params string[] cells) => _rows.Add((style, cells));
+    public void AddRow(Style style, params string[] cells) => _rows.Add((style, Array.ConvertAll(cells, Printable.Of)));
 
     protected override IEnumerable<Segment> Render(RenderOptions options, int maxWidth)
     {
+        string[] titles = Array.ConvertAll(headers, header => header.TrimStart('>', '~', '/', '?', '*', '+'));
+        (int Index, int Width)[] columns = LayOut(titles, maxWidth);
+        foreach ((Style style, string[] row) in _rows.Prepend((Style.Plain, titles)))
+        {
+            List<string>[] cells = Array.ConvertAll(columns, column => Fit(row[column.Index], column.Index, column.Width));
+            for (int line = 0; line < cells.Max(cell => cell.Count); line++)
+            {
+                IEnumerable<string> texts = columns.Zip(
+                    cells, (column, cell) => Align(cell.ElementAtOrDefault(line) ?? "", column.Index, column.Width));
+                yield return new Segment(string.Join(new string(' ', ColumnGap), texts).TrimEnd(), style);
+                yield return Segment.LineBreak;
+            }
+        }
+    }
+
+    /// <summary>Cuts the start off a line that is too wide, because paths in one directory differ at the end.</summary>
+    private static string KeepEnd(string text, int width)
+    {
+        string end = text;
+        while (end.GetCellWidth() > (end == text ? width : width - 1) && end.Length > 0)
+        {
+            end = end[StringInfo.GetNextTextElementLength(end)..];
+        }
+
+        return end == text ? text : $"…{end}";
+    }
+
+    /// <summary>Chooses the columns to show. The one that wraps gets the width that the others leave.</summary>
+    private (int Index, int Width)[] LayOut(string[] titles, int maxWidth)
+    {
+        bool isRedirected = maxWidth >= Terminal.RedirectedWidth;
+        int[] full =
+            [.. titles.Select((title, i) => _rows.Select(row => row.Cells[i].GetCellWidth()).Append(title.Length).Max())];
         List<int> visible = [.. Enumerable.Range(0, headers.Length)
-            .Where(i => maxWidth < Terminal.RedirectedWidth || !headers[i].Contains('+'))
+            .Where(i => !isRedirected || !headers[i].Contains('+'))
             .Where(i => !headers[i].Contains('*') || _rows.Exists(row => row.Cells[i].Length > 0))];
-        while (visible.Sum(WidthOf) - ColumnGap > maxWidth
+        if (isRedirected)
+        {
+            return [.. visible.Select(i => (i, full[i]))];
+        }
+
+        bool Wraps(int i) => headers[i].Contains('~');
+        int SpareWith(Func<int, int> wrapped) =>
+            maxWidth + ColumnGap - visible.Sum(i => ColumnGap + (Wraps(i) ? wrapped(i) : full[i]));
+
+        while (SpareWith(i => Math.Min(full[i], Math.Max(WrappedWidth, maxWidth / 2))) < 0
             && visible.FindLastIndex(i => headers[i].Contains('?')) is >= 0 and int optional)
         {
             visible.RemoveAt(optional);
         }
 
         // If even the headers do not fit, drop required columns too, but never the first.
-        while (visible.Sum(i => headers[i].Contains('~') ? ColumnGap + HeaderOf(i).Length : WidthOf(i)) - ColumnGap > maxWidth
-            && visible.Count > 1)
+        while (SpareWith(i => titles[i].Length) < 0 && visible.Count > 1)
         {
-            visible.RemoveAt(Math.Max(1, visible.FindLastIndex(i => !headers[i].Contains('~'))));
+            visible.RemoveAt(Math.Max(1, visible.FindLastIndex(i => !Wraps(i))));
         }
 
-        var table = new Table { Border = TableBorder.None };
-        foreach (int i in visible)
-        {
-            table.AddColumn(new TableColumn(new Text(HeaderOf(i)))
-            {
-                Alignment = headers[i].Contains('>') ? Justify.Right : Justify.Left,
-                Padding = new Padding(0, 0, i == visible[^1] ? 0 : ColumnGap, 0),
-                NoWrap = !headers[i].Contains('~'),
-            });
-        }
-
-        int spare = maxWidth + ColumnGap - visible.Sum(WidthOf);
-        foreach ((Style style, string[] cells) in _rows)
-        {
-            table.AddRow(visible.Select(i => new Text(
-                headers[i].Contains('/') ? KeepEnds(cells[i], WidthOf(i) - ColumnGap + spare) : cells[i], style)
-            {
-                Overflow = Overflow.Ellipsis,
-            }));
-        }
-
-        // Spectre pads the last column; trim the trailing spaces.
-        foreach (SegmentLine line in Segment.SplitLines(((IRenderable)table).Render(options, maxWidth)))
-        {
-            int last = line.FindLastIndex(segment => !string.IsNullOrWhiteSpace(segment.Text));
-            foreach (Segment segment in line.Take(last))
-            {
-                yield return segment;
-            }
-
-            yield return last < 0 ? Segment.Empty : new Segment(line[last].Text.TrimEnd(), line[last].Style);
-            yield return Segment.LineBreak;
-        }
+        return [.. visible.Select(i => (i, Wraps(i) ? Math.Min(full[i], SpareWith(_ => 0)) : full[i]))];
     }
 
-    /// <summary>Cuts the start off each word that is too wide, because paths in one directory differ at the end.</summary>
-    private static string KeepEnds(string text, int width) => string.Join(' ', text.Split(' ').Select(word =>
+    /// <summary>A path stays on one line, even if it has spaces.</summary>
+    private List<string> Fit(string text, int column, int width) => text.GetCellWidth() <= width ? [text]
+        : !headers[column].Contains('/') ? WordWrap.Lines(text, width)
+        : (text.Contains('/') ? [text] : WordWrap.Lines(text, width)).ConvertAll(line => KeepEnd(line, width));
+
+    private string Align(string text, int column, int width)
     {
-        string end = word;
-        while (new Segment(end).CellCount() > (end == word ? width : width - 1) && end.Length > 0)
-        {
-            end = end[StringInfo.GetNextTextElementLength(end)..];
-        }
-
-        return end == word ? word : $"…{end}";
-    }));
-
-    private string HeaderOf(int column) => headers[column].TrimStart('>', '~', '/', '?', '*', '+');
-
-    private int WidthOf(int column)
-    {
-        int width = _rows.Select(row => new Segment(row.Cells[column]).CellCount()).Append(HeaderOf(column).Length).Max();
-        return ColumnGap + (headers[column].Contains('~') ? Math.Min(width, MaxWrappedWidth) : width);
+        string padding = new(' ', Math.Max(0, width - text.GetCellWidth()));
+        return headers[column].Contains('>') ? padding + text : text + padding;
     }
 }

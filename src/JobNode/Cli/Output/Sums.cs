@@ -8,7 +8,7 @@ namespace JobNode.Cli.Output;
 
 /// <summary>
 /// Buffers lines for standard output, and formats results as sha512sum does. A name is written as the bytes of its path, whatever
-/// the locale.
+/// the locale, except on a terminal, which would obey them.
 /// </summary>
 internal sealed class Sums(ParseResult parsed)
 {
@@ -17,6 +17,7 @@ internal sealed class Sums(ParseResult parsed)
     private static bool s_hasWarned;
 
     private readonly ArrayBufferWriter<byte> _lines = new();
+    private readonly bool _isTerminal = Terminal.IsTerminal(parsed.Out);
 
     public bool IsFull => _lines.WrittenCount >= 1 << 16;
 
@@ -31,7 +32,7 @@ internal sealed class Sums(ParseResult parsed)
     /// <param name="name">Escaped as a <see cref="StoredName"/>.</param>
     public void Add(string result, string name)
     {
-        ReadOnlySpan<byte> path = StoredName.Unescape(name);
+        ReadOnlySpan<byte> path = _isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(name)) : StoredName.Unescape(name);
         _lines.Write(path.ContainsAny(Escaped) ? "\\"u8 : default);
         Encoding.UTF8.GetBytes(result, _lines);
         _lines.Write("  "u8);

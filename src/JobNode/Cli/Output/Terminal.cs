@@ -17,6 +17,9 @@ internal static class Terminal
     /// <summary>Wide enough that no table row wraps.</summary>
     public const int RedirectedWidth = 1000;
 
+    /// <summary>For a terminal that does not report its size.</summary>
+    private const int DefaultWidth = 80;
+
     /// <summary>The key of a flag in a <see cref="ProgressTask.State"/>.</summary>
     private const string HasOwnEta = "hasOwnEta";
 
@@ -39,7 +42,8 @@ internal static class Terminal
         public bool IsFromVariable(Option flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
 
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
-        public void WriteNotice(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
+        public void WriteNotice(string message) =>
+            parsed.Error.WriteLine(parsed.Invocation.EraseBar + Format(parsed.Error, $"jobnode: {message}"));
 
         /// <summary>Call before reading or writing data whose bytes must not change.</summary>
         public void WarnIfShellCorrupts(StandardStream stream)
@@ -95,9 +99,10 @@ internal static class Terminal
             }
         }
 
-        /// <summary>Prints the text, or with --json the value as one line of JSON.</summary>
+        /// <summary>Prints the lines of the text, or with --json the value as one line of JSON.</summary>
         public Task WriteAsync<T>(string text, T value, JsonTypeInfo<T> type) =>
-            parsed.Out.WriteLineAsync(parsed.AsJson ? JsonSerializer.Serialize(value, type) : text);
+            parsed.Out.WriteLineAsync(
+                parsed.AsJson ? JsonSerializer.Serialize(value, type) : Format(parsed.Out, text.Split('\n')));
 
         /// <summary>Prints a message, or <c>{"detail"}</c> with --json.</summary>
         public Task WriteDetailAsync(string detail) =>
@@ -116,7 +121,7 @@ internal static class Terminal
                 .ExcludeVerticalPadding()
                 .Columns(
                 [
-                    new TaskDescriptionColumn(),
+                    new DescriptionColumn(),
                     new ProgressBarColumn(),
                     new PercentageColumn(),
                     .. showEta ? [new TimeLeftColumn()] : Array.Empty<ProgressColumn>(),
@@ -144,6 +149,16 @@ internal static class Terminal
 
     public static bool IsTerminal(TextWriter writer) => new AnsiConsoleOutput(writer).IsTerminal;
 
+    /// <summary>Null unless the writer is a terminal.</summary>
+    public static int? WidthOf(TextWriter writer) => new AnsiConsoleOutput(writer) is { IsTerminal: true, Width: var width }
+        ? width > 0 ? width : DefaultWidth
+        : null;
+
+    /// <summary>Makes lines of text printable, and wraps them if they go to a terminal.</summary>
+    public static string Format(TextWriter writer, params IEnumerable<string> lines) => string.Join(
+        '\n',
+        lines.Select(Printable.Of).SelectMany(line => WidthOf(writer) is { } width ? WordWrap.Lines(line, width) : [line]));
+
     /// <summary>Updates a progress bar with the cluster's estimate, which replaces the one extrapolated from the bar.</summary>
     public static void Show(this ProgressTask bar, string description, double fraction, double? etaSeconds)
     {
@@ -168,6 +183,9 @@ internal static class Terminal
 
             // Auto-detection would print a progress bar on stderr as many lines when stdout is redirected.
             Interactive = output.IsTerminal ? InteractionSupport.Yes : InteractionSupport.No,
+
+            // These would turn on escape codes wherever they recognize a CI system's variables.
+            Enrichment = new ProfileEnrichment { UseDefaultEnrichers = output.IsTerminal },
         });
         if (!output.IsTerminal)
         {
@@ -180,6 +198,14 @@ internal static class Terminal
     /// <summary>Formats an API timestamp in the local time zone.</summary>
     public static string ToLocalTime(string time, string format) =>
         DateTimeOffset.Parse(time, CultureInfo.InvariantCulture).ToLocalTime().ToString(format, CultureInfo.InvariantCulture);
+
+    private sealed class DescriptionColumn : ProgressColumn
+    {
+        protected override bool NoWrap => true;
+
+        public override IRenderable Render(RenderOptions options, ProgressTask task, TimeSpan deltaTime) =>
+            new Markup(Printable.Of(task.Description)) { Overflow = Overflow.Ellipsis };
+    }
 
     private sealed class TimeLeftColumn : ProgressColumn
     {

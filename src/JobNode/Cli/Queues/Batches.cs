@@ -59,7 +59,7 @@ internal static class Batches
     public static string StateOf(BatchView batch) => batch.State ?? LegacyBatches.StateOf(batch);
 
     /// <summary>Says of each sender that more is coming, or that it has stopped. The last sentence says what to do.</summary>
-    public static IEnumerable<string> DescribeSenders(IReadOnlyList<SenderView>? senders, string batch)
+    public static IEnumerable<string> DescribeSenders(IReadOnlyList<SenderView>? senders, string batch, JobSelection selection)
     {
         foreach (SenderView sender in senders ?? [])
         {
@@ -70,14 +70,15 @@ internal static class Batches
         if (senders?.Any(sender => sender.Stopped) == true)
         {
             yield return "To finish the batch, repeat the enqueue command, or send the folder from the page again. To accept it "
-                + $"as it is, run: jobnode batches --close {InputParser.ShellQuote(batch)}";
+                + $"as it is, run: jobnode batches --close {InputParser.ShellQuote(batch)}{selection.Connection}";
         }
     }
 
-    /// <summary>A line with the batch's progress. Scripts parse it, so new counts go at the end.</summary>
-    public static string Describe(BatchView batch) =>
-        $"{batch.Name}: {HumanFormat.Percent(batch.Progress)}, {DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done, "
-        + $"{batch.Completed} to pull, {batch.Pending} to do, {batch.Cancelled} cancelled"
+    /// <summary>A line with the batch's progress. Scripts parse it, so its words stay for them, and new counts go last.</summary>
+    public static string Describe(BatchView batch, bool isForScript = false) =>
+        $"{batch.Name}: {HumanFormat.Percent(batch.Progress)}, {DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} "
+        + $"{(isForScript ? "done" : "completed")}, {batch.Completed} to pull, "
+        + $"{batch.Pending} {(isForScript ? "to do" : "pending")}, {batch.Cancelled} cancelled"
         + (batch.Paused > 0 ? $", {batch.Paused} paused" : "")
         + (batch.Expired > 0 ? $", {batch.Expired} expired" : "")
         + (batch.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "");

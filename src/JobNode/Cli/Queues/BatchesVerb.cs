@@ -28,16 +28,19 @@ internal static class BatchesVerb
             : ListAsync(parsed, client, selection.Read(parsed), cancellation));
     }
 
-    internal static ResponsiveTable BuildTable(IEnumerable<BatchView> batches)
+    /// <summary>Scripts get the headers and states that they rely on.</summary>
+    internal static ResponsiveTable BuildTable(IEnumerable<BatchView> batches, bool isForScript)
     {
-        var table = new ResponsiveTable("~/NAME", "STATE", ">DONE", ">JOBS", ">LEFT", "?>TO PULL", "?OWNERS");
+        ResponsiveTable table = isForScript
+            ? new("NAME", "STATE", ">DONE", ">JOBS", ">LEFT", ">TO PULL", "OWNERS")
+            : new("~/NAME", "STATE", ">PROGRESS", ">JOBS", ">LEFT", "?>TO PULL", "?CLIENTS");
         foreach (BatchView batch in batches)
         {
             IReadOnlyList<string> owners = batch.Owners ?? LegacyBatches.OwnersOf(batch);
             table.AddRow(
                 Style.Plain,
                 batch.Name,
-                Batches.StateOf(batch),
+                Batches.StateOf(batch) == "done" && !isForScript ? "completed" : Batches.StateOf(batch),
                 HumanFormat.Percent(batch.Progress),
                 $"{Batches.DoneOf(batch)}/{batch.Total}",
                 Terminal.ShortEstimate(batch.EtaSeconds),
@@ -66,9 +69,9 @@ internal static class BatchesVerb
         }
 
         List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
-        Terminal.Open(parsed.Out).Write(BuildTable(batches));
+        Terminal.Open(parsed.Out).Write(BuildTable(batches, isForScript: !Terminal.IsTerminal(parsed.Out)));
         parsed.WriteNotices([.. batches.Where(batch => batch.State == "incomplete").Select(batch =>
-            $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name))}")]);
+            $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name, selection))}")]);
         if (selection.PrefersOwnJobs
             && HasMore(await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation), batches))
         {

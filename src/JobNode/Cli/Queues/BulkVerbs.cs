@@ -16,7 +16,7 @@ internal static class BulkVerbs
     public static Verb CreateCancel() => Create(
         "cancel",
         "Cancel unfinished jobs, by ID or by filter.",
-        "jobnode cancel 0198c0de-0000-7000-8000-000000000000",
+        "jobnode cancel 5f3a9c0e71b2                  # an ID from 'jobnode jobs'",
         "jobnode cancel --batch photos                # your jobs in it",
         "jobnode cancel --batch photos --all-clients  # everybody's",
         "jobnode cancel --client ana --search draft");
@@ -79,8 +79,10 @@ internal static class BulkVerbs
         if (selection.Ids.Count > 0)
         {
             // Cancelling a single job is idempotent, so it needs no key.
-            return await (selection with { Ids = [.. selection.Ids.Distinct()] }).ForEachIdAsync(parsed, (id, _) =>
-                verb == "cancel"
+            return await (selection with { Ids = [.. selection.Ids.Distinct()] }).ForEachIdAsync(parsed, async (text, _) =>
+            {
+                string id = await ShortIds.ExpandAsync(client, text, cancellation);
+                await (verb == "cancel"
                     ? client.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation)
                     : client.ChangeAsync(
                         parsed,
@@ -88,6 +90,7 @@ internal static class BulkVerbs
                         $"{route}{(route.Contains('?') ? '&' : '?')}id={JobSelection.ParseId(id)}",
                         cancellation,
                         ApiClient.NewKey()));
+            });
         }
 
         if (!selection.HasFilter)
@@ -145,7 +148,7 @@ internal static class BulkVerbs
             // A pause also holds future jobs, so it is worth a question even if it matches none now.
             if (dryRun is not { Jobs: 0, DryRunId: not null } || verb == "pause")
             {
-                await parsed.Error.WriteAsync($"{dryRun.Detail} Continue? (y/n) ");
+                await parsed.Error.WriteAsync(Terminal.Format(parsed.Error, $"{dryRun.Detail} Continue? (y/n)") + " ");
 
                 // Reading from a terminal is not cancellable.
                 string? answer = await Task.Run(answers.ReadLine, cancellation).WaitAsync(cancellation);

@@ -54,8 +54,8 @@ internal sealed class JobPoller(
         return job.Done ?? throw job.Failure ?? new CliException(job.View! switch
         {
             { State: "cancelled" } => $"job {job.Id} was cancelled.",
-            var view =>
-                $"job {job.Id} is not finished yet: {HumanFormat.Percent(view.Progress)} done{(view.Paused ? ", paused" : "")}.",
+            var view => $"job {job.Id} is not finished yet: it is {(view.Paused ? "paused" : view.State)}, at "
+                + $"{HumanFormat.Percent(view.Progress)}.",
         });
     }
 
@@ -175,16 +175,16 @@ internal sealed class JobPoller(
         bool isPaused = Array.Exists(fresh, view => view.Paused);
         int settled = _jobs.Length - unsettled.Length;
         bar.Show(
-            _jobs.Length > 1 ? $"{settled} of {_jobs.Length} jobs done{(isPaused ? ", paused" : "")}"
+            _jobs.Length > 1 ? $"{settled} of {_jobs.Length} jobs completed{(isPaused ? ", paused" : "")}"
                 : isPaused ? "Paused"
-                : _jobs[0].View?.State == "running" ? "Running" : "Waiting",
+                : _jobs[0].View?.State == "running" ? "Running" : "Pending",
             (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / _jobs.Length,
             fresh.Max(view => view.EtaSeconds));
         if (isPaused && !_hasReportedPause)
         {
             string? batch = Array.TrueForAll(paused, view => view.Batch == paused[0].Batch) ? paused[0].Batch : null;
-            parsed.WriteNotice(paused is [var only] ? PausedJobs.Describe(only)
-                : $"waiting for jobs that are paused. To resume them, run: {PausedJobs.ResumeCommand(new() { Batch = batch })}");
+            parsed.WriteNotice(paused is [var only] ? PausedJobs.Describe(only, parsed)
+                : $"waiting for jobs that are paused. To resume them, run: {PausedJobs.ResumeCommand(batch, parsed)}");
         }
 
         _hasReportedPause = isPaused || (_hasReportedPause && paused.Length > 0);

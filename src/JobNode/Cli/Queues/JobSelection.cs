@@ -23,6 +23,9 @@ internal sealed record JobSelection
 
     public bool IsAllClients { get; init; }
 
+    /// <inheritdoc cref="Http.ConnectionFlags.Repeat"/>
+    public string Connection { get; init; } = "";
+
     /// <summary>Whether <see cref="JobScope"/> chose the clients, rather than a flag.</summary>
     public bool IsDefaultScope { get; init; }
 
@@ -37,17 +40,18 @@ internal sealed record JobSelection
 
     public bool HasFilter => (Batch ?? Client ?? Search ?? State) is not null;
 
-    /// <summary>The flags that select the same batch and clients in a suggested command, with a leading space.</summary>
+    /// <summary>The flags that select the same cluster, batch and clients in a suggested command, with a leading space.</summary>
     public string AsFlags => (Batch is null ? "" : $" --batch {InputParser.ShellQuote(Batch)}")
         + (IsDefaultScope ? ""
             : Client is not null ? $" --client {InputParser.ShellQuote(Client)}"
             : IsAllClients ? " --all-clients"
-            : "");
+            : "")
+        + Connection;
 
     /// <summary>Returns the canonical form of a job ID.</summary>
     /// <exception cref="CliException">The text is not a complete ID.</exception>
     public static string ParseId(string text) => JobId.TryParse(text, out JobId id) ? id.ToString() : throw new CliException(
-        $"'{text}' is not a job ID. To select jobs by name or by the end of an ID, use --search.");
+        $"'{text}' is not a job ID. {ShortIds.Advice} To select jobs by name, use --search.");
 
     /// <summary>Appends the filter to the query of a path.</summary>
     public string AppendTo(string path)

@@ -11,11 +11,10 @@ namespace JobNode.Cli.Queues;
 /// <summary><c>jobnode jobs</c>: lists jobs, or describes those that are named by ID.</summary>
 internal static class JobsVerb
 {
-    private const int DefaultLimit = 50;
-
     /// <summary>The largest page that a node returns.</summary>
-    private const int MaxPageSize = 1000;
+    public const int MaxPageSize = 1000;
 
+    private const int DefaultLimit = 50;
     private const string TimeFormat = "yyyy-MM-dd HH:mm:ss";
 
     public static Verb Create()
@@ -24,7 +23,7 @@ internal static class JobsVerb
             "jobs",
             "List jobs, unfinished ones first, or describe one.",
             "jobnode jobs",
-            "jobnode jobs 0198c0de-0000-7000-8000-000000000000  # its details and history",
+            "jobnode jobs 5f3a9c0e71b2                # its details and history",
             "jobnode jobs --state completed --all",
             "jobnode jobs --batch photos              # a batch: its progress and its jobs",
             "jobnode jobs --search raw",
@@ -62,12 +61,12 @@ internal static class JobsVerb
     {
         bool showsHash = jobs.Any(job => job.Hash != HashSetting.Default.Name);
         var table = new ResponsiveTable(
-            "ID", "STATE", ">DONE", "?>OF", "+?*HASH", ">LEFT", "?BATCH", "+?CLIENT", "?SENT", "~/NAME");
+            "ID", "STATE", ">PROGRESS", "?>ITERATIONS", "?*HASH", "*>LEFT", "?*BATCH", "?CLIENT", "?SENT", "~/NAME");
         foreach (JobView job in jobs)
         {
             table.AddRow(
                 Style.Plain,
-                job.Id,
+                ShortIds.Of(job.Id),
                 StateOf(job),
                 HumanFormat.Percent(job.Progress),
                 HumanFormat.Compact(job.Iterations),
@@ -87,7 +86,7 @@ internal static class JobsVerb
     private static async Task DescribeAsync(
         ParseResult parsed, ApiClient client, string id, int index, CancellationToken cancellation)
     {
-        string path = $"/jobs/{JobSelection.ParseId(id)}";
+        string path = $"/jobs/{JobSelection.ParseId(await ShortIds.ExpandAsync(client, id, cancellation))}";
         string json = await client.SendAsync(HttpMethod.Get, path, cancellation);
         if (parsed.AsJson)
         {
@@ -105,7 +104,7 @@ internal static class JobsVerb
             ("batch", job.Batch),
             ("client", job.Client),
             ("state", StateOf(job) + (job.Node is null ? "" : $" on {job.Node}")),
-            ("progress", $"{HumanFormat.Percent(job.Progress)} of {job.Iterations} iterations"
+            ("progress", $"{HumanFormat.Percent(job.Progress)} of {HumanFormat.Count(job.Iterations, "iteration")}"
                 + (job.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "")),
             ("hash", job.Hash),
             ("starts", job.StartsInSeconds is { } start ? $"in {HumanFormat.Estimate(start)}" : null),
@@ -114,11 +113,11 @@ internal static class JobsVerb
             .. history.Select(
                 (step, i) => (i == 0 ? "history" : "", $"{Terminal.ToLocalTime(step.Time, TimeFormat)}  {step.Text}")),
         ];
-        await parsed.Out.WriteAsync((index == 0 ? "" : "\n")
-            + string.Concat(lines.Where(line => line.Value is not null).Select(line => $"{line.Label,-10}{line.Value}\n")));
+        await parsed.Out.WriteLineAsync((index == 0 ? "" : "\n") + Terminal.Format(
+            parsed.Out, lines.Where(line => line.Value is not null).Select(line => $"{line.Label,-10}{line.Value}")));
         if (job.Paused)
         {
-            parsed.WriteNotice(PausedJobs.Describe(job));
+            parsed.WriteNotice(PausedJobs.Describe(job, parsed));
         }
     }
 
@@ -138,7 +137,8 @@ internal static class JobsVerb
         if (selection.Batch is not null && !parsed.AsJson)
         {
             BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
-            await parsed.Out.WriteLineAsync($"{Batches.Describe(batch)}\n");
+            await parsed.Out.WriteLineAsync(
+                Terminal.Format(parsed.Out, Batches.Describe(batch, isForScript: !Terminal.IsTerminal(parsed.Out)), ""));
         }
 
         do
@@ -212,7 +212,7 @@ internal static class JobsVerb
         foreach (JobView job in page.Jobs)
         {
             output.WriteLine($"{job.Id,-36}  {StateOf(job),-9}  {HumanFormat.Percent(job.Progress),6}  "
-                + $"{HumanFormat.Compact(job.Iterations),6}  {job.Name}");
+                + $"{HumanFormat.Compact(job.Iterations),6}  {Printable.Of(job.Name ?? "")}");
         }
     }
 }

@@ -1,16 +1,22 @@
+using System.CommandLine;
 using JobNode.Api;
+using JobNode.Cli.Http;
 
 namespace JobNode.Cli.Queues;
 
 /// <summary>Messages for someone who waits for paused jobs. Each names the command that resumes them.</summary>
 internal static class PausedJobs
 {
-    public static string Describe(JobView job) => $"job {job.Id} is paused. To resume it, run: jobnode resume {job.Id}";
+    public static string Describe(JobView job, ParseResult parsed) =>
+        $"job {job.Id} is paused. To resume it, run: jobnode resume {job.Id}{ConnectionFlags.Repeat(parsed)}";
 
     public static string Describe(long count, JobSelection selection) =>
         $"{(count == 1 ? "1 job is paused. To resume it" : $"{count} jobs are paused. To resume them")}, run: "
         + ResumeCommand(selection);
 
-    public static string ResumeCommand(JobSelection selection) =>
+    public static string ResumeCommand(string? batch, ParseResult parsed) =>
+        ResumeCommand(new JobSelection { Batch = batch, Connection = ConnectionFlags.Repeat(parsed) });
+
+    private static string ResumeCommand(JobSelection selection) =>
         $"jobnode resume{(selection.HasFilter ? "" : " --state paused")}{selection.AsFlags}";
 }

@@ -51,8 +51,7 @@ internal sealed class PullExec(
                 }
                 else
                 {
-                    await parsed.Error.WriteLineAsync(
-                        $"jobnode: the command exited with {code} for {job.Name ?? job.Id}, so it will be redelivered.");
+                    parsed.WriteNotice($"the command exited with {code} for {job.Name ?? job.Id}, so it will be redelivered.");
                 }
             }
         }
@@ -150,8 +149,7 @@ internal sealed class PullExec(
             {
                 if (!hasWarned)
                 {
-                    await parsed.Error.WriteLineAsync(
-                        $"jobnode: no answer from {node}; trying {client.Node}. No result is lost.");
+                    parsed.WriteNotice($"no answer from {node}; trying {client.Node}. No result is lost.");
                 }
             }
 

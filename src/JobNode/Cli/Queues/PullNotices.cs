@@ -125,7 +125,7 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
 
         if (batch.Senders?.Count > 0)
         {
-            parsed.WriteNotice(string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name)));
+            parsed.WriteNotice(string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name, Selection)));
         }
     }
 

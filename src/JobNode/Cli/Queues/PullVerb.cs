@@ -208,8 +208,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             {
                 if (!hasWarned)
                 {
-                    await parsed.Error.WriteLineAsync(
-                        $"jobnode: no answer from {node}; trying {client.Node}. No result is lost.");
+                    parsed.WriteNotice($"no answer from {node}; trying {client.Node}. No result is lost.");
                 }
 
                 hasWarned = true;
@@ -295,12 +294,13 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             string doubt = isOpen is null
                 ? $"this system cannot tell whether all of these {count} results were read."
                 : $"the output was closed, possibly before all of these {count} results were read.";
-            parsed.Error.WriteLine($"jobnode: {doubt} {RetryHint(key)}");
+            parsed.WriteNotice($"{doubt} {RetryHint(key)}");
         }
 
         return isOpen != false;
     }
 
     public string RetryHint(string key) =>
-        $"To get the results of this pull again, run: jobnode pull --idempotency-key {key}{_scope.Selection.AsFlags}";
+        $"To get the results of this pull again, run: jobnode pull --idempotency-key {InputParser.ShellQuote(key)}"
+        + _scope.Selection.AsFlags;
 }

@@ -119,7 +119,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             .. expired > 0
                 ? [$"{HumanFormat.Count(expired, "job has", "jobs have")} expired (--retention): repeat the enqueue command."]
                 : Array.Empty<string>(),
-            .. Batches.DescribeSenders(page.Senders, _selection.Batch!),
+            .. Batches.DescribeSenders(page.Senders, _selection.Batch!, _selection),
             .. _pending > 0 && page.Senders?.Any(sender => sender.Stopped) != true
                 ? [$"To wait for the batch, run: jobnode wait{_selection.AsFlags}"]
                 : Array.Empty<string>(),

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 
 namespace JobNode.Cli.Queues;
@@ -15,8 +16,11 @@ internal sealed class SelectionFlags(Verb verb)
 
     public SelectionFlags WithIds()
     {
-        _ids = verb.Define(
-            new Argument<string[]>("ID") { Description = "Job IDs, as printed by enqueue.", Arity = ArgumentArity.ZeroOrMore });
+        _ids = verb.Define(new Argument<string[]>("ID")
+        {
+            Description = "Job IDs, whole or short: the last 6 or more digits.",
+            Arity = ArgumentArity.ZeroOrMore,
+        });
         _ids.Validators.Add(result =>
         {
             if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)))
@@ -66,7 +70,7 @@ internal sealed class SelectionFlags(Verb verb)
             Option<string?>?[] filters = [_batch, _client, _search, _state];
             return Array.Find(filters, flag => ValueOf(flag) is not null && !parsed.IsFromVariable(flag!)) is { } filter
                 ? throw new CliException(ExitCode.Usage, $"specify either job IDs or a filter such as {filter.Name}, not both.")
-                : new JobSelection { Ids = ids };
+                : new JobSelection { Ids = ids, Connection = ConnectionFlags.Repeat(parsed) };
         }
 
         (string? client, bool isAllClients) = (ValueOf(_client), ValueOf(_allClients));
@@ -84,6 +88,7 @@ internal sealed class SelectionFlags(Verb verb)
             Search = ValueOf(_search),
             State = ValueOf(_state),
             IsAllClients = isAllClients,
+            Connection = ConnectionFlags.Repeat(parsed),
         };
     }
 }

@@ -19,7 +19,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         var verb = new Verb(
             "wait",
             "Wait for jobs and print their results, or for a batch.",
-            "jobnode wait 0198c0de-0000-7000-8000-000000000000 --timeout 5m",
+            "jobnode wait 5f3a9c0e71b2 --timeout 5m",
             "jobnode wait --batch photos && jobnode results --batch photos >sums");
         SelectionFlags selection = new SelectionFlags(verb)
             .WithIds()
@@ -47,21 +47,25 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         Func<ProgressTask, CancellationToken, Task<int>> wait = selection.Batch is null ? WaitForJobsAsync : WaitForBatchAsync;
         try
         {
-            return await parsed.WithProgressAsync("Waiting", 1, bar => wait(bar, cancellation), showEta: false);
+            return await parsed.WithProgressAsync("Checking", 1, bar => wait(bar, cancellation), showEta: false);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
             parsed.WriteNotice(selection.Ids is [string id]
-                ? $"stopped waiting, but the job continues. To get its result, run: jobnode wait {id}"
+                ? $"stopped waiting, but the job continues. To get its result, run: jobnode wait {id}{selection.AsFlags}"
                 : "stopped waiting, but the jobs continue. Repeat the command to wait again.");
             throw;
         }
     }
 
-    private Task<int> WaitForJobsAsync(ProgressTask bar, CancellationToken cancellation)
+    private async Task<int> WaitForJobsAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        var waiter = new JobPoller(parsed, client, selection.Ids, bar, timeout);
-        return selection.ForEachIdAsync(parsed, async (_, index) =>
+        var retries = new WaitRetries(parsed, client.Time, timeout);
+        List<string> ids = [];
+        int lookupCode = await selection.ForEachIdAsync(parsed, async (id, _) =>
+            ids.Add(await retries.RunAsync(() => ShortIds.ExpandAsync(client, id, cancellation), cancellation)));
+        var waiter = new JobPoller(parsed, client, ids, bar, timeout);
+        int code = await (selection with { Ids = ids }).ForEachIdAsync(parsed, async (_, index) =>
         {
             ListedResult job = await waiter.WaitAsync(index, cancellation);
             if (parsed.AsJson || !asSums)
@@ -76,6 +80,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             sums.Flush();
             parsed.WriteNotices(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
         });
+        return Math.Max(lookupCode, code);
     }
 
     private async Task<int> WaitForBatchAsync(ProgressTask bar, CancellationToken cancellation)
@@ -91,7 +96,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         bool isPaused = false;
         for (int delayMs = FirstPollMs; IsInProgress(batch); delayMs = Math.Min(2 * delayMs, MaxPollMs))
         {
-            string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done"
+            string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} completed"
                 + (batch.Senders?.Count > 0 ? ", more coming" : "");
             bar.Show(done, batch.Progress, batch.EtaSeconds);
             if (batch.Paused > 0 && !isPaused)
@@ -131,7 +136,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
 
         static bool IsInProgress(BatchView batch) => batch is { State: "sending" } or { Pending: > 0, State: not "incomplete" };
 
-        static string Describe(BatchView batch) =>
-            string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name).Prepend($"{Batches.Describe(batch)}."));
+        string Describe(BatchView batch) =>
+            string.Join(' ', [$"{Batches.Describe(batch)}.", .. Batches.DescribeSenders(batch.Senders, batch.Name, selection)]);
     }
 }

@@ -1,0 +1,50 @@
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Jobs;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>A short ID is the end of a job's ID. Its start is a timestamp, which the jobs of a batch share.</summary>
+internal static class ShortIds
+{
+    public const string Advice = "Specify a whole ID, or at least its last 6 digits, as 'jobnode jobs' shows them.";
+
+    /// <summary>The last group of a UUID. Among 20 million jobs, one such ID in 14 million is ambiguous.</summary>
+    private const int Length = 12;
+
+    private const int MaxCandidates = 5;
+
+    public static string Of(string id) => id[Math.Max(0, id.Length - Length)..];
+
+    /// <summary>Returns the whole ID for a short one, among the jobs that the caller may read. Other text is unchanged.</summary>
+    /// <exception cref="CliException">No job matches, or several do.</exception>
+    public static async Task<string> ExpandAsync(ApiClient client, string text, CancellationToken cancellation)
+    {
+        (UInt128 suffix, UInt128 mask) = JobId.ParseSuffix(text);
+        if (mask == 0 || JobId.TryParse(text, out _))
+        {
+            return text;
+        }
+
+        // A search also matches names, lists a job again if its state changes, and takes several pages in a large queue.
+        string path = new JobSelection { Search = text.Trim() }.AppendTo($"/jobs?limit={JobsVerb.MaxPageSize}");
+        var found = new SortedSet<string>(StringComparer.Ordinal);
+        JobPage? page = null;
+        do
+        {
+            string cursor = page is null ? "" : $"&cursor={Uri.EscapeDataString(page.NextCursor!)}";
+            page = await client.GetAsync(path + cursor, ApiJson.Default.JobPage, cancellation);
+            found.UnionWith(
+                page.Jobs.Select(job => job.Id).Where(id => JobId.TryParse(id, out JobId job) && (job.Value & mask) == suffix));
+        }
+        while (page.NextCursor is not null);
+        return found.Count switch
+        {
+            1 => found.Min!,
+            0 => throw new CliException($"no job that you may see has an ID that ends in {text}. It may have expired; "
+                + "'jobnode jobs' lists the others. A short ID is the end of an ID, not its start."),
+            _ => throw new CliException($"{found.Count} jobs have an ID that ends in {text}. Specify more of it: "
+                + $"{string.Join(", ", found.Take(MaxCandidates))}{(found.Count > MaxCandidates ? ", ..." : ".")}"),
+        };
+    }
+}
