@@ -113,6 +113,31 @@ public sealed class CommandLineTests
         Assert.DoesNotContain("a-secret-token", run.Errors, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("status --node ana:hunter2@127.0.0.1:1")]
+    [InlineData("status --node http://ana:hunter2@127.0.0.1:1")]
+    [InlineData("status --node http://ana:hunter2/hunter2@127.0.0.1:1")]
+    [InlineData("status http://ana:hunter2@127.0.0.1:1")]
+    [InlineData("status --tokn=hunter2")]
+    [InlineData("jobs --password=hunter2")]
+    [InlineData("https://hunter2@127.0.0.1:1")]
+    [InlineData("serve --peers a,http://ana:hunter2,hunter2@b")]
+    [InlineData("serve --advertise ana:hunter2@b")]
+    public async Task No_error_repeats_a_password(string line)
+    {
+        CliRun run = await CliRun.OfAsync(line, ("JOBNODE_NODE", "http://ana:hunter2@127.0.0.1:1"));
+        Assert.NotEqual(0, run.Code);
+        Assert.DoesNotContain("hunter2", run.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_help_lists_each_command_once_under_its_task()
+    {
+        string help = (await CliRun.OfAsync("--help")).Output;
+        Assert.Contains("Submit jobs and get results:\n  enqueue  ", help, StringComparison.Ordinal);
+        Assert.All(Commands[0].Subcommands, command => Assert.Equal(2, help.Split($"\n  {command.Name}  ").Length));
+    }
+
     [Fact]
     public async Task Variables_tolerate_quotes_comments_and_CRLF()
     {
@@ -243,7 +268,7 @@ public sealed class CommandLineTests
             .Where(command => command is { Hidden: false, Action: not null })
             .Where(command => command.Options.All(flag => flag.Name != "--json"))
             .Select(command => command.Name)];
-        Assert.Equal(["serve", "lock", "unlock", "completion", "man"], without);
+        Assert.Equal(["lock", "unlock", "serve", "completion", "man"], without);
     }
 
     [Fact]

@@ -16,49 +16,50 @@ internal static class CommandTree
     /// <param name="serve">Runs a node until the token is cancelled.</param>
     public static RootCommand Build(Func<NodeOptions, CancellationToken, Task<int>> serve)
     {
+        (string Task, Command[] Commands)[] groups =
+        [
+            ("Submit jobs and get results",
+                [EnqueueVerb.Create(), WaitVerb.Create(), ResultsVerb.Create(), PullVerb.Create()]),
+            ("List and change jobs",
+            [
+                JobsVerb.Create(),
+                BatchesVerb.Create(),
+                BulkVerbs.CreateCancel(),
+                BulkVerbs.CreatePause(),
+                BulkVerbs.CreateResume(),
+                BulkVerbs.CreatePrioritize(),
+            ]),
+            ("Verify chains and lock secrets", [VerifyVerb.Create(), LockVerb.Create(), UnlockVerb.Create()]),
+            ("Run a cluster",
+            [
+                ServeVerb.Create(serve),
+                CertsVerb.Create(),
+                MemberVerbs.CreateMembers(),
+                MemberVerbs.CreateTransfer(),
+                MemberVerbs.CreateDrain(),
+            ]),
+            ("Monitor a cluster",
+                [StatusVerbs.CreateStatus(), StatusVerbs.CreateTop(), EventsVerb.Create(), HealthVerb.Create()]),
+            ("Back up and repair data",
+                [DataVerbs.CreateBackup(), DataVerbs.CreateRestore(), DataVerbs.CreateRecover(), DataVerbs.CreateCheck()]),
+            ("Test this machine", [BenchVerb.Create(), BurnInVerb.Create()]),
+            ("Other commands", [ShellVerbs.CreateCompletion(), ShellVerbs.CreateMan(), ShellVerbs.CreateVersion()]),
+        ];
         var root = new RootCommand(
             $"Iterated {HashFunction.List(function => function.Title, "and")} on a cluster: submit jobs to any node, pull "
-            + "results from any node.")
+            + "results from any node.");
+        foreach (Command command in groups.SelectMany(group => group.Commands))
         {
-            ServeVerb.Create(serve),
-            StatusVerbs.CreateStatus(),
-            StatusVerbs.CreateTop(),
-            EventsVerb.Create(),
-            HealthVerb.Create(),
-            EnqueueVerb.Create(),
-            JobsVerb.Create(),
-            BatchesVerb.Create(),
-            ResultsVerb.Create(),
-            PullVerb.Create(),
-            WaitVerb.Create(),
-            BulkVerbs.CreateCancel(),
-            BulkVerbs.CreatePause(),
-            BulkVerbs.CreateResume(),
-            BulkVerbs.CreatePrioritize(),
-            VerifyVerb.Create(),
-            LockVerb.Create(),
-            UnlockVerb.Create(),
-            MemberVerbs.CreateMembers(),
-            MemberVerbs.CreateTransfer(),
-            MemberVerbs.CreateDrain(),
-            CertsVerb.Create(),
-            DataVerbs.CreateBackup(),
-            DataVerbs.CreateRestore(),
-            DataVerbs.CreateRecover(),
-            DataVerbs.CreateCheck(),
-            BenchVerb.Create(),
-            BurnInVerb.Create(),
-            ShellVerbs.CreateCompletion(),
-            ShellVerbs.CreateMan(),
-            ShellVerbs.CreateVersion(),
-        };
+            root.Add(command);
+        }
+
         LegacyNames.AddTo(root);
         HelpOption help = root.Options.OfType<HelpOption>().Single();
 
         // These are switches on Windows but valid paths on Linux.
         help.Aliases.Remove("/h");
         help.Aliases.Remove("/?");
-        help.Action = new HelpWithExamples((HelpAction)help.Action!);
+        help.Action = new Help((HelpAction)help.Action!, groups);
         return root;
     }
 

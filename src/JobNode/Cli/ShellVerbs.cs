@@ -88,7 +88,7 @@ internal static class ShellVerbs
     private static string ManPage(Command root)
     {
         var page = new StringBuilder(".TH JOBNODE 1\n.SH NAME\njobnode \\- iterated SHA\\-512 on a cluster\n");
-        ((HelpWithExamples)root.Options.OfType<HelpOption>().Single().Action!).Width = 72;
+        ((Help)root.Options.OfType<HelpOption>().Single().Action!).Width = 72;
         Append(root);
         return page.ToString();
 
