@@ -74,7 +74,9 @@ public sealed class BulkVerbTests(SharedNode node) : IClassFixture<SharedNode>
         string id = (await node.EnqueueAsync("ana", "ids", 1))[0];
         Assert.Equal(1, (await node.RunAsync("bob", $"{verb} {id}")).Code);
         Assert.Equal(1, (await node.RunAsync("ana", $"{verb} {Guid.NewGuid()}")).Code);
-        Assert.Contains("is not a job ID", (await node.RunAsync("ana", $"{verb} {id[^12..]}")).Errors, StringComparison.Ordinal);
+        Assert.Contains("is not a job ID", (await node.RunAsync("ana", $"{verb} {id[^5..]}")).Errors, StringComparison.Ordinal);
+        Assert.Equal(1, (await node.RunAsync("bob", $"{verb} {id[^12..]}")).Code);
+        Assert.Equal(0, (await node.RunAsync("ana", $"{verb} {id[^12..]}")).Code);
         Assert.Equal(0, (await node.RunAsync("ana", $"{verb} {id}")).Code);
     }
 

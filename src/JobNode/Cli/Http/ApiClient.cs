@@ -34,6 +34,7 @@ internal sealed class ApiClient : IDisposable
         _writeNotice = writeNotice;
         Nodes = new FailoverList(node);
         var handler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(5), UseProxy = false };
+        handler.SslOptions.RemoteCertificateValidationCallback = TlsErrors.CreateValidator(time);
         if (caCertificates is not null)
         {
             handler.SslOptions.CertificateChainPolicy = new X509ChainPolicy

@@ -1,8 +1,9 @@
 using System.Net;
-using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Legacy;
+using JobNode.Cli.Queues;
+using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Http;
@@ -12,15 +13,22 @@ internal static class ApiErrors
 {
     public static CliException OfNetwork(Uri node, HttpRequestException error)
     {
-        string reason = (error.InnerException ?? error).Message.TrimEnd('.');
-        string advice = reason.Contains(nameof(X509ChainStatusFlags.NotTimeValid), StringComparison.Ordinal)
-            ? "The node's certificate has expired, or a clock is wrong. Replace its --api-cert; no restart is needed."
-            : error.HttpRequestError == HttpRequestError.SecureConnectionError
-            ? "The node's certificate must be valid for this host name. If you use your own CA, add --ca FILE."
-            : node.Scheme == Uri.UriSchemeHttps
-                ? "Choose another node with --node."
-                : "Start a node with 'jobnode serve', or choose another with --node (https://HOST:PORT for HTTPS).";
-        return new CliException(ExitCode.Unreachable, $"no answer from {NodeAddress.NameOf(node)}: {reason}. {advice}");
+        string name = NodeAddress.NameOf(node);
+        string silence = $"no answer from {name}: {(error.InnerException ?? error).Message.TrimEnd('.')}.";
+        return new CliException(ExitCode.Unreachable, (error.HttpRequestError, node.Scheme == Uri.UriSchemeHttps) switch
+        {
+            _ when error.InnerException is PeerRejectedException rejection => $"cannot trust {name}: {rejection.Message}",
+            (HttpRequestError.SecureConnectionError, _) =>
+                $"the TLS handshake with {name} failed. If the node has no --api-cert, use --node http://{node.Authority}. "
+                + $"Otherwise, check that this is its API port ({HostPort.DefaultApiPort} by default).",
+            (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError, true) =>
+                $"{silence} Choose another node with --node.",
+            (_, true) => $"{silence} Check that this is the node's API port, or choose another node with --node.",
+            (HttpRequestError.ResponseEnded or HttpRequestError.InvalidResponse, _) =>
+                $"{name} closed the connection without an answer. If it has an --api-cert, use --node https://{node.Authority}, "
+                + "with --ca FILE for your own CA. Otherwise, try again, or choose another node.",
+            _ => $"{silence} Start a node with 'jobnode serve', or choose another with --node (https://HOST:PORT for HTTPS).",
+        });
     }
 
     public static CliException OfResponse(Uri node, HttpStatusCode status, string json)
@@ -40,6 +48,7 @@ internal static class ApiErrors
             ? $"{name} is the port for the other nodes of the cluster. --node needs the API port ({HostPort.DefaultApiPort} by "
                 + "default)."
             : problem?.Detail is null ? $"{name} returned {(int)status} without details. Is it running jobnode?"
+            : problem.Type == "/problems/job-id-invalid" ? $"that is not a job ID. {ShortIds.Advice}"
             : LegacyNodes.Explain(problem, name) ?? $"{problem.Title}: {problem.Detail}";
         return new CliException(status == HttpStatusCode.ServiceUnavailable ? ExitCode.NoLeader : ExitCode.Failed, message)
         {

@@ -33,6 +33,11 @@ internal static class HealthVerb
                 string response = await client.GetStringAsync(new Uri($"{scheme}://{node}/livez"), cancellation);
                 await parsed.WriteDetailAsync(response.TrimEnd());
             }
+            catch (HttpRequestException error) when (error.HttpRequestError == HttpRequestError.SecureConnectionError)
+            {
+                throw new CliException(
+                    ExitCode.Unreachable, $"the TLS handshake with {node} failed. If the node has no --api-cert, omit it here.");
+            }
             catch (Exception error) when (error is HttpRequestException or TaskCanceledException)
             {
                 throw new CliException(ExitCode.Unreachable, $"no answer from {node}: {error.Message}");
