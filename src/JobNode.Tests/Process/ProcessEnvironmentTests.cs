@@ -150,6 +150,12 @@ public sealed class ProcessEnvironmentTests : IDisposable
     private Process Start(string command)
     {
         Needs.Linux();
+        if (command.StartsWith("ulimit", StringComparison.Ordinal))
+        {
+            // The portable build's runtime needs more than these limits allow, mostly before jobnode can check them.
+            Needs.NativeBinary();
+        }
+
         string address = $"127.0.0.1:{_ports[0]}";
         string node = $"{Needs.Binary()} serve --threads 1 --data-dir {_directory}/data "
             + $"--listen {address} --cluster-listen 127.0.0.1:{_ports[1]}";
