@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Runtime.CompilerServices;
 using JobNode.Platform.Posix;
 
 namespace JobNode.Platform;
@@ -12,6 +13,9 @@ internal static unsafe class ResourceLimits
     public static long OpenFiles => Read(resource: OperatingSystem.IsMacOS() ? 8 : 7);
 
     private static long AddressSpaceBytes => Read(resource: OperatingSystem.IsMacOS() ? 5 : 9);
+
+    /// <summary>The portable build keeps each of its assemblies open.</summary>
+    private static long MinOpenFiles => RuntimeFeature.IsDynamicCodeSupported ? 512 : 64;
 
     public static int CountOpenFiles()
     {
@@ -27,7 +31,7 @@ internal static unsafe class ResourceLimits
         [
             ("Max address space", AddressSpaceBytes, 3_000_000_000,
                 "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead"),
-            ("Max open files", OpenFiles, 64, "'ulimit -n', or LimitNOFILE= in systemd"),
+            ("Max open files", OpenFiles, MinOpenFiles, "'ulimit -n', or LimitNOFILE= in systemd"),
             ("Max file size", FileBytes, 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd"),
         ])
         {
