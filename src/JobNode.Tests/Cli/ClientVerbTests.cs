@@ -7,6 +7,7 @@ using JobNode.Cli.Output;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Builder;
 
 namespace JobNode.Tests.Cli;
 
@@ -29,6 +30,19 @@ public sealed class ClientVerbTests
         run = await node.RunAsync($"cancel {Id}");
         Assert.Equal(4, run.Code);
         Assert.Contains("Title: Detail.", run.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task AirPlay_on_the_port_is_named_with_the_flag_that_avoids_it()
+    {
+        await using WebApplication airPlay = await LocalServer.StartAsync(app => app.Run(http =>
+        {
+            (http.Response.StatusCode, http.Response.Headers.Server) = (403, "AirTunes/775.3.1");
+            return Task.CompletedTask;
+        }));
+        CliRun run = await CliRun.OfAsync($"status --node {airPlay.Urls.Single()}");
+        Assert.Equal(3, run.Code);
+        Assert.Contains("AirPlay Receiver of macOS. Start a node with 'jobnode serve --listen", run.Errors);
     }
 
     [Fact]

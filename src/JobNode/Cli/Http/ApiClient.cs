@@ -223,7 +223,7 @@ internal sealed class ApiClient : IDisposable
                 return await read(response);
             }
 
-            CliException rejection = ApiErrors.OfResponse(
+            CliException rejection = ApiErrors.FindAirPlay(target, response) ?? ApiErrors.OfResponse(
                 target, response.StatusCode, await response.Content.ReadAsStringAsync(cancellation));
             if (rejection.Code == ExitCode.NoLeader)
             {

@@ -31,6 +31,13 @@ internal static class ApiErrors
         });
     }
 
+    /// <summary>For the answer of a Mac's AirPlay Receiver, which has the default port. Null for any other.</summary>
+    public static CliException? FindAirPlay(Uri node, HttpResponseMessage response) =>
+        response.Headers.Server.Any(server => server.Product?.Name == "AirTunes")
+            ? new CliException(ExitCode.Unreachable, $"{NodeAddress.NameOf(node)} is the AirPlay Receiver of macOS. Start a node "
+                + "with 'jobnode serve --listen 127.0.0.1:5100', and add --node 127.0.0.1:5100 here.")
+            : null;
+
     public static CliException OfResponse(Uri node, HttpStatusCode status, string json)
     {
         ProblemView? problem = null;
