@@ -209,13 +209,6 @@ public sealed class InputParserTests
         Directory.Delete(Path.GetDirectoryName(path)!, recursive: true);
     }
 
-    [Theory]
-    [InlineData("/var/lib/jobnode", "/var/lib/jobnode")]
-    [InlineData("/srv/my data", "'/srv/my data'")]
-    [InlineData("/srv/o'neil", @"'/srv/o'\''neil'")]
-    public void A_path_in_a_command_is_quoted_if_necessary(string path, string expected) =>
-        Assert.Equal(expected, InputParser.ShellQuote(path));
-
     private static void AssertHint(string? expected, string? hint)
     {
         if (expected is null)

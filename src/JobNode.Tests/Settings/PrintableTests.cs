@@ -25,7 +25,7 @@ public sealed class PrintableTests
     public async Task A_suggested_command_spells_an_unprintable_name_so_that_a_shell_restores_it()
     {
         const string Name = "it's\\a\u202Eb";
-        string quoted = InputParser.ShellQuote(Name);
+        string quoted = JobNode.Platform.Shell.Quote(Name);
         Assert.Equal(quoted, Printable.Of(quoted));
         Assert.Equal(Name, (await Shell.RunAsync($"printf %s {quoted}")).TrimEnd('\n'));
     }

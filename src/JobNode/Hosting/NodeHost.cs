@@ -64,7 +64,7 @@ internal static partial class NodeHost
                     lifetime.Fail(
                         $"The data in {directory.Root} is corrupt: {corruption.Message.TrimEnd('.')}. There are no --peers "
                         + "to copy it from. Start from a backup with 'jobnode restore', or see which jobs are left: "
-                        + $"jobnode recover --data-dir {InputParser.ShellQuote(directory.Root)}");
+                        + $"jobnode recover --data-dir {Shell.Quote(directory.Root)}");
                 }
                 else
                 {

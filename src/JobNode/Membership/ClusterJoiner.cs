@@ -1,4 +1,5 @@
 using JobNode.Forwarding;
+using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -212,7 +213,7 @@ internal sealed partial class ClusterJoiner(
             NotReadyReason = !isLost ? null
                 : $"{empty} of {voters.Count} voters came back without their data, so the cluster has lost its quorum. This "
                     + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
-                    + $"{InputParser.ShellQuote(directory.Root)}', and start it again. The others will then join it.";
+                    + $"{Shell.Quote(directory.Root)}', and start it again. The others will then join it.";
         }
     }
 

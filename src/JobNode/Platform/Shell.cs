@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Platform.Posix;
 using JobNode.Platform.Windows;
@@ -32,11 +33,8 @@ internal static partial class Shell
     public static string UnsetCommand(string variable) =>
         OperatingSystem.IsWindows() ? $"Remove-Item Env:{variable}" : $"unset {variable}";
 
-    /// <summary>Quotes a word of a command that the user may copy, if necessary.</summary>
-    public static string Quote(string word) =>
-        OperatingSystem.IsWindows() ? QuoteForWindows(word)
-        : PosixSafe().IsMatch(word) ? word
-        : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+    /// <summary>Quotes a word of a command that the user may copy, if necessary. What is not printable is escaped.</summary>
+    public static string Quote(string word) => OperatingSystem.IsWindows() ? QuoteForWindows(word) : QuoteForPosix(word);
 
     /// <summary>Prepares a user's command. It gets its input from variables, and ignores Ctrl-C so that it can finish.</summary>
     /// <exception cref="PlatformNotSupportedException">There is no POSIX shell.</exception>
@@ -57,11 +55,28 @@ internal static partial class Shell
         return new ProcessStartInfo("/bin/sh", ["-c", $"trap '' INT; {command}"]) { UseShellExecute = false };
     }
 
-    /// <summary>Both shells understand double quotes, but expand variables in them. Single quotes are PowerShell's.</summary>
-    internal static string QuoteForWindows(string word) =>
-        WindowsSafe().IsMatch(word) ? word
-        : !UnsafeInDoubleQuotes().IsMatch(word) ? $"\"{word}\""
-        : $"'{SingleQuotes().Replace(word, "$0$0")}'";
+    internal static string QuoteForPosix(string word)
+    {
+        return PosixSafe().IsMatch(word) ? word
+            : Unprintable().IsMatch(word) ? $"$'{string.Concat(Encoding.UTF8.GetBytes(word).Select(Escape))}'"
+            : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+
+        static string Escape(byte value) =>
+            (char)value is >= ' ' and <= '~' and not ('\'' or '\\') ? $"{(char)value}" : $@"\x{value:x2}";
+    }
+
+    /// <summary>Both shells understand double quotes, but expand variables in them. The other forms are PowerShell's.</summary>
+    internal static string QuoteForWindows(string word)
+    {
+        string literal = $"'{SingleQuotes().Replace(word, "$0$0")}'";
+        return WindowsSafe().IsMatch(word) ? word
+            : Unprintable().IsMatch(word) ? $"({Unprintable().Replace(literal, c => $"'+[char]{(int)c.Value[0]}+'")})"
+            : UnsafeInDoubleQuotes().IsMatch(word) ? literal
+            : $"\"{word}\"";
+    }
+
+    [GeneratedRegex(@"[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
+    private static partial Regex Unprintable();
 
     [GeneratedRegex(@"^[\w@%+=:,./-]+\z", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
     private static partial Regex PosixSafe();

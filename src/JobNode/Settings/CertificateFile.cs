@@ -44,12 +44,12 @@ internal static class CertificateFile
         return leaf is not null ? (leaf, all) : throw new IOException(
             pem.Contains("ENCRYPTED", StringComparison.Ordinal)
                 ? $"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey "
-                    + $"-in {InputParser.ShellQuote(key)} -out {InputParser.ShellQuote($"{key}.plain")}"
+                    + $"-in {Shell.Quote(key)} -out {Shell.Quote($"{key}.plain")}"
                 : keys.Length == 0
                 ? $"{key} has no private key: it must contain a line such as -----BEGIN PRIVATE KEY-----"
                 : keys.Any(HasExplicitCurve)
                 ? $"{key} has explicit curve parameters instead of a curve name. Convert it with: openssl ec -param_enc "
-                    + $"named_curve -in {InputParser.ShellQuote(key)} -out {InputParser.ShellQuote($"{key}.named")}"
+                    + $"named_curve -in {Shell.Quote(key)} -out {Shell.Quote($"{key}.named")}"
                 : $"{key} is not the key of the certificate in {certificate}: use a matching certificate and key");
     }
 
@@ -148,7 +148,7 @@ internal static class CertificateFile
                     ? $"{path} has a password, which a node cannot enter. Remove it"
                     : $"{path} has a key that a node cannot load, such as one with explicit curve parameters. Convert it to PEM")
                 + " with: openssl pkcs12 -nodes "
-                + $"-in {InputParser.ShellQuote(path)} -out {InputParser.ShellQuote($"{path}.pem")}",
+                + $"-in {Shell.Quote(path)} -out {Shell.Quote($"{path}.pem")}",
                 error);
         }
     }

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Numerics;
-using System.Text;
 using System.Text.RegularExpressions;
 
 namespace JobNode.Settings;
@@ -185,12 +184,6 @@ internal static partial class InputParser
         return path.Length > 0 && hint is null;
     }
 
-    /// <summary>Quotes a word for a POSIX shell, if necessary. What is not printable is spelled as bytes.</summary>
-    public static string ShellQuote(string word) =>
-        Printable.Of(word) != word ? $"$'{string.Concat(Encoding.UTF8.GetBytes(word).Select(EscapeByte))}'"
-            : ShellSafeRegex().IsMatch(word) ? word
-            : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
-
     /// <summary>
     /// Strips what env files and token files leave around a value: whitespace, CRLF, a byte order mark, quotes and a trailing
     /// comment. "#" starts a comment only when surrounded by whitespace, because "shop #1" is a valid name.
@@ -270,9 +263,6 @@ internal static partial class InputParser
             out number) && number >= 0;
     }
 
-    private static string EscapeByte(byte value) =>
-        (char)value is >= ' ' and <= '~' and not ('\'' or '\\') ? $"{(char)value}" : $@"\x{value:x2}";
-
     private static string CommaHint(string number, string unit) =>
         $"it has a comma, so write {number.Replace(',', '.')}{unit}";
 
@@ -303,7 +293,4 @@ internal static partial class InputParser
 
     [GeneratedRegex("""[\p{Cc}\\]|^["'“”„‘’]|["'“”„‘’]$|^~|\$[\w{(]|\s\#|://""", RegexOptions.None, RegexTimeoutMs)]
     private static partial Regex InvalidPathRegex();
-
-    [GeneratedRegex(@"^[\w@%+=:,./-]+$", RegexOptions.None, RegexTimeoutMs)]
-    private static partial Regex ShellSafeRegex();
 }

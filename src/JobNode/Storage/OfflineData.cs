@@ -4,6 +4,7 @@ using System.IO.Pipelines;
 using DotNext.IO.Log;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
+using JobNode.Platform;
 using JobNode.Settings;
 using JobNode.Storage.Legacy;
 
@@ -77,7 +78,7 @@ internal static class OfflineData
         return (choice.Length > 0 ? choice + "\n" : "")
             + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. Its node bootstraps a new cluster, which "
             + "nodes with empty data directories can join. Start it with its usual flags: "
-            + $"jobnode serve --data-dir {InputParser.ShellQuote(directory)}";
+            + $"jobnode serve --data-dir {Shell.Quote(directory)}";
     }
 
     /// <summary>

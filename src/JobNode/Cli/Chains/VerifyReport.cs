@@ -2,7 +2,7 @@ using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Platform;
 
 namespace JobNode.Cli.Chains;
 
@@ -80,7 +80,7 @@ internal static class VerifyReport
     public static string AdviceFor(VerifiedFile verified) => verified.Result is null ? "" : $"""
 
         To check the result without the proof, run:
-        jobnode verify {InputParser.ShellQuote(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
+        jobnode verify {Shell.Quote(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
         """;
 
     private static string NameLines(string[] ranges) => ranges.Length <= MaxListed

@@ -35,7 +35,7 @@ internal sealed class ConnectionFlags(Verb verb)
         ConnectionFlags flags = ((Verb)parsed.CommandResult.Command).Connection!;
         return string.Concat(new[] { flags._node, flags._ca, flags._tokenFile }.Select(flag =>
             parsed.GetValue(flag) is { } value && !parsed.IsFromVariable(flag)
-                ? $" {flag.Name} {InputParser.ShellQuote(NodeAddress.WithoutUser(value))}"
+                ? $" {flag.Name} {Shell.Quote(NodeAddress.WithoutUser(value))}"
                 : ""));
     }
 

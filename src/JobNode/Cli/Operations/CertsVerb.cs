@@ -100,7 +100,7 @@ internal static class CertsVerb
             $"""
             Created {dir}/ca.pem and {dir}/ca-key.pem.
             Copy ca.pem to every node. Keep ca-key.pem secret: anyone who has it can add nodes to this cluster.
-            Next, for each node: jobnode certs node NAME --dir {InputParser.ShellQuote(dir)} --address HOST-OR-IP
+            Next, for each node: jobnode certs node NAME --dir {Shell.Quote(dir)} --address HOST-OR-IP
             """,
             new CreatedCertificate($"{dir}/ca.pem", $"{dir}/ca-key.pem"),
             CliJson.Default.CreatedCertificate);
@@ -167,7 +167,7 @@ internal static class CertsVerb
         if (!File.Exists(certificate))
         {
             throw new CliException(
-                $"there is no CA in {dir}: create one with: jobnode certs init --dir {InputParser.ShellQuote(dir)}");
+                $"there is no CA in {dir}: create one with: jobnode certs init --dir {Shell.Quote(dir)}");
         }
 
         X509Certificate2 ca = CertificateFile.ReadPair(certificate, Path.Combine(dir, "ca-key.pem")).Leaf;

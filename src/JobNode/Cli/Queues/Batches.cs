@@ -2,6 +2,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Jobs.Text;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
@@ -70,7 +71,7 @@ internal static class Batches
         if (senders?.Any(sender => sender.Stopped) == true)
         {
             yield return "To finish the batch, repeat the enqueue command, or send the folder from the page again. To accept it "
-                + $"as it is, run: jobnode batches --close {InputParser.ShellQuote(batch)}{selection.Connection}";
+                + $"as it is, run: jobnode batches --close {Shell.Quote(batch)}{selection.Connection}";
         }
     }
 

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Platform;
 
 namespace JobNode.Cli.Queues;
 
@@ -41,9 +41,9 @@ internal sealed record JobSelection
     public bool HasFilter => (Batch ?? Client ?? Search ?? State) is not null;
 
     /// <summary>The flags that select the same cluster, batch and clients in a suggested command, with a leading space.</summary>
-    public string AsFlags => (Batch is null ? "" : $" --batch {InputParser.ShellQuote(Batch)}")
+    public string AsFlags => (Batch is null ? "" : $" --batch {Shell.Quote(Batch)}")
         + (IsDefaultScope ? ""
-            : Client is not null ? $" --client {InputParser.ShellQuote(Client)}"
+            : Client is not null ? $" --client {Shell.Quote(Client)}"
             : IsAllClients ? " --all-clients"
             : "")
         + Connection;

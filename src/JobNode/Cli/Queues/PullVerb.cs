@@ -301,6 +301,6 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     }
 
     public string RetryHint(string key) =>
-        $"To get the results of this pull again, run: jobnode pull --idempotency-key {InputParser.ShellQuote(key)}"
+        $"To get the results of this pull again, run: jobnode pull --idempotency-key {Shell.Quote(key)}"
         + _scope.Selection.AsFlags;
 }

@@ -2,7 +2,6 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Platform;
-using JobNode.Settings;
 
 namespace JobNode.Storage.Legacy;
 
@@ -39,7 +38,7 @@ internal static partial class LegacyDirectory
     {
         if (HasLegacyId(path))
         {
-            string next = InputParser.ShellQuote(Path.TrimEndingDirectorySeparator(path) + "-new");
+            string next = Shell.Quote(Path.TrimEndingDirectorySeparator(path) + "-new");
             throw new IOException($"{path} holds data from jobnode 0.1, which this version cannot use. Nothing was changed. To "
                 + "keep the jobs, start version 0.1 there again and save them with 'jobnode backup jobs.backup'. Then stop it, "
                 + $"and run with this version: jobnode restore jobs.backup --data-dir {next}");
@@ -59,7 +58,7 @@ internal static partial class LegacyDirectory
     public static string? FindWarning(string path) => HasLegacyId(path) || !FindFiles(path).Any()
         ? null
         : $"{path} holds jobs from jobnode 0.1, which later versions have ignored. To recover them, stop the node and run: "
-            + $"jobnode check {InputParser.ShellQuote(path)} --yes";
+            + $"jobnode check {Shell.Quote(path)} --yes";
 
     /// <summary>Reverts the directory to version 0.1, and archives what later versions have written.</summary>
     public static string Repair(string path)
@@ -77,7 +76,7 @@ internal static partial class LegacyDirectory
         {
             throw new IOException($"{path} belongs to a multi-node cluster, and does not record which node it was. "
                 + "Stop jobnode, run the line for this node, and start jobnode 0.1:\n" + string.Join('\n', members.Select(
-                    node => $"echo {IdLine(node.Id)} >{InputParser.ShellQuote(file)}  # {node.Address}")));
+                    node => $"echo {IdLine(node.Id)} >{Shell.Quote(file)}  # {node.Address}")));
         }
 
         string archive;
