@@ -40,8 +40,10 @@ export const readClients = async () => {
 export const showClients = (now, shown, batch) => {
   const names = [...new Set([...batch ? ownersOf(batch) : [...clients, ...shown.flatMap(ownersOf)], now.client])].sort();
   menu.hidden = now.view === "events" || caller.ownJobsOnly === true || (batch !== undefined && ownersOf(batch).length < 2);
-  reconcile(menu, [...new Set(["", batch ? "" : caller.name, ...names])], String, name =>
-    el("option", { value: name }, name === "" ? "All clients" : name === caller.name ? `${name} (you)` : name));
+  // The list may arrive before the caller's name, so an option's label can change.
+  const labelOf = (/** @type {string} */ name) => name === "" ? "All clients" : name === caller.name ? `${name} (you)` : name;
+  reconcile(menu, [...new Set(["", batch ? "" : caller.name, ...names])], name => `${name}\n${labelOf(name)}`, name =>
+    el("option", { value: name }, labelOf(name)));
   if (menu.value !== now.client) menu.value = now.client;
 };
 menu.onchange = () => navigate({ client: menu.value });
