@@ -22,7 +22,7 @@ public sealed class EventsEndpointTests
         cluster.Get<EventHistory>(3).Add(
             new EventHistoryData { Minutes = { new HistoryMinute { Minute = MinutesAgo(80), Pending = 6 } } });
         await UntilListedAsync(cluster, "New jobs are accepted");
-        int lost = cluster.Leader();
+        int lost = await cluster.WaitForLeaderAsync();
         string name = cluster.OptionsOf(lost).Listen.ToString();
 
         await cluster.StopAsync(lost);
