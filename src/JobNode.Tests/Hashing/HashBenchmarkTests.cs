@@ -15,8 +15,8 @@ public sealed class HashBenchmarkTests
         {
             HashBenchmarkRow row = Assert.Single(report.RowsOf(path.Function), row => row.Path == path.Name);
 
-            // The benchmark recalibrates, and may decide differently about the extra scalar lane.
-            Assert.InRange(row.Lanes, path.Lanes - 1, path.Lanes + 1);
+            // The benchmark recalibrates, and may choose otherwise: the extra scalar lane, or how many chains to interleave.
+            Assert.InRange(row.Lanes, 1, Math.Max(path.Lanes + 1, X86Sha256.MaxLanes));
             Assert.True(row.IterationsPerSecond > 0);
             Assert.Equal(path.Roofline is not null, row.ShareOfLimit > 0);
         }
