@@ -72,8 +72,14 @@ public sealed class LargeChangeTests
         await using var cluster = new ClusterUnderTest(3);
         int leader = await FillAsync(cluster);
         int entry = (leader + hops) % 3;
-        cluster.JobsOf(leader).Changed += _ =>
+        cluster.JobsOf(leader).Changed += events =>
         {
+            // An entry's caller is answered before its events are raised, so those of the last enqueue may still arrive.
+            if (!events.Any(change => change.Kind == JobEventKind.Finished))
+            {
+                return;
+            }
+
             // Stopping ends the wait for the next leader, which otherwise takes ten seconds.
             cluster.Network.Cut(cluster.OptionsOf(leader).ClusterListen.Port);
             cluster.Get<IHostApplicationLifetime>(entry).StopApplication();
