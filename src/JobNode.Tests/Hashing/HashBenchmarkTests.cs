@@ -15,8 +15,9 @@ public sealed class HashBenchmarkTests
         {
             HashBenchmarkRow row = Assert.Single(report.RowsOf(path.Function), row => row.Path == path.Name);
 
-            // The benchmark recalibrates, and may choose otherwise: the extra scalar lane, or how many chains to interleave.
-            Assert.InRange(row.Lanes, 1, Math.Max(path.Lanes + 1, X86Sha256.MaxLanes));
+            // The benchmark recalibrates, and may choose otherwise: how many chains to interleave, or the extra scalar lane.
+            (int min, int max) = path.Name == "shani" ? (1, X86Sha256.MaxLanes) : (path.Lanes - 1, path.Lanes + 1);
+            Assert.InRange(row.Lanes, min, max);
             Assert.True(row.IterationsPerSecond > 0);
             Assert.Equal(path.Roofline is not null, row.ShareOfLimit > 0);
         }
