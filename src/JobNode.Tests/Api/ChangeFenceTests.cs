@@ -1,4 +1,4 @@
-using JobNode.Api.Endpoints;
+using JobNode.Api.Changes;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;

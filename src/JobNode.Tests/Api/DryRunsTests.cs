@@ -1,3 +1,4 @@
+using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;

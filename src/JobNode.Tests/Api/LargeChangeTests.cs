@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;

@@ -1,6 +1,7 @@
 using System.Net;
 using Google.Protobuf;
 using JobNode.Api;
+using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;

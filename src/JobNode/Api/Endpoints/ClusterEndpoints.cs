@@ -1,3 +1,4 @@
+using JobNode.Api.Changes;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;

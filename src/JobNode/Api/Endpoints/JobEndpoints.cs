@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using JobNode.Api.Changes;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;

@@ -1,4 +1,5 @@
 using DotNext.IO.Log;
+using JobNode.Api.Changes;
 using JobNode.Forwarding;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

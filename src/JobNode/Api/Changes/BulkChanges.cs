@@ -1,3 +1,4 @@
+using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Jobs;
@@ -8,7 +9,7 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Scheduler;
 
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Cancels, pauses, resumes or reprioritizes the unfinished jobs that match a <see cref="Selection"/>, on the leader. A dry run

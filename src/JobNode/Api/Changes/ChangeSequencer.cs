@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
@@ -6,7 +7,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Orders, on the leader, the requests whose delayed duplicate could undo a later request or affect newer jobs: pause, resume,

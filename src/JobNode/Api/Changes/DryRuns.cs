@@ -1,6 +1,7 @@
+using JobNode.Api.Endpoints;
 using JobNode.Jobs.Queries;
 
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Remembers, on the leader, which jobs each recent dry run counted. A filter alone could not repeat the selection, since jobs

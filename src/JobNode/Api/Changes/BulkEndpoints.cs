@@ -1,9 +1,10 @@
+using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using Microsoft.AspNetCore.Mvc;
 
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>The routes of <see cref="BulkChanges"/>.</summary>
 internal static class BulkEndpoints

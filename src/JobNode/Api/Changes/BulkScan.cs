@@ -1,9 +1,10 @@
+using JobNode.Api.Endpoints;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>Finds the jobs that a bulk change would modify, a page at a time, while other changes run in between.</summary>
 /// <param name="reader">The selected jobs.</param>

@@ -1,8 +1,9 @@
+using JobNode.Api.Endpoints;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
 
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>Says what a bulk change did or would do, and why it matched nothing.</summary>
 /// <param name="selection">The selection, with the client that it resolved to.</param>

@@ -1,4 +1,4 @@
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Stops a change that was delayed between two nodes from undoing a later one. The forwarding node first fetches a ticket, which

@@ -2,7 +2,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Runs the <see cref="BulkScan"/>s of all clients in turns of one page, so that a small change never waits for the whole of a

@@ -1,4 +1,4 @@
-namespace JobNode.Api.Endpoints;
+namespace JobNode.Api.Changes;
 
 /// <summary>A FIFO mutex for each client, so that a client's requests wait only for its own.</summary>
 internal sealed class ClientMutex
