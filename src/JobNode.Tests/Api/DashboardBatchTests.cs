@@ -57,14 +57,12 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         open.AssertNoErrors();
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task A_download_says_what_is_missing_or_doubtful(bool isOutdated)
+    [Fact]
+    public async Task A_download_says_what_is_missing_or_doubtful()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        node.Outdated = isOutdated ? Problems.PathUnknown() : null;
-        node.Batch = new("night/1", 1, 2, 1, 2, 0.5, Owners: ["anna"], Expired: 7, Senders: [new("bob", "/films", 9, true)]);
+        node.Batch = new("night/1", 1, 2, 1, 2, 0.5, State: "incomplete", Owners: ["anna"], Expired: 7);
+        node.Batch = node.Batch with { Senders = [new("bob", "/films", 9, true)] };
         (string, string, string?)[] jobs =
         [
             ("edited", "pulled", "aa"), ("slow", "running", null), ("␛…tail", "completed", "bb"), ("unwanted", "cancelled", null),
@@ -87,7 +85,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
             "1 name has different results: the file or the settings changededited",
         ]);
         await Expect(open.Dialog).ToContainTextAsync("7 jobs have expired");
-        await Expect(open.Dialog.GetByText("bob stopped sending /films (9 files).")).ToHaveCountAsync(isOutdated ? 0 : 1);
+        await Expect(open.Dialog.GetByText("bob stopped sending /films (9 files).")).ToHaveCountAsync(1);
         Assert.True(await open.Dialog.EvaluateAsync<bool>("dialog => dialog.scrollWidth <= dialog.clientWidth"));
         await open.AuditAsync();
         open.AssertNoErrors();

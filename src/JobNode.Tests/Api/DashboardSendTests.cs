@@ -217,30 +217,6 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await RunAsync(folder, "rm", "-r", "f");
     }
 
-    [Theory]
-    [InlineData("photos", "old node")]
-    [InlineData("photos", "old voter")]
-    [InlineData("", "old node")]
-    [InlineData("", "old voter")]
-    public async Task A_cluster_that_is_not_upgraded_gets_plain_uploads(string batch, string reason)
-    {
-        using var folder = new UploadDirectory("photos/1.png", "photos/3.png");
-        File.WriteAllText(folder.PathOf("photos/2.png"), new string('x', 17_000_000));
-        await using FakeCluster node = await FakeCluster.StartAsync();
-        node.Outdated = reason == "old voter" ? Problems.NodeOutdated("10.0.0.2")
-            : batch == "" ? Problems.ParameterInvalid("Unknown parameter")
-            : Problems.PathUnknown();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
-        await open.DropAsync(folder.PathOf("photos"));
-        await open.Dialog.GetByLabel("Batch").FillAsync(batch);
-        await open.Button("Send").ClickAsync();
-        await Expect(open.Runs).ToContainTextAsync("3 files sent.");
-        await Expect(open.Runs).ToContainTextAsync("Files are uploaded, because not all nodes are upgraded.");
-        Assert.Equal([27, 27, 17_000_000], node.Bodies.Select(body => body.Length).Order());
-        Assert.Empty(node.Digests);
-        open.AssertNoErrors();
-    }
-
     [Fact]
     public async Task After_a_response_that_ends_early_only_the_rest_is_sent()
     {

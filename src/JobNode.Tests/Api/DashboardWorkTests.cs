@@ -47,24 +47,6 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Fact]
-    public async Task Features_that_an_older_node_lacks_are_hidden()
-    {
-        await using FakeCluster node = await FakeCluster.StartAsync();
-        node.Caller = null;
-        node.AddJob("pending", 3, 0, null);
-        node.Jobs[^1] = node.Jobs[^1] with { Name = "x" };
-        await using OpenPage open = await browser.OpenAsync(node.Url);
-        await Expect(open.Row("night/1")).ToContainTextAsync("running");
-        await open.Tab("Active").ClickAsync();
-        await Expect(open.Row("x")).ToContainTextAsync("pending");
-        await Expect(open.Link("My work")).ToHaveCountAsync(0);
-        await Expect(open.Button("New job")).ToBeVisibleAsync();
-        await open.Tab("All jobs").ClickAsync();
-        await Expect(open.Row("x")).ToBeVisibleAsync();
-        open.AssertNoErrors();
-    }
-
-    [Fact]
     public async Task A_batch_raises_a_notification_if_enabled_but_is_not_completed_while_it_has_a_sender()
     {
         const string Notifications =

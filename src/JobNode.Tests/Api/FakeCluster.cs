@@ -22,8 +22,8 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>The Authorization header that <c>/status</c> and <c>/events</c> require; null if no token is needed.</summary>
     public string? Authorization { get; set; }
 
-    /// <summary>The caller's name and permissions; null simulates an older node without <c>/caller</c>.</summary>
-    public (string Name, string[] May)? Caller { get; set; } = ("anna", ["enqueue", "cancel", "pull", "admin"]);
+    /// <summary>The caller's name and permissions.</summary>
+    public (string Name, string[] May) Caller { get; set; } = ("anna", ["enqueue", "cancel", "pull", "admin"]);
 
     /// <summary>The history returned for every job.</summary>
     public List<JobHistoryEntry> History { get; } = [];
@@ -63,9 +63,6 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>The requests to <c>/senders</c>, as method and query.</summary>
     public ConcurrentQueue<string> SenderRequests { get; } = [];
 
-    /// <summary>If set, the response to <c>/senders</c>, <c>/results</c> and <c>source=</c>, as before an upgrade.</summary>
-    public IResult? Outdated { get; set; }
-
     /// <summary>Ends the response to <c>POST /jobs</c> with the problem that it returns for a job's name, if any.</summary>
     public Func<string, ProblemView?> Refuse { get; set; } = _ => null;
 
@@ -73,7 +70,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     public int Enqueues { get; private set; }
 
     public ClusterStatus Status { get; set; } = new(
-        new NodeStatus("a1", "10.0.0.1:5001", "10.0.0.1:5000", "voter", "ready", "0.2.0", "avx2", []),
+        new NodeStatus("a1", "10.0.0.1:5001", "10.0.0.1:5000", "voter", "ready", "0.14.0", "avx2", []),
         "10.0.0.3:5000", 7, 4711, 4711, "00", new QueueStatus(1, 5, 6, 20, 1),
         [
             Node("10.0.0.1", "voter", 12, 12.4e6), Node("10.0.0.2", "voter", 16, 11.7e6),
@@ -129,25 +126,13 @@ internal sealed class FakeCluster : IAsyncDisposable
     public async ValueTask DisposeAsync() => await _app.DisposeAsync();
 
     public static MemberStatus Node(string host, string role, int busy, double rate) => new(
-        host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.2.0", "avx2", 4, 16, busy, busy + 2,
+        host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.14.0", "avx2", 4, 16, busy, busy + 2,
         13.7e6, rate, 0, null, null, []);
-
-    /// <summary>Serializes a job or batch, without the fields that an older node lacks if one is simulated.</summary>
-    private JsonObject ToJson(object view)
-    {
-        JsonObject all = JsonSerializer.SerializeToNode(view, JsonSerializerOptions.Web)!.AsObject();
-        string[] newer = view is BatchView ? ["paused", "client", "etaSeconds", "state", "owners", "expired", "senders"]
-            : ["paused"];
-        Array.ForEach(Caller is null ? newer : [], name => all.Remove(name));
-        return all;
-    }
 
     private void Map(WebApplication app)
     {
         app.MapDashboard();
-        app.MapGet("/caller", () => Caller is { } caller
-            ? Results.Json(new CallerView(caller.Name, caller.May, MayChangeOthers: caller.May.Contains("admin")))
-            : Problems.PathUnknown());
+        app.MapGet("/caller", () => new CallerView(Caller.Name, Caller.May, MayChangeOthers: Caller.May.Contains("admin")));
         app.MapGet("/status", async (HttpContext http) =>
         {
             await BeforeStatus();
@@ -161,7 +146,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         });
         app.MapGet("/jobs", List);
         app.MapGet("/jobs/{id}", (string id) => Jobs.Find(job => job.Id == id) is { } job
-            ? Results.Json(ToJson(job))
+            ? Results.Json(job)
             : Problems.JobUnknown(id));
         app.MapGet("/jobs/{id}/history", () => new JsonResponse(History));
         app.MapGet("/jobs/{id}/proof", (string id) => Problems.ProofUnknown(id));
@@ -185,12 +170,14 @@ internal sealed class FakeCluster : IAsyncDisposable
             Change(id, "cancelled", result: null);
             return Results.Json(new Done("cancelled"));
         });
-        app.MapGet("/batches", (string? client) => Results.Json<JsonObject[]>(
-            HasBatch && (client is null || Batch.Owners!.Contains(client)) ? [ToJson(Batch)] : []));
+        app.MapGet("/batches", (string? client) => Results.Json<BatchView[]>(
+            HasBatch && (client is null || Batch.Owners!.Contains(client))
+                ? [Batch with { Senders = Batch.Senders ?? [] }]
+                : []));
         app.MapGet("/events", (HttpContext http) => http.Request.Headers.Authorization == Authorization
             ? Results.Json(EventsResponse)
             : Problems.TokenNeeded("This node requires a token."));
-        app.MapGet("/results", (string batch) => Outdated ?? Results.Json(new ResultPage(
+        app.MapGet("/results", (string batch) => Results.Json(new ResultPage(
             [
                 .. Jobs.Where(job => job.Batch == batch).Select(job => new ListedResult(
                     job.Id, job.Name, job.State == "running" ? "pending" : job.State, job.Result, job.Iterations, job.Hash)),
@@ -201,7 +188,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         app.MapMethods("/senders", ["POST", "PUT", "DELETE"], (HttpRequest request) =>
         {
             SenderRequests.Enqueue($"{request.Method} {request.QueryString}");
-            return Outdated ?? Results.Json(new Done("ok"));
+            return Results.Json(new Done("ok"));
         });
         foreach (string path in (string[])["/transfer", "/members/{**rest}"])
         {
@@ -232,11 +219,6 @@ internal sealed class FakeCluster : IAsyncDisposable
         }
 
         bool isOneList = order is "first-sent" or "last-sent";
-        if (isOneList && Caller is null)
-        {
-            return Problems.OrderInvalid("\"order\" must be oldest (the default) or newest.");
-        }
-
         JobView[] found =
         [
             .. Jobs.Where(job => (state is null || job.State == state || (state == "pending" && job.State == "running"))
@@ -249,20 +231,11 @@ internal sealed class FakeCluster : IAsyncDisposable
                 .SelectMany(queue => order is "newest" or "last-sent" ? queue.Reverse() : queue),
         ];
         return limit > 1000 ? Problems.PageInvalid("The page asks for too many jobs.") : Results.Json(
-            new JsonObject
-            {
-                ["jobs"] = new JsonArray([.. found.Skip(cursor).Take(limit).Select(job => ToJson(job))]),
-                ["nextCursor"] = cursor + limit < found.Length ? $"{cursor + limit}" : null,
-            });
+            new JobPage([.. found.Skip(cursor).Take(limit)], cursor + limit < found.Length ? $"{cursor + limit}" : null));
     }
 
-    private async Task<IResult> EnqueueAsync(HttpContext http, string iterations, string? name, string? batch, string? source)
+    private async Task<IResult> EnqueueAsync(HttpContext http, string iterations, string? name, string? batch)
     {
-        if (source is not null && Outdated is not null)
-        {
-            return Outdated;
-        }
-
         Enqueues++;
         await BeforeEnqueue();
         using var reader = new StreamReader(http.Request.Body);
@@ -270,13 +243,8 @@ internal sealed class FakeCluster : IAsyncDisposable
         return Results.Json(Add(iterations, name, batch));
     }
 
-    private async Task<IResult> EnqueueManyAsync(HttpContext http, string iterations, string? batch, string? source)
+    private async Task<IResult> EnqueueManyAsync(HttpContext http, string iterations, string? batch)
     {
-        if (source is not null && Outdated is not null)
-        {
-            return Outdated;
-        }
-
         Enqueues++;
         var response = new StringBuilder();
         using var reader = new StreamReader(http.Request.Body);
@@ -308,7 +276,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     private EnqueuedJob Add(string iterations, string? name, string? batch)
     {
         AddJob("running", InputParser.TryParseCount(iterations, out ulong count, out _) ? count : 0, 0.25, 30);
-        Jobs[^1] = Jobs[^1] with { Name = name, Batch = string.IsNullOrEmpty(batch) ? null : batch, Client = Caller?.Name };
+        Jobs[^1] = Jobs[^1] with { Name = name, Batch = string.IsNullOrEmpty(batch) ? null : batch, Client = Caller.Name };
         return new EnqueuedJob(Jobs[^1].Id);
     }
 }

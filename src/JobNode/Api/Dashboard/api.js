@@ -25,9 +25,6 @@ export class ApiError extends Error {
 
   // A retry may succeed, and is safe with the same Idempotency-Key.
   get isTransient() { return this.status === 0 || this.status === 429 || (this.status >= 500 && this.status !== 501); }
-
-  // The node, or a voter of its cluster, is too old for the route or for one of its parameters.
-  get isOutdated() { return ["node-outdated", "path-unknown", "parameter-invalid"].includes(this.type.split("/").at(-1) ?? ""); }
 }
 
 /**
@@ -54,10 +51,10 @@ export const exchange = async (method, path, extra, timeoutMs = 60000) => {
 export const request = async (method, path, extra) => (await exchange(method, path, extra)).text;
 
 /**
- * The response of GET /caller. `name` is empty until known, and nodes up to 0.11 omit the optional fields.
- * @type {{ name: string, may: string[], ownJobsOnly?: boolean, mayChangeOthers?: boolean, token: string | null }}
+ * The response of GET /caller. `name` is empty until known.
+ * @type {{ name: string, may: string[], ownJobsOnly: boolean, mayChangeOthers: boolean, token: string | null }}
  */
-export const caller = { name: "", may: [], token: "" };
+export const caller = { name: "", may: [], ownJobsOnly: false, mayChangeOthers: false, token: "" };
 
 /** The clients whose work is the caller's. Signing in changes its name, but must not hide what it has sent before. */
 export const ownNames = () => [caller.name, caller.ownJobsOnly ? "" : readAnonymousName()].filter(Boolean);
@@ -67,10 +64,10 @@ export const isAnonymous = () => caller.token === null && caller.name !== "" && 
 
 export const mayEnqueue = () => caller.name === "" || caller.may.includes("enqueue");
 
-export const mayChangeOthers = () => caller.mayChangeOthers ?? (!readToken() || caller.may.includes("admin"));
+export const mayChangeOthers = () => caller.name === "" ? !readToken() : caller.mayChangeOthers;
 
 /**
- * The clients that a job or batch belongs to. Nodes up to 0.11 name those that they cannot tell apart "a or b".
+ * The clients that a job or batch belongs to. In data from before 0.12, clients that cannot be told apart are named "a or b".
  * @param {{ owners?: string[] | null, client?: string | null }} work
  */
 export const ownersOf = ({ owners, client }) => owners ?? client?.split(" or ") ?? [];
@@ -90,16 +87,10 @@ export const mayOnlyCancel = work => !mayChange(work) && caller.may.includes("ca
 export const readCaller = async () => {
   const token = readToken();
   if (caller.token === token) return;
-  try {
-    Object.assign(caller, JSON.parse(await request("GET", "caller")), { token });
-    document.body.dataset.may = caller.may.join(" ");
-    document.body.classList.toggle("anonymous", isAnonymous());
-    byId("open-work").hidden = false;
-    setText(byId("caller"), token ? caller.name : "");
-    dispatchEvent(new Event("changed"));
-  } catch (error) {
-    // Older nodes lack this endpoint. All controls then stay visible, and the node rejects what is not allowed.
-    if (!(error instanceof ApiError) || error.status !== 404) throw error;
-    caller.token = token;
-  }
+  Object.assign(caller, JSON.parse(await request("GET", "caller")), { token });
+  document.body.dataset.may = caller.may.join(" ");
+  document.body.classList.toggle("anonymous", isAnonymous());
+  byId("open-work").hidden = false;
+  setText(byId("caller"), token ? caller.name : "");
+  dispatchEvent(new Event("changed"));
 };

@@ -29,7 +29,7 @@ export const readExpired = async ({ batch, client }) => {
     const query = new URLSearchParams({ batch, ...client && { client }, limit: "1" });
     return /** @type {number} */ (JSON.parse(await request("GET", `results?${query}`)).expired);
   } catch (error) {
-    if (!(error instanceof ApiError) || !(error.isOutdated || error.status === 404)) throw error;
+    if (!(error instanceof ApiError) || error.status !== 404) throw error;
     return 0;
   }
 };
@@ -44,14 +44,14 @@ export const showBatchName = (name, message = "") => {
 
 /** @param {Batch} batch */
 const detailOf = batch => {
-  const paused = batch.paused ?? 0, unsent = expectedOf(batch) - sizeOf(batch);
+  const { paused } = batch, unsent = expectedOf(batch) - sizeOf(batch);
   return [
     batch.pending > paused && `${compact(batch.pending - paused)} pending or running`,
     paused > 0 && `${compact(paused)} paused`,
     batch.cancelled > 0 && `${compact(batch.cancelled)} cancelled`,
     unsent > 0 && `${compact(unsent)} not sent`,
-    batch.pending > 0 && !batch.senders?.length && `${percentOf(batch)} of all iterations computed`,
-    describeSenders(batch.senders?.filter(sender => !sender.stopped) ?? []),
+    batch.pending > 0 && batch.senders.length === 0 && `${percentOf(batch)} of all iterations computed`,
+    describeSenders(batch.senders.filter(sender => !sender.stopped)),
   ].filter(Boolean).join(" · ") || "The downloads list the files in the order sent.";
 };
 
@@ -88,7 +88,7 @@ export const showBatch = (page, batch, expired) => {
   bar.value = progressOf(batch);
   setText(byId("batch-detail"), detailOf(batch));
   showIncomplete(byId("batch-incomplete"), [batch]);
-  showGaps(batch, Math.max(expired, batch.expired ?? 0));
+  showGaps(batch, Math.max(expired, batch.expired));
 
   sums.disabled = resultsOf(batch) === 0;
   sums.classList.toggle("primary", !isUnfinished(batch));

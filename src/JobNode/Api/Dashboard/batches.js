@@ -1,5 +1,5 @@
 // Batches: reading them, their table rows, and their actions.
-import { ApiError, mayChange, mayOnlyCancel, ownersOf, request } from "./api.js";
+import { mayChange, mayOnlyCancel, ownersOf, request } from "./api.js";
 import { isolatePlain } from "./bidi.js";
 import { bind, compact, el, formatTime, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
@@ -11,7 +11,7 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
 
 /**
  * @typedef {import("./confirm.js").Action} Action
- * @typedef {object} Batch as returned by GET /batches. Older nodes omit the optional fields.
+ * @typedef {object} Batch as returned by GET /batches.
  * @property {string} name
  * @property {string} part the client whose jobs the figures count, or empty for all. Added by readBatches.
  * @property {number} pending
@@ -19,14 +19,14 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  * @property {number} pulled
  * @property {number} cancelled
  * @property {number} progress
- * @property {number | null} [etaSeconds]
- * @property {number} [paused]
- * @property {string | null} [client] the sender of its latest job
- * @property {string[] | null} [owners]
- * @property {"running" | "paused" | "sending" | "incomplete" | "done" | "cancelled" | null} [state]
- * @property {import("./senders.js").Sender[]} [senders] those that have more to send
- * @property {number} [expired]
- * @property {string | null} [enqueuedAt]
+ * @property {number | null} etaSeconds
+ * @property {number} paused
+ * @property {string | null} client the sender of its latest job
+ * @property {string[]} owners
+ * @property {"running" | "paused" | "sending" | "incomplete" | "done" | "cancelled"} state
+ * @property {import("./senders.js").Sender[]} senders those that have more to send
+ * @property {number} expired
+ * @property {string | null} enqueuedAt
  */
 
 const maxClientLinks = 5;
@@ -34,15 +34,9 @@ const maxOpenProgress = 0.9; // a bar that is any fuller looks complete
 
 /** Reads all batches, or one client's part of each. @param {string} [part] the client @returns {Promise<Batch[]>} */
 export const readBatches = async (part = "") => {
-  try {
-    /** @type {Batch[]} */
-    const batches = JSON.parse(await request("GET", part ? `batches?client=${encodeURIComponent(part)}` : "batches"));
-    return batches.map(batch => ({ ...batch, part }));
-  } catch (error) {
-    // During a rolling upgrade: a leader up to 0.11 has no such filter, and knows only the sender of the latest job.
-    if (!part || !(error instanceof ApiError) || error.status !== 400) throw error;
-    return (await readBatches()).filter(batch => ownersOf(batch).includes(part)).map(batch => ({ ...batch, part }));
-  }
+  /** @type {Batch[]} */
+  const batches = JSON.parse(await request("GET", part ? `batches?client=${encodeURIComponent(part)}` : "batches"));
+  return batches.map(batch => ({ ...batch, part }));
 };
 
 /** @param {{ pending: number, completed: number, pulled: number, cancelled: number, expired?: number }} batch */
@@ -52,13 +46,13 @@ export const sizeOf = batch => batch.pending + batch.completed + batch.pulled + 
 export const resultsOf = batch => batch.completed + batch.pulled;
 
 /** Expired results were completed too. @param {Batch} batch */
-const completedIn = batch => resultsOf(batch) + (batch.expired ?? 0);
+const completedIn = batch => resultsOf(batch) + batch.expired;
 
 /** The jobs that it will have: those that it has, or the files that its senders announced. @param {Batch} batch */
 export const expectedOf = batch => Math.max(sizeOf(batch), announcedOf(batch));
 
 /** Whether a sender may add any number of jobs. @param {Batch} batch */
-const isOpenEnded = batch => Boolean(batch.senders?.length) && expectedOf(batch) === sizeOf(batch);
+const isOpenEnded = batch => batch.senders.length > 0 && expectedOf(batch) === sizeOf(batch);
 
 /** Such as "210 of 3,000". @param {Batch} batch @param {string} [word] */
 export const completedOf = (batch, word = "") => {
@@ -78,8 +72,7 @@ export const isUnfinished = batch => batch.pending > 0 || isSending(batch);
 export const isPaused = batch => batch.pending > 0 && batch.paused === batch.pending;
 
 /** @param {Batch} batch */
-export const batchStateOf = ({ state, pending, paused, cancelled }) => state === "done" ? "completed"
-  : state ?? (pending === 0 ? cancelled > 0 ? "cancelled" : "completed" : paused === pending ? "paused" : "running");
+export const batchStateOf = ({ state }) => state === "done" ? "completed" : state;
 
 /** @param {Batch} batch */
 export const keyOf = batch => JSON.stringify([batch.name, batch.part]);
@@ -112,7 +105,7 @@ export const batchColumns = {
 export const isChangeable = batch => batch.pending > 0 && mayChange(batch.part ? { client: batch.part } : batch);
 
 /** The client whose jobs an action on this batch selects; empty if it is shared. @param {Batch} batch */
-export const clientOf = ({ part, owners }) => part || (owners?.length === 1 ? owners[0] : "");
+export const clientOf = ({ part, owners }) => part || (owners.length === 1 ? owners[0] : "");
 
 /** Whether the action would change any of its jobs. @param {Action} action @param {{ pending: number, paused?: number }} batch */
 export const applies = (action, { pending, paused = 0 }) =>
@@ -172,7 +165,7 @@ export const makeBatchRow = ({ name, part }) => {
     bar.value = progressOf(batch);
     setText(count, completedOf(batch));
     setText(time, timeOf(batch));
-    time.title = badge.title = isolatePlain(describeSenders(batch.senders ?? []));
+    time.title = badge.title = isolatePlain(describeSenders(batch.senders));
     pause.hidden = !isChangeable(batch);
     cancel.hidden = !isOffered("cancel", batch);
     setText(pause, isPaused(batch) ? "Resume" : "Pause");

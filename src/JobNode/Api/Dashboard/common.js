@@ -8,11 +8,11 @@ import { isolate, isolatePlain, withoutControls } from "./bidi.js";
  * @property {"pending" | "running" | "completed" | "pulled" | "cancelled"} state
  * @property {number} iterations
  * @property {number} iterationsDone
- * @property {string} [hash] see `hashOf` in functions.js
+ * @property {string} hash
  * @property {number} progress 0 to 1
  * @property {number | null} etaSeconds estimated time to completion
- * @property {number | null} [startsInSeconds] older nodes omit this and `paused`
- * @property {boolean} [paused]
+ * @property {number | null} startsInSeconds
+ * @property {boolean} paused
  * @property {number} priority
  * @property {string} enqueuedAt
  * @property {string | null} completedAt

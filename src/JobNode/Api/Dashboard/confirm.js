@@ -109,7 +109,7 @@ const dryRun = async (action, filter) => {
   if (others.checked && !filter.client) query.set("allClients", "true");
   const response = await exchange("POST", `jobs/${action}?${query}&dryRun=true`, preferOwn);
   const { jobs, detail, dryRunId } = JSON.parse(response.text);
-  if (dryRunId) query.set("dryRunId", dryRunId); // older nodes return none
+  if (dryRunId) query.set("dryRunId", dryRunId);
   return { filter, path: `jobs/${action}?${query}`, jobs, detail, isOwnOnly: response.headers.has("Preference-Applied") };
 };
 
@@ -148,8 +148,7 @@ export const confirmBulk = (action, filters, remark = "") => {
       if (!(error instanceof ApiError)) throw error;
       if (current !== generation) return;
       showMessage();
-      setText(byId("confirm-error"), error.status === 405 || error.type === "/problems/path-unknown"
-        ? "A node runs an older version that does not support this. Try again after upgrading all nodes." : error.message);
+      setText(byId("confirm-error"), error.message);
     }
   };
 

@@ -7,8 +7,5 @@ export const hashNames = options.map(option => option.value);
 
 export const defaultHash = options.find(option => option.defaultSelected)?.value ?? "";
 
-/** A job's function. Nodes before 0.13 know only the default, and do not name it. @param {{ hash?: string }} job */
-export const hashOf = job => job.hash ?? defaultHash;
-
-/** Such as "SHA-256"; just the name if only a newer node has the function. @param {{ hash?: string }} job */
-export const hashTitleOf = job => options.find(option => option.value === hashOf(job))?.text ?? hashOf(job);
+/** Such as "SHA-256"; just the name if only a newer node has the function. @param {{ hash: string }} job */
+export const hashTitleOf = job => options.find(option => option.value === job.hash)?.text ?? job.hash;

@@ -50,7 +50,7 @@ const showHistory = async id => {
   try {
     steps = JSON.parse(await request("GET", `jobs/${encodeURIComponent(id)}/history`));
   } catch (error) {
-    // Older nodes lack this endpoint.
+    // The job is shown without its history.
     if (!(error instanceof ApiError)) throw error;
   }
   if (route().id !== id) return;

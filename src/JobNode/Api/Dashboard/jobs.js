@@ -173,7 +173,7 @@ export const refresh = async () => {
     showSelection(jobs, shownBatches);
     showClients(now, [...jobs, ...batches], batch);
     if (isBatchPage) showBatch(now, batch, expired);
-    byId("jobs").classList.toggle("one-client", isBatchPage && (now.client !== "" || (batch?.owners?.length ?? 0) < 2));
+    byId("jobs").classList.toggle("one-client", isBatchPage && (now.client !== "" || (batch?.owners.length ?? 0) < 2));
     showIncomplete(byId("incomplete"), shownBatches);
     showFoundBatches(now, isBatchList ? [] : found);
     showChanges(now, jobs, hasMore, batch);

@@ -1,5 +1,5 @@
 // Paginated reads of job lists.
-import { ApiError, request } from "./api.js";
+import { request } from "./api.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -12,18 +12,6 @@ export const statesOf = {
   paused: ["paused"], completed: ["completed"], pulled: ["pulled"], cancelled: ["cancelled"],
 };
 export const maxPageSize = 1000; // jobs per response
-
-/** @param {URLSearchParams} filter */
-const readPage = async filter => {
-  try {
-    return await request("GET", `jobs?${filter}`);
-  } catch (error) {
-    // During a rolling upgrade: a 0.7 leader does not support ordering across states.
-    if (!(error instanceof ApiError) || error.status !== 400) throw error;
-    filter.set("order", filter.get("order") === "first-sent" ? "oldest" : "newest");
-    return request("GET", `jobs?${filter}`);
-  }
-};
 
 /**
  * @param {List} list
@@ -42,7 +30,7 @@ export const readJobs = async ({ view = "all", sort, ...filters }, wanted, onPag
     do { // Each request scans only part of a large queue, so a page may be empty.
       if (jobs.size >= wanted) return { jobs: [...jobs.values()], hasMore: true };
       filter.set("limit", String(Math.min(wanted - jobs.size, maxPageSize)));
-      const text = await readPage(filter);
+      const text = await request("GET", `jobs?${filter}`);
       /** @type {{ jobs: Job[], nextCursor: string | null }} */
       const page = JSON.parse(text);
       for (const job of page.jobs) jobs.set(job.id, job);

@@ -1,6 +1,6 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
 import { announce, buttonsOf, byId, el, nameList, newKey, plural, save, setText, toast } from "./common.js";
-import { hashNames, hashOf } from "./functions.js";
+import { defaultHash, hashNames } from "./functions.js";
 import { ApiError, caller, request } from "./api.js";
 import { isShortened, sumLine } from "./names.js";
 import { maxPageSize, readJobs } from "./paging.js";
@@ -24,8 +24,8 @@ const pullOthers = byId("pull-others", HTMLInputElement);
 /** @type {List} */
 let list = {};
 
-/** Whose results a pull takes: the caller's own unless told otherwise. Empty for all, as on nodes up to 0.11. */
-const pullClient = () => pullOthers.checked || caller.ownJobsOnly === undefined ? "" : list.client || caller.name;
+/** Whose results a pull takes: the caller's own unless told otherwise. Empty for all. */
+const pullClient = () => pullOthers.checked ? "" : list.client || caller.name;
 
 const showPullScope = () => setText(byId("pull-whose"), `Pulls the results of ${pullClient() || "all clients"}.`);
 pullOthers.onchange = showPullScope;
@@ -43,7 +43,7 @@ export const openResults = wanted => {
   batchField.value = batch ?? "";
   byId("pull-section").hidden = Boolean(ids || search); // a pull cannot select by ID or name
   pullOthers.checked = false;
-  byId("pull-scope").hidden = !pullClient() || Boolean(client) || caller.ownJobsOnly === true;
+  byId("pull-scope").hidden = !pullClient() || Boolean(client) || caller.ownJobsOnly;
   showPullScope();
   dialog.showModal();
 };
@@ -110,26 +110,13 @@ const readList = async (wanted, onPage) => {
  * @returns {Promise<Listing>}
  */
 const readBatch = async ({ batch = "", client }, onPage) => {
-  const whose = client ? { client } : undefined;
-  const read = async (/** @type {string} */ route) => {
-    const query = new URLSearchParams({ batch, ...whose, limit: String(maxPageSize) }), jobs = [];
-    while (true) {
-      const { jobs: more, nextCursor, expired, senders } = parse(await request("GET", `${route}?${query}`));
-      jobs.push(...more);
-      const hasMore = Boolean(nextCursor);
-      if (!onPage(jobs.length) || !hasMore || jobs.length >= maxJobs) return { jobs, hasMore, expired, senders };
-      query.set("cursor", nextCursor);
-    }
-  };
-  try {
-    return await read("results");
-  } catch (error) {
-    if (!(error instanceof ApiError) || !error.isOutdated) throw error;
-    // Before 0.14. The total is read first, so that jobs that arrive meanwhile do not count as expired.
-    /** @type {{ name: string, total?: number }[]} */
-    const batches = JSON.parse(await request("GET", `batches?${new URLSearchParams(whose)}`));
-    const total = batches.find(each => each.name === batch)?.total ?? 0, listing = await read("jobs");
-    return { ...listing, expired: listing.hasMore ? 0 : Math.max(0, total - listing.jobs.length) };
+  const query = new URLSearchParams({ batch, ...client && { client }, limit: String(maxPageSize) }), jobs = [];
+  while (true) {
+    const { jobs: more, nextCursor, expired, senders } = parse(await request("GET", `results?${query}`));
+    jobs.push(...more);
+    const hasMore = Boolean(nextCursor);
+    if (!onPage(jobs.length) || !hasMore || jobs.length >= maxJobs) return { jobs, hasMore, expired, senders };
+    query.set("cursor", nextCursor);
   }
 };
 
@@ -155,7 +142,7 @@ const gapsOf = ({ jobs, expired = 0, senders = [] }) => {
 /** Warns of the names that a check of these results would fail on. @param {Job[]} jobs */
 const doubtsOf = jobs => {
   const named = jobs.filter(job => job.name && job.result), shortened = namesOf(named).filter(isShortened);
-  const ambiguous = [...Map.groupBy(named, job => `${hashOf(job)} ${job.name}`).values()]
+  const ambiguous = [...Map.groupBy(named, job => `${job.hash} ${job.name}`).values()]
     .filter(same => same.some(job => job.result !== same[0].result)).map(([first]) => first);
   return [
     ...nameList(`${plural(shortened.length, "name was", "names were")} shortened to 255 bytes`, shortened),
@@ -180,10 +167,11 @@ const saveList = async (wanted, choice, onProgress, isWanted = () => true) => {
       return isWanted();
     });
     if (!isWanted()) return { message: "", warnings: [] };
-    const { jobs, hasMore } = listing, first = jobs.find(job => job.result && hashNames.includes(hashOf(job)));
-    const type = choice === "sums" ? hashOf(first ?? {}) : choice, format = formats[type], isSums = hashNames.includes(type);
-    const saved = isSums ? jobs.filter(job => job.result && hashOf(job) === type) : jobs;
-    const gaps = isBatch ? gapsOf(listing) : [], others = jobs.filter(job => isSums && job.result && hashOf(job) !== type);
+    const { jobs, hasMore } = listing, first = jobs.find(job => job.result && hashNames.includes(job.hash));
+    const type = choice === "sums" ? first?.hash ?? defaultHash : choice;
+    const format = formats[type], isSums = hashNames.includes(type);
+    const saved = isSums ? jobs.filter(job => job.result && job.hash === type) : jobs;
+    const gaps = isBatch ? gapsOf(listing) : [], others = jobs.filter(job => isSums && job.result && job.hash !== type);
     const warnings = [
       ...gaps.length > 0 ? [el("b", {}, "The results are incomplete."), ...gaps] : [],
       ...nameList(`${plural(others.length, "result is", "results are")} of another function`, namesOf(others)),

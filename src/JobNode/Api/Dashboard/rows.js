@@ -1,7 +1,7 @@
 // Table rows for jobs, and the cells that batch rows share with them.
 import { mayChange, mayOnlyCancel, ownersOf } from "./api.js";
 import { bind, compact, copy, el, formatTime, setText } from "./common.js";
-import { defaultHash, hashOf, hashTitleOf } from "./functions.js";
+import { defaultHash, hashTitleOf } from "./functions.js";
 import { cancelJob } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
 import { hrefOf } from "./route.js";
@@ -57,7 +57,7 @@ export const makeRow = first => {
   const bar = el("progress", { max: 1, ariaLabel: "Progress" }), percent = el("span"), badge = el("span"), time = cell("time");
   const cancel = rowButton("Cancel", name ?? id), result = rowButton("Copy result", name ?? id);
   const digest = el("code");
-  const hash = hashOf(first) === defaultHash ? "" : el("small", { className: "soft hash" }, hashTitleOf(first));
+  const hash = first.hash === defaultHash ? "" : el("small", { className: "soft hash" }, hashTitleOf(first));
   return bind(el("tr", {},
     el("th", { scope: "row" }, linkTo(name, `#job/${id}`, id)),
     cell("batch", batch ? el("a", { href: hrefOf({ batch }), title: batch }, batch) : ""),

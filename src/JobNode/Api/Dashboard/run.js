@@ -1,7 +1,6 @@
 // A run: one attempt to give every chosen file a job. The node derives each job's key from the file's path and content, so
 // retries and repeated runs create only the jobs that are missing.
 import { ApiError, headers, request } from "./api.js";
-import { newKey } from "./common.js";
 import { hashTitleOf } from "./functions.js";
 import { escapePath, shorten } from "./names.js";
 
@@ -49,7 +48,7 @@ const base64Of = body => new Promise((resolve, reject) => {
 });
 
 export class Run {
-  /** Why files are uploaded instead of hashed here; empty if none is. @type {"" | "outdated" | "insecure" | "large"} */
+  /** Why files are uploaded instead of hashed here; empty if none is. @type {"" | "insecure" | "large"} */
   uploadReason = crypto.subtle ? "" : "insecure";
   /** The error that ended the run, or that is being retried. */
   error = "";
@@ -70,8 +69,6 @@ export class Run {
   }
 
   get isStopped() { return this.#stop.signal.aborted; }
-
-  get #isPlain() { return this.uploadReason === "outdated"; }
 
   /** Resolves when the run has ended and the cluster has been told how. */
   async send() {
@@ -104,7 +101,7 @@ export class Run {
 
   /** Tells the batch that more is coming. Typed text has no folder to resume from. */
   async #register() {
-    if (!this.fields.batch || this.#isPlain || this.items.every(item => item.body && !(item.body instanceof File))) return;
+    if (!this.fields.batch || this.items.every(item => item.body && !(item.body instanceof File))) return;
     await request("POST", this.#senderPath({ files: String(this.items.length), lease }));
     this.#isSender = true;
   }
@@ -117,12 +114,11 @@ export class Run {
   }
 
   /**
-   * Repeats a step after transient errors, or as plain uploads if a node is outdated. Any other error stops the run.
+   * Repeats a step after transient errors. Any other error stops the run.
    * @param {() => Promise<void>} step
    */
   async #retry(step) {
     for (let attempt = 1; !this.isStopped; attempt++) {
-      const wasPlain = this.#isPlain;
       try {
         await step();
         if (!this.isStopped) this.error = "";
@@ -130,10 +126,6 @@ export class Run {
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
         if (this.isStopped) return;
-        if (!wasPlain && error.isOutdated) {
-          this.uploadReason = "outdated";
-          continue;
-        }
         this.error = error.message;
         if (!error.isTransient || attempt === maxAttempts) this.stop();
         await Promise.race([delay(1000 * attempt), this.#stopped]);
@@ -160,7 +152,7 @@ export class Run {
     await Promise.all([submitting, large]);
   }
 
-  get #hashes() { return this.uploadReason === "" || this.uploadReason === "large"; }
+  get #hashes() { return this.uploadReason !== "insecure"; }
 
   /** @param {Item} item */
   #isLarge(item) { return sizeOf(item) > (this.#hashes ? Math.min(maxChunk.hashedBytes, maxHashedBytes) : maxLineBytes); }
@@ -185,7 +177,7 @@ export class Run {
 
   /** @param {Blob} body */
   async #digestOf(body) {
-    const digest = await crypto.subtle.digest(hashTitleOf(this.fields), await body.arrayBuffer());
+    const digest = await crypto.subtle.digest(hashTitleOf({ hash: this.fields.hash }), await body.arrayBuffer());
     return Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
   }
 
@@ -205,28 +197,18 @@ export class Run {
     return contents;
   }
 
-  /** The fields that identify a file. An outdated node derives no key, so retries need one. @param {Item} item */
+  /** The fields that identify a file. @param {Item} item */
   #identityOf(item) {
     const path = escapePath(item.path), name = shorten(path);
-    if (this.#isPlain) item.key ??= newKey();
     return { name, ...name !== path && !item.key && { path } };
   }
 
   /** @param {Record<string, string>} [extra] */
-  #query(extra) { return new URLSearchParams({ ...this.fields, ...!this.#isPlain && { source: this.source }, ...extra }); }
+  #query(extra) { return new URLSearchParams({ ...this.fields, source: this.source, ...extra }); }
 
-  /**
-   * Submits those of the files that still lack a job.
-   * @param {Map<Item, Content>} contents
-   * @returns {Promise<void>}
-   */
+  /** Submits those of the files that still lack a job. @param {Map<Item, Content>} contents */
   async #submit(contents) {
     const items = [...contents.keys()].filter(item => !item.outcome && !item.problem);
-    if (this.#isPlain && items.some(item => contents.get(item)?.digest)) {
-      // They were hashed before a node turned out to be outdated.
-      for (const item of items.filter(each => this.#isLarge(each))) await this.#upload(item);
-      return this.#submit(await this.#read(items.filter(item => !this.#isLarge(item))));
-    }
     if (items.length === 0) return;
     const lines = items.map(item =>
       JSON.stringify({ ...this.#identityOf(item), idempotencyKey: item.key, ...contents.get(item) }));

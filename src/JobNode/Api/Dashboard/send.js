@@ -3,7 +3,7 @@ import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
 import { byId, newKey, plural, setText } from "./common.js";
 import { about } from "./estimate.js";
-import { defaultHash, hashOf } from "./functions.js";
+import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";
 import { readToken } from "./token.js";
@@ -121,7 +121,7 @@ onChosen((items, name) => {
 
 /** @param {Job} job */
 export const sendAgain = job => {
-  prefill({ iterations: String(job.iterations), hash: hashOf(job), priority: String(job.priority), batch: job.batch ?? "" });
+  prefill({ iterations: String(job.iterations), hash: job.hash, priority: String(job.priority), batch: job.batch ?? "" });
   isAgain = true;
   open(`The cluster does not keep files: choose ${job.name ?? "it"} again.`);
 };
@@ -146,9 +146,8 @@ form.onsubmit = async event => {
   const items = text === "" ? sortByBytes(chosen, file => file.path) : [{ path: name, body: new Blob([text]) }];
   if (isAgain || text !== "") for (const item of items) item.key = newKey();
   const fields = {
-    iterations: count, priority: priority.value, batch: batch.value.trim().normalize(),
+    iterations: count, hash: hash.value, priority: priority.value, batch: batch.value.trim().normalize(),
     ...proof.checked && { proof: "true" },
-    ...hash.value !== defaultHash && { hash: hash.value }, // nodes before 0.13 reject the parameter
   };
   upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]));
   localStorage.setItem(hasSentKey, "1");

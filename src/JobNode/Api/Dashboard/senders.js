@@ -6,7 +6,7 @@ import { howToResume, settingsOfInterrupted } from "./upload.js";
 
 /**
  * @typedef {{ client: string | null, source: string, files: number, stopped: boolean }} Sender `files` is 0 if unknown
- * @typedef {{ name: string, senders?: Sender[] }} Batch nodes before 0.14 omit `senders`
+ * @typedef {{ name: string, senders: Sender[] }} Batch
  */
 
 const maxDescribed = 3;
@@ -14,13 +14,13 @@ const maxDescribed = 3;
 export const howToFinish = "To finish, drop the same folder again with the same settings, or repeat the command.";
 
 /** @param {Batch} batch */
-export const stoppedOf = batch => batch.senders?.filter(sender => sender.stopped) ?? [];
+export const stoppedOf = batch => batch.senders.filter(sender => sender.stopped);
 
 /** @param {Batch} batch */
-export const isSending = batch => batch.senders?.some(sender => !sender.stopped) === true;
+export const isSending = batch => batch.senders.some(sender => !sender.stopped);
 
 /** How many files its senders said that they have, those sent included. @param {Batch} batch */
-export const announcedOf = batch => batch.senders?.reduce((sum, sender) => sum + sender.files, 0) ?? 0;
+export const announcedOf = batch => batch.senders.reduce((sum, sender) => sum + sender.files, 0);
 
 /** Such as "ana stopped sending photos (25 files)". @param {Sender[]} senders */
 export const describeSenders = senders => [

@@ -13,7 +13,6 @@ const uploadNotes = {
   "": "",
   insecure: "Files are uploaded, because the browser can hash them only on a page from HTTPS or localhost.",
   large: "Files that do not fit in the browser's memory are uploaded. The jobnode command hashes any size locally.",
-  outdated: "Files are uploaded, because not all nodes are upgraded. Until they are, sending a file twice creates two jobs.",
 };
 
 /** @type {Set<Run>} */
@@ -49,10 +48,10 @@ const outcomeOf = items => {
 };
 
 /** What the user must know about a run that has ended. @param {Run} run @param {boolean} isComplete */
-const notesOf = ({ items, fields, uploadReason }, isComplete) => {
+const notesOf = ({ items, fields }, isComplete) => {
   const failed = items.filter(item => item.problem);
   const shortened = items.filter(item => item.outcome).map(item => shorten(escapePath(item.path))).filter(isShortened);
-  const canResume = !isComplete && !fields.batch && uploadReason !== "outdated" && items.every(item => !item.key);
+  const canResume = !isComplete && !fields.batch && items.every(item => !item.key);
   return [
     ...nameList(`${plural(failed.length, "file")} could not be sent`,
       [...new Set(failed.map(item => `${item.path}: ${item.problem}`))]),

@@ -1,6 +1,6 @@
 // Verifies a result in the browser, without trusting the cluster. With a proof, the pieces are checked on all cores.
 import { byId, setText } from "./common.js";
-import { hashOf, hashTitleOf } from "./functions.js";
+import { hashTitleOf } from "./functions.js";
 import { ApiError, request } from "./api.js";
 import { timeLeft } from "./estimate.js";
 
@@ -78,7 +78,7 @@ const readProof = async job => {
  * @returns {Promise<"correct" | "differs" | [Point, Point]>} or the ends of a wrong piece, if the proof starts with this file
  */
 const check = async (job, file, onProgress) => {
-  const proof = await readProof(job), first = newWorker(), hash = hashOf(job);
+  const proof = await readProof(job), first = newWorker(), { hash } = job;
   const digest = await compute(first, { hash, file }, onProgress);
   if (proof.length > 0 && proof[0].digest !== digest) return "differs";
   const points = proof.length > 0 ? proof : [{ position: 1, digest }, { position: job.iterations, digest: job.result ?? "" }];

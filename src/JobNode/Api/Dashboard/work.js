@@ -42,7 +42,7 @@ const ofBatch = batch => ({
 
 /** @param {Job} job @returns {Work} */
 const ofJob = job => ({
-  key: job.id, name: job.name ?? job.id, isOpen: isOpen(job), isPaused: job.paused === true, etaSeconds: job.etaSeconds,
+  key: job.id, name: job.name ?? job.id, isOpen: isOpen(job), isPaused: job.paused, etaSeconds: job.etaSeconds,
   outcome: job.result ? "Completed" : "", job,
 });
 
