@@ -4,8 +4,7 @@ export interface Result {
   id: string;
   /** 128 hexadecimal digits for sha512, 64 for sha256. */
   result: string;
-  /** Absent before version 0.13, which means sha512. */
-  hash?: Hash;
+  hash: Hash;
   iterations: number;
   completedAt: string;
   name: string | null;
@@ -14,7 +13,7 @@ export interface Result {
 }
 
 /** A result as `batchResults` lists it. */
-export type BatchResult = Required<Pick<Result, "id" | "name" | "result" | "iterations" | "hash">>;
+export type BatchResult = Pick<Result, "id" | "name" | "result" | "iterations" | "hash">;
 
 /** Returns the line that sha512sum or sha256sum would print, with its newline. Bytes, as file names need not be text. */
 export function sumLine(result: Pick<Result, "id" | "name" | "result">): Uint8Array;
@@ -24,14 +23,13 @@ export interface Job {
   state: "pending" | "running" | "completed" | "pulled" | "cancelled";
   iterations: number;
   iterationsDone: number;
-  /** Absent before version 0.13, which means sha512. */
-  hash?: Hash;
+  hash: Hash;
   /** From 0 to 1. */
   progress: number;
   /** Estimated time to completion. */
   etaSeconds: number | null;
-  /** Estimated time until the job starts; null unless it is waiting. Absent before version 0.7. */
-  startsInSeconds?: number | null;
+  /** Estimated time until the job starts; null unless it is waiting. */
+  startsInSeconds: number | null;
   priority: number;
   enqueuedAt: string;
   completedAt: string | null;

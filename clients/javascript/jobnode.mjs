@@ -100,14 +100,14 @@ const TLS_HINTS = [
 /** A request selects at most this many jobs by ID. */
 const MAX_IDS = 100;
 
+/** The versions that this client does not support: those before 0.14. */
+const OUTDATED = /^0\.(\d|1[0-3])\./;
+
 /** A number above 2^53 is printed with its last digits rounded, which is another count. @param {number | string} number */
 const exact = number => Number.isInteger(number) && !Number.isSafeInteger(number) ? `${BigInt(number)}` : number;
 
-/** The default function is left out, because nodes before 0.13 reject the parameter. */
-const settingsOf = (iterations, { batch, priority = 0, proof, hash }) => ({
-  iterations: exact(iterations), batch: batch ?? "", priority, ...proof && { proof },
-  ...(hash ?? "sha512") !== "sha512" && { hash },
-});
+const settingsOf = (iterations, { batch, priority = 0, proof, hash }) =>
+  ({ iterations: exact(iterations), batch: batch ?? "", priority, hash: hash ?? "sha512", ...proof && { proof } });
 
 const JOB_SETTINGS = ["batch", "priority", "proof", "hash"];
 const OWNER_FILTERS = ["client", "allClients"];
@@ -174,15 +174,6 @@ function queryOf(method, options, known) {
 function sourceOf(options) {
   const { batch = "", client } = options;
   return Object.hasOwn(options, "client") ? { batch, client: required("client", client) } : { batch };
-}
-
-/** Nodes before 0.12 report no state, owners or total. @returns {import("./jobnode.mjs").Batch} */
-function toBatch(found) {
-  const { pending, completed, pulled, cancelled, paused = 0, expired = 0, client } = found;
-  const total = pending + completed + pulled + cancelled + expired;
-  const state = pending > 0 ? (paused === pending ? "paused" : "running") : cancelled === total ? "cancelled" : "done";
-  const owners = found.owners ?? (client ? [client] : []);
-  return { ...found, paused, expired, total, state: found.state ?? state, owners, senders: found.senders ?? [] };
 }
 
 /** @param {number} number @param {string} noun */
@@ -495,8 +486,7 @@ async function withBody(data, use, slots) {
 }
 
 /**
- * Undefined for a function that is not computed here. Its data is uploaded, and the node validates the name. The digest then only
- * identifies a file.
+ * Undefined for a function that is not computed here. Its data is uploaded, and the node validates the name.
  * @param {string} [hash]
  */
 const bitsOf = hash => /^\s*sha-?(256|384|512)\s*$/i.exec(hash || "sha512")?.[1];
@@ -771,36 +761,13 @@ class Submission {
     const jobs = this.#chunk;
     [this.#chunk, this.#chunkBytes] = [[], 0];
     for (const run of runsOf(jobs, job => Boolean(job.digest))) {
-      if (run[0].digest && bitsOf(this.#settings.hash) && await this.#sendDigests(run)) continue;
-      if (!run[0].digest && !isNode) this.#connection.warnOfUploads("this browser cannot hash all of the data");
-      await this.#sendData(run);
+      if (!run[0].digest && !isNode) this.#connection.warnOfUploads();
+      await (run[0].digest && bitsOf(this.#settings.hash) ? this.#sendLines(run, false) : this.#sendData(run));
     }
     this.#flushAt = performance.now() + 1000;
   }
 
-  /** Returns false if the cluster is too old for that. It is asked again after a minute, as it may be upgraded. */
-  async #sendDigests(jobs) {
-    if (performance.now() < this.#connection.noDigestsUntil) return false;
-    try {
-      await this.#sendLines(jobs, false);
-      return true;
-    } catch (error) {
-      const isUnknown = error.kind === "parameter-invalid" && /"(digest|source)"/.test(error.message);
-      if (!isUnknown && !(this.#source && error.kind === "node-outdated")) throw error;
-    }
-    this.#connection.warnOfUploads("the cluster has a node older than 0.14");
-    this.#connection.noDigestsUntil = performance.now() + 60000;
-    return false;
-  }
-
   async #sendData(jobs) {
-    if (this.#source) {
-      // Older nodes do not derive keys.
-      const scope = [(await this.#connection.call("GET", "/caller", {})).name, this.#settings];
-      for (const job of jobs) {
-        job.key = `file-${await digestOf(utf8(JSON.stringify([...scope, job.path, job.digest])), "sha256")}`;
-      }
-    }
     for (const run of runsOf(jobs, job => Boolean(job.content))) {
       if (run[0].content) await this.#sendLines(run, true);
       else for (const job of run) await this.#upload(job);
@@ -809,7 +776,7 @@ class Submission {
 
   async #upload(job) {
     let data = job.content ?? job.data, key = job.key;
-    if (key.includes("\0")) {
+    if (key?.includes("\0")) {
       // A header cannot hold this key, but a form can. Only small jobs have such keys.
       data = new FormData();
       data.set("idempotencyKey", key);
@@ -817,7 +784,7 @@ class Submission {
       key = undefined;
     }
     const put = async body => {
-      const query = { ...this.#settings, name: job.name };
+      const query = { ...this.#settings, name: job.name, ...this.#source && { source: this.#source, path: job.path } };
       this.ids[job.index] = (await this.#connection.call("PUT", "/enqueue", query, { key, ...body })).id;
     };
     await (job.body ? put(job.body) : withBody(data, put).catch(error => this.#fail(job, error)));
@@ -864,7 +831,7 @@ async function isRereadable(data) {
   return data instanceof Blob || typeof data === "string" || ArrayBuffer.isView(data);
 }
 
-/** Tells the cluster that a batch has more to come. Does nothing without a batch, or if the cluster has an older node. */
+/** Tells the cluster that a batch has more to come. Does nothing without a batch. */
 class SenderLease {
   #connection;
   #query;
@@ -881,12 +848,7 @@ class SenderLease {
   /** `mayBlock` says that the program may keep the event loop busy, as a generator does while it computes the next job. */
   async start(files, mayBlock) {
     if (!this.#query.batch) return;
-    try {
-      await this.#send("POST", { lease: "10s", ...files && { files } });
-    } catch (error) {
-      if (["path-unknown", "node-outdated"].includes(error.kind)) return;
-      throw error;
-    }
+    await this.#send("POST", { lease: "10s", ...files && { files } });
     this.#isRegistered = true;
     this.#timer = setInterval(() => { this.#heartbeat = this.#trySend("PUT", { lease: "10s" }); }, 2500);
     this.#timer.unref?.();
@@ -939,6 +901,9 @@ export class Cluster {
   #fetch = (url, options) => fetch(url, options);
   #retryTimeoutMs;
   #discoverAt = 0;
+  /** The discovery in progress. @type {Promise<void> | undefined} */
+  #discovery;
+  #isSupported = false;
   #hasWarned = false;
   /** Failed pulls that may have removed results. @type {{ batch: string, client?: string, key: string }[]} */
   #unresolvedPulls = [];
@@ -949,11 +914,10 @@ export class Cluster {
   #connection = {
     call: (...request) => this.#call(...request),
     getTarget: () => ({ nodes: this.#nodes, headers: [...this.#headers], ca: this.#ca }),
-    /** After an older node has rejected digests, data is uploaded until this time. */
-    noDigestsUntil: 0,
-    warnOfUploads: reason => {
-      if (!this.#hasWarnedOfUploads) warn(`${reason}, so the data is uploaded instead of its digests.`);
+    warnOfUploads: () => {
+      if (this.#hasWarnedOfUploads) return;
       this.#hasWarnedOfUploads = true;
+      warn("this browser cannot hash all of the data, so the data is uploaded instead of its digests.");
     },
   };
 
@@ -1242,7 +1206,7 @@ export class Cluster {
    */
   async batches(owner = {}) {
     const query = queryOf("batches", owner, OWNER_FILTERS);
-    return (await this.#call("GET", "/batches", query, { ownJobs: !owner.allClients })).map(toBatch);
+    return this.#call("GET", "/batches", query, { ownJobs: !owner.allClients });
   }
 
   /**
@@ -1287,9 +1251,13 @@ export class Cluster {
    */
   async batchResults(name, options = {}) {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
-    const { jobs, expired, senders } = await this.#listResults(required("name", name), query, scopeOf(options));
+    const pages = [];
+    for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scopeOf(options))) {
+      pages.push(page);
+    }
+    const jobs = pages.flatMap(page => page.jobs), { expired, senders } = pages.at(-1);
     const results = jobs.filter(job => job.result)
-      .map(({ id, name, result, iterations, hash = "sha512" }) => ({ id, name, result, iterations, hash }));
+      .map(({ id, name, result, iterations, hash }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
     const missing = jobs.filter(job => !job.result);
     const gaps = senders.map(describeSender);
@@ -1305,24 +1273,6 @@ export class Cluster {
     return results;
   }
 
-  /** Returns a batch's listed jobs, the number of those that are no longer retained, and its senders. */
-  async #listResults(batch, query, scope) {
-    const list = async (path, more) => {
-      const pages = [];
-      for await (const page of this.#pages(path, { batch, ...query, ...more }, scope)) pages.push(page);
-      return { ...pages.at(-1), jobs: pages.flatMap(page => page.jobs) };
-    };
-    try {
-      return await list("/results", {});
-    } catch (error) {
-      if (error.kind !== "path-unknown") throw error;
-    }
-    // Nodes before 0.14 lack that route.
-    const { jobs } = await list("/jobs", { limit: 1000, order: "first-sent" });
-    const { total, senders } = await this.#batch(batch, query, scope);
-    return { jobs, expired: total - jobs.length, senders };
-  }
-
   /**
    * Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's.
    * @param {string} batch
@@ -1333,19 +1283,13 @@ export class Cluster {
 
   /** @param {string} name @param {Record<string, string>} query @param {Scope} scope */
   async #batch(name, query, scope, limit = Infinity) {
-    // Nodes before 0.12 can only list batches, and a URL path cannot hold "." or "..".
+    // A URL path cannot hold these two names.
     if (![".", ".."].includes(required("name", name))) {
-      try {
-        return toBatch(await this.#read(`/batches/${encodeURIComponent(name)}`, query, scope, limit));
-      } catch (error) {
-        if (error.status !== 405) throw error;
-      }
+      return this.#read(`/batches/${encodeURIComponent(name)}`, query, scope, limit);
     }
-    // Those nodes would reject a client that the caller did not name.
-    const all = await this.#read("/batches", query, scope.isOwn ? {} : scope, limit);
-    const found = all.find(batch => batch.name.normalize() === `${name}`.normalize());
+    const found = (await this.#read("/batches", query, scope, limit)).find(batch => batch.name === name);
     if (!found) throw new Refused(404, "batch-unknown", `There is no batch ${name}.`);
-    return toBatch(found);
+    return found;
   }
 
   /** Cancels an unfinished job. */
@@ -1418,15 +1362,8 @@ export class Cluster {
   }
 
   /** @param {string} path @param {Record<string, string>} query @param {boolean} [allClients] */
-  async #sendChange(path, query, allClients) {
-    const post = more => this.#call("POST", path, { ...query, ...more }, { key: newKey(), ownJobs: true });
-    try {
-      // Nodes before 0.12 would ignore the Prefer header and change everybody's jobs, but they reject this parameter.
-      return await post({ allClients: allClients ?? false });
-    } catch (error) {
-      if (error.kind !== "parameter-invalid" || !error.message.includes("allClients")) throw error;
-      return post(allClients === true || query.client ? {} : { client: await this.clientName() });
-    }
+  #sendChange(path, query, allClients) {
+    return this.#call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs: true });
   }
 
   /** Returns the name by which the cluster knows this caller: its token's name, or else its address. */
@@ -1447,6 +1384,15 @@ export class Cluster {
     return found;
   }
 
+  /** Learns the nodes' addresses, and throws Refused if one of them is too old. @param {number} [limit] */
+  async #discover(limit) {
+    const old = (await this.#status(limit)).nodes.find(node => node.alive && OUTDATED.test(node.version));
+    this.#isSupported = !old;
+    if (!old) return;
+    throw new Refused(501, "node-outdated", `${old.apiAddress ?? old.address} runs jobnode ${old.version}, and this library `
+      + "needs 0.14 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first.");
+  }
+
   /**
    * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
    * successful response; a Refused that it returns is handled like an error response.
@@ -1454,10 +1400,12 @@ export class Cluster {
   async #call(method, path, query, settings = {}) {
     const { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, onSuccess, ...body } = settings;
     await (this.#configured ??= this.#configure());
-    if (performance.now() >= this.#discoverAt) {
+    if (path !== "/status" && (!this.#isSupported || performance.now() >= this.#discoverAt)) {
       // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
       this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
-      await this.#status(limit);
+      // Concurrent requests share one discovery, unless they have a deadline of their own.
+      if (limit < Infinity) await this.#discover(limit);
+      else await (this.#discovery ??= this.#discover().finally(() => { this.#discovery = undefined; }));
     }
     const headers = new Headers(this.#headers);
     headers.set("Accept", "application/json");
@@ -1509,10 +1457,7 @@ export class Cluster {
   }
 }
 
-/**
- * The results leased by one `results` loop. While the loop processes one, a timer renews the lease on all that remain. Clusters
- * with older nodes do not support leases; there, a pull removes results permanently.
- */
+/** The results leased by one `results` loop. While the loop processes one, a timer renews the lease on all that remain. */
 class LeasedResults {
   #cluster;
   #source;
@@ -1521,7 +1466,6 @@ class LeasedResults {
   #timer;
   #renewer;
   #connection;
-  #noLeasesUntil = 0;
   #finished = [];
   #acknowledgedAt = performance.now();
   #pulledAt = performance.now();
@@ -1559,7 +1503,7 @@ class LeasedResults {
 
   async finish(result) {
     if (this.#ready.length === 0) this.#hold(undefined);
-    if (result.deliveries) this.#finished.push(result.id);
+    this.#finished.push(result.id);
     if (performance.now() > this.#acknowledgedAt + 1000) await this.#acknowledge();
   }
 
@@ -1608,44 +1552,22 @@ class LeasedResults {
   }
 
   async #acknowledge() {
-    const ids = this.#finished;
-    this.#finished = [];
-    try {
-      if (ids.length > 0) await this.#cluster.ack(ids);
-    } catch (error) {
-      this.#suspendLeases(error);
-      warn(`${count(ids.length, "finished result")} may be delivered again. ${error.message}`);
-    }
+    await this.#cluster.ack(this.#finished.splice(0));
     this.#acknowledgedAt = performance.now();
   }
 
   async #pull(count, wait) {
     const key = await newPullKey();
-    let found = [];
-    if (performance.now() < this.#noLeasesUntil) {
-      found = await this.#cluster.pull(Math.min(count, 1000), this.#source);
-    } else {
-      // Prefetch about one second of work, so that slow work is spread across consumers.
-      const speed = 1000 * this.#started.size / Math.max(1, performance.now() - this.#pulledAt);
-      this.#top = Math.min(count, 1000, Math.max(1, Math.floor(speed)));
-      try {
-        found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, wait, key });
-      } catch (error) {
-        this.#suspendLeases(error);
-      }
-    }
+    // Prefetch about one second of work, so that slow work is spread across consumers.
+    const speed = 1000 * this.#started.size / Math.max(1, performance.now() - this.#pulledAt);
+    this.#top = Math.min(count, 1000, Math.max(1, Math.floor(speed)));
+    const found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, wait, key });
     this.#started = new Set();
     this.#ready = found;
-    if (found[0]?.deliveries && this.#renewer === undefined) this.#renewer = await startRenewer();
-    this.#hold(found[0]?.deliveries ? key : undefined);
+    if (found.length > 0 && this.#renewer === undefined) this.#renewer = await startRenewer();
+    this.#hold(found.length > 0 ? key : undefined);
     this.#pulledAt = performance.now();
     if (found.length === 0) await sleep(200);
-  }
-
-  /** Disables leases for a minute if the error comes from an older node, which may soon be upgraded. Otherwise rethrows. */
-  #suspendLeases(error) {
-    if (!["node-outdated", "parameter-invalid", "path-unknown"].includes(error.kind)) throw error;
-    this.#noLeasesUntil = performance.now() + 60000;
   }
 
   async #renew() {

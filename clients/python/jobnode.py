@@ -33,7 +33,6 @@ import ssl
 import tempfile
 import threading
 import time
-import unicodedata
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -69,8 +68,10 @@ _NEEDS_ESCAPE = re.compile(r"[\x00-\x1f\x7f-\x9f\udc80-\udcff␛]")
 # A request selects at most this many jobs by ID.
 _MAX_IDS = 100
 
-# Nodes before 0.13 know only this function. They reject the parameter that names it, and omit it from their responses.
 _DEFAULT_HASH = "sha512"
+
+# The versions that this client does not support: those before 0.14.
+_OUTDATED = re.compile(r"0\.(\d|1[0-3])\.")
 
 # The default of a filter. It is not None, so that client=os.environ.get("UNSET") is an error rather than "everybody".
 _UNSET: Any = ...
@@ -228,16 +229,13 @@ class _Scope:
         self._client = _to_query(client=client)
         self._is_own: bool | None = False if all_clients or self._client else None
 
-    def get(self, path: str, query: dict[str, str], limit: float = math.inf, is_last_resort: bool = False) -> Any:
-        """`is_last_resort` means that the node may be older than 0.12, and reject a client that the caller did not name."""
+    def get(self, path: str, query: dict[str, str], limit: float = math.inf) -> Any:
         def parse(response: Any) -> Any:
             found = json.load(response)
             if self._is_own is None:
                 self._is_own = "Preference-Applied" in response.headers
             return found
 
-        if self._is_own and is_last_resort:
-            return self._cluster._call("GET", path, query, limit=limit, own_jobs=True)
         if self._is_own and not self._client:
             self._client = {"client": self._cluster._call("GET", "/caller", {}, limit=limit)["name"]}
         query = {**query, **self._client}
@@ -284,18 +282,16 @@ class Cluster:
         _opener(self._ca, True)
         self._retry_timeout = retry_timeout
         self._ask_for_others_at = 0.0
+        self._is_supported = False
         self._has_warned = False
         # Keys of failed pulls that may have removed results, by process ID, batch and client.
         self._unresolved_pulls: dict[tuple[int, str, str | None], list[str]] = {}
         # Sources of failed `enqueue_many` calls without a key, by process ID and batch.
         self._stopped_sources: dict[tuple[int, str | None], list[str]] = {}
-        # After an older node has rejected digests, data is uploaded until this time. Zero if that has never happened.
-        self._no_digests_until = 0.0
 
     def __getstate__(self) -> dict[str, Any]:
         """Drops per-process state when pickling: monotonic time is not comparable across machines."""
-        times = {"_ask_for_others_at": 0.0, "_no_digests_until": 0.0}
-        return {**vars(self), **times, "_unresolved_pulls": {}, "_stopped_sources": {}}
+        return {**vars(self), "_ask_for_others_at": 0.0, "_unresolved_pulls": {}, "_stopped_sources": {}}
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
@@ -542,11 +538,12 @@ class Cluster:
         Raises IncompleteBatch if anything is missing. Otherwise, `pull` also takes the results out of the queue. Logs a warning
         if a name has different results, or was shortened.
         """
-        jobs, expired, senders = self._list_results(name, _Scope(self, client, all_clients))
+        pages = list(self._pages("/results", _to_query(batch=name), _Scope(self, client, all_clients)))
+        jobs, expired = [job for page in pages for job in page["jobs"]], pages[-1]["expired"]
         results = [_to_result(job) for job in jobs if job["result"]]
         _warn_of_names(results)
         missing = [job for job in jobs if not job["result"]]
-        gaps = [_describe_sender(sender) for sender in senders]
+        gaps = [_describe_sender(sender) for sender in _to_senders(pages[-1])]
         for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
             if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
                 gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
@@ -606,21 +603,6 @@ class Cluster:
             response = self._call("PUT", "/enqueue", query, body, key, media_type=media_type)
         return str(response["id"])
 
-    def _list_results(self, name: str, scope: _Scope) -> tuple[list[Any], int, tuple[Sender, ...]]:
-        """Returns a batch's listed jobs, the number of those that are no longer retained, and its senders."""
-        query = _to_query(batch=name)
-        try:
-            pages = list(self._pages("/results", query, scope))
-            return [job for page in pages for job in page["jobs"]], pages[-1]["expired"], _to_senders(pages[-1])
-        except Refused as rejection:
-            if rejection.kind != "path-unknown":
-                raise
-        # Nodes before 0.14 lack that route.
-        pages = list(self._pages("/jobs", {**query, "limit": "1000", "order": "first-sent"}, scope))
-        jobs = [job for page in pages for job in page["jobs"]]
-        batch = self._batch(name, scope, math.inf)
-        return jobs, max(0, batch.total - len(jobs)), batch.senders
-
     def _pages(self, path: str, query: dict[str, str], scope: _Scope) -> Iterator[Any]:
         page = scope.get(path, query)
         yield page
@@ -629,16 +611,11 @@ class Cluster:
             yield page
 
     def _batch(self, name: str, scope: _Scope, limit: float) -> Batch:
-        get = functools.partial(scope.get, query={}, limit=limit)
-        # Nodes before 0.12 can only list batches, and a URL path cannot hold "." or "..".
+        # A URL path cannot hold these two names.
         if _require("name", name) not in (".", ".."):
-            try:
-                return _to_batch(get(f"/batches/{urllib.parse.quote(name, safe='')}"))
-            except Refused as rejection:
-                if rejection.status != 405:
-                    raise
-        for found in get("/batches", is_last_resort=True):
-            if found["name"] in (name, unicodedata.normalize("NFC", name)):
+            return _to_batch(scope.get(f"/batches/{urllib.parse.quote(name, safe='')}", {}, limit))
+        for found in scope.get("/batches", {}, limit):
+            if found["name"] == name:
                 return _to_batch(found)
         raise Refused(404, "batch-unknown", f"There is no batch {name}.")
 
@@ -668,16 +645,8 @@ class Cluster:
             " ".join(change.dry_run_id for change in changes if change.dry_run_id) or None)
 
     def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
-        def send(more: dict[str, str]) -> Any:
-            return self._call("POST", f"/jobs/{action}", {**query, **more}, io.BytesIO(), str(uuid.uuid4()), own_jobs=True)
-
-        try:
-            # Nodes before 0.12 would ignore the Prefer header and change everybody's jobs, but they reject this parameter.
-            found = send({"allClients": "true" if all_clients else "false"})
-        except Refused as rejection:
-            if rejection.kind != "parameter-invalid" or "allClients" not in str(rejection):
-                raise
-            found = send({} if all_clients or "client" in query else {"client": self.client_name()})
+        query = {**query, "allClients": "true" if all_clients else "false"}
+        found = self._call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=True)
         return Change(found["jobs"], found["detail"], found.get("dryRunId"))
 
     def _pull(self, top: int, source: dict[str, str], lease: float | None, wait: float, key: str) -> list[Result]:
@@ -695,6 +664,16 @@ class Cluster:
         self._nodes = list(dict.fromkeys([*self._nodes, *self._advertised]))
         return found
 
+    def _discover(self, limit: float) -> None:
+        """Learns the nodes' addresses, and raises Refused if one of them is too old."""
+        for node in self._status(limit)["nodes"]:
+            if node.get("alive") and _OUTDATED.match(node["version"]):
+                self._is_supported = False
+                raise Refused(501, "node-outdated", (
+                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.14 or "
+                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first."))
+        self._is_supported = True
+
     def _job(self, job: str, wait: float, limit: float = math.inf) -> Job:
         query = {"wait": f"{round(1000 * wait)}ms"}
         return _to_job(self._call("GET", f"/jobs/{urllib.parse.quote(job)}", query, limit=limit))
@@ -709,10 +688,10 @@ class Cluster:
         `read` receives the JSON of a successful response. A Refused that it raises is handled like an error response.
         """
         now = time.monotonic()
-        if now >= self._ask_for_others_at:
+        if path != "/status" and (not self._is_supported or now >= self._ask_for_others_at):
             # Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
             self._ask_for_others_at = now + (60 if len(self._nodes) > 1 else 1)
-            self._status(limit)
+            self._discover(limit)
         end = min(limit, now + wait + self._retry_timeout)
         headers = {"Accept": "application/json"}
         if body:
@@ -805,7 +784,7 @@ class _Submission:
         self._settings = settings
         self._keys = keys
         self._source = source
-        # Data for any other function is uploaded, and the node validates the name. Its digest then only identifies a file.
+        # Data for any other function is uploaded, and the node validates the name.
         known = re.fullmatch(r"\s*sha-?(256|384|512)\s*", str(settings.get("hash") or _DEFAULT_HASH), re.IGNORECASE)
         self._new_hash: Callable[..., hashlib._Hash] = getattr(hashlib, f"sha{known[1]}") if known else hashlib.sha512
         self._knows_function = bool(known)
@@ -910,33 +889,13 @@ class _Submission:
 
     def _flush(self) -> None:
         jobs, self._chunk, self._chunk_bytes = self._chunk, [], 0
-        if jobs and not (self._knows_function and self._send_digests(jobs)):
+        if jobs and self._knows_function:
+            self._send_lines(jobs, with_data=False)
+        else:
             self._send_data(jobs)
         self._flush_at = time.monotonic() + 1
 
-    def _send_digests(self, jobs: list[_NewJob]) -> bool:
-        """Returns False if the cluster is too old for that. It is asked again after a minute, as it may be upgraded."""
-        cluster = self._cluster
-        if time.monotonic() < cluster._no_digests_until:
-            return False
-        try:
-            self._send_lines(jobs, with_data=False)
-            return True
-        except Refused as rejection:
-            is_unknown = rejection.kind == "parameter-invalid" and re.search('"(digest|source)"', str(rejection))
-            if not is_unknown and not (self._source and rejection.kind == "node-outdated"):
-                raise
-        if not cluster._no_digests_until:
-            _warn("the cluster has a node older than 0.14, so the data is uploaded instead of its digests.")
-        cluster._no_digests_until = time.monotonic() + 60
-        return False
-
     def _send_data(self, jobs: list[_NewJob]) -> None:
-        if self._source:
-            # Older nodes do not derive keys.
-            scope = self._cluster.client_name(), self._settings
-            for job in jobs:
-                job.key = "file-" + hashlib.sha256(json.dumps([*scope, job.path, job.digest.result()]).encode()).hexdigest()
         for is_large, group in itertools.groupby(jobs, lambda job: job.size is None):
             if not is_large:
                 self._send_lines(list(group), with_data=True)
@@ -953,7 +912,8 @@ class _Submission:
                     raise
                 self._fail(job.data, error)
                 return
-            self.ids[job.index] = self._cluster._upload(stream, {**self._settings, "name": job.name}, job.key)
+            identity = {"source": self._source, "path": job.path} if self._source else {}
+            self.ids[job.index] = self._cluster._upload(stream, {**self._settings, "name": job.name, **identity}, job.key)
 
     def _send_lines(self, jobs: list[_NewJob], with_data: bool) -> None:
         def to_line(job: _NewJob) -> dict[str, str]:
@@ -1010,7 +970,7 @@ class _JobKeys:
 
 
 class _SenderLease:
-    """Tells the cluster that a batch has more to come. Does nothing without a batch, or if the cluster has an older node."""
+    """Tells the cluster that a batch has more to come. Does nothing without a batch."""
 
     def __init__(self, cluster: Cluster, batch: str | None, source: str) -> None:
         self._cluster = cluster
@@ -1021,8 +981,8 @@ class _SenderLease:
 
     def start(self, files: int) -> None:
         if self._query["batch"]:
-            self._is_registered = self._send("POST", {"lease": "10s", **({"files": files} if files else {})})
-        if self._is_registered:
+            self._send("POST", {"lease": "10s", **({"files": files} if files else {})})
+            self._is_registered = True
             self._heartbeat.start()
 
     def finish(self) -> None:
@@ -1046,14 +1006,8 @@ class _SenderLease:
             with contextlib.suppress(Refused, *_TRANSPORT_ERRORS):
                 self._send("PUT", {"lease": "10s"}, time.monotonic() + 2)
 
-    def _send(self, method: str, query: dict[str, Any], limit: float = math.inf) -> bool:
-        try:
-            self._cluster._call(method, "/senders", {**self._query, **query}, io.BytesIO(), limit=limit)
-            return True
-        except Refused as rejection:
-            if method != "POST" or rejection.kind not in ("path-unknown", "node-outdated"):
-                raise
-            return False
+    def _send(self, method: str, query: dict[str, Any], limit: float = math.inf) -> None:
+        self._cluster._call(method, "/senders", {**self._query, **query}, io.BytesIO(), limit=limit)
 
 
 class _InputFiles:
@@ -1115,10 +1069,7 @@ class _RawPath:
 
 
 class _LeasedResults:
-    """The results leased by one `results` loop. While the loop processes one, a thread renews the lease on all that remain.
-
-    Clusters with older nodes do not support leases; there, a pull removes results permanently.
-    """
+    """The results leased by one `results` loop. While the loop processes one, a thread renews the lease on all that remain."""
 
     def __init__(self, cluster: Cluster, batch: str, client: str, lease: float) -> None:
         self._cluster = cluster
@@ -1126,7 +1077,6 @@ class _LeasedResults:
         self._client = client
         self._warning = ""
         self._lease = lease
-        self._no_leases_until = 0.0
         self._finished: list[str] = []
         self._acknowledged_at = self._pulled_at = time.monotonic()
         self._closed = threading.Event()
@@ -1157,10 +1107,9 @@ class _LeasedResults:
         with self._lock:
             if not self._ready:
                 self._key = None
-        if result.deliveries:
-            self._finished.append(result.id)
-            if time.monotonic() > self._acknowledged_at + 1:
-                self._acknowledge()
+        self._finished.append(result.id)
+        if time.monotonic() > self._acknowledged_at + 1:
+            self._acknowledge()
 
     def close(self) -> None:
         """Acknowledges the processed results, and releases the rest by shortening their lease to a second."""
@@ -1198,41 +1147,22 @@ class _LeasedResults:
 
     def _acknowledge(self) -> None:
         ids, self._finished = self._finished, []
-        try:
-            if ids:
-                self._cluster.ack(ids)
-        except Refused as rejection:
-            self._suspend_leases(rejection)
-            _warn(f"{_count(len(ids), 'finished result')} may be delivered again. {rejection}")
+        self._cluster.ack(ids)
         self._acknowledged_at = time.monotonic()
 
     def _pull(self, count: int, wait: float) -> None:
         key = _new_pull_key()
-        found: list[Result] = []
-        if time.monotonic() < self._no_leases_until:
-            found = self._cluster.pull(min(count, 1000), batch=self._batch, client=self._client)
-        else:
-            # Prefetch about one second of work, so that slow work is spread across consumers.
-            speed = len(self._started) / max(0.001, time.monotonic() - self._pulled_at)
-            self._top = min(count, 1000, max(1, int(speed)))
-            try:
-                found = self._cluster.pull(
-                    self._top, batch=self._batch, lease=self._lease, wait=wait, key=key, client=self._client)
-            except Refused as rejection:
-                self._suspend_leases(rejection)
+        # Prefetch about one second of work, so that slow work is spread across consumers.
+        speed = len(self._started) / max(0.001, time.monotonic() - self._pulled_at)
+        self._top = min(count, 1000, max(1, int(speed)))
+        found = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, wait=wait, key=key, client=self._client)
         with self._lock:
             self._started = set()
             self._ready = found
-            self._key = key if found and found[0].deliveries else None
+            self._key = key if found else None
         self._pulled_at = time.monotonic()
         if not found:
             time.sleep(0.2)
-
-    def _suspend_leases(self, rejection: Refused) -> None:
-        """Disables leases for a minute if the error comes from an older node, which may soon be upgraded. Otherwise re-raises."""
-        if rejection.kind not in ("node-outdated", "parameter-invalid", "path-unknown"):
-            raise rejection
-        self._no_leases_until = time.monotonic() + 60
 
     def _renew(self) -> None:
         while not self._closed.wait(self._lease / 3):
@@ -1263,39 +1193,30 @@ def _to_settings(iterations: float | str, batch: str | None, priority: int, proo
     if isinstance(iterations, float) and iterations.is_integer() and iterations > 2**53:
         # Such a float is printed with its last digits rounded, which is another count.
         iterations = int(iterations)
-    settings = {"iterations": iterations, "batch": batch or "", "priority": priority}
+    settings = {"iterations": iterations, "batch": batch or "", "priority": priority, "hash": function}
     if proof:
         settings["proof"] = "true"
-    if function != _DEFAULT_HASH:
-        settings["hash"] = function
     return settings
 
 
-def _hash_of(found: dict[str, Any]) -> str:
-    return str(found.get("hash", _DEFAULT_HASH))
-
-
-def _to_result(found: dict[str, Any]) -> Result:
-    return Result(found["id"], found["result"], found["iterations"], found["name"], found.get("deliveries"), _hash_of(found))
+def _to_result(found: Any) -> Result:
+    return Result(*map(found.get, ("id", "result", "iterations", "name", "deliveries", "hash")))
 
 
 def _to_job(found: Any) -> Job:
-    fields = ("id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds")
-    return Job(*[*map(found.get, fields), found.get("paused", False), found.get("client"), _hash_of(found)])
+    fields = "id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds", "paused", "client", "hash"
+    return Job(*map(found.get, fields))
 
 
 def _to_batch(found: dict[str, Any]) -> Batch:
-    """Nodes before 0.12 report no state, owners or total."""
-    counts = {field: found.get(field, 0) for field in ("pending", "completed", "pulled", "cancelled", "expired")}
-    pending, paused, total = counts["pending"], found.get("paused", 0), sum(counts.values())
-    state = ("paused" if paused == pending else "running") if pending else "cancelled" if counts["cancelled"] == total else "done"
+    figures = {name: found[name] for name in ("total", "pending", "paused", "completed", "pulled", "cancelled", "expired")}
     return Batch(
-        found["name"], found.get("state") or state, tuple(found.get("owners") or filter(None, [found.get("client")])), total,
-        paused=paused, progress=found["progress"], eta_seconds=found.get("etaSeconds"), senders=_to_senders(found), **counts)
+        found["name"], found["state"], tuple(found["owners"]), progress=found["progress"], eta_seconds=found["etaSeconds"],
+        senders=_to_senders(found), **figures)
 
 
 def _to_senders(found: dict[str, Any]) -> tuple[Sender, ...]:
-    return tuple(Sender(each["client"], each["source"], each["files"], each["stopped"]) for each in found.get("senders") or ())
+    return tuple(Sender(each["client"], each["source"], each["files"], each["stopped"]) for each in found["senders"])
 
 
 def _describe_sender(sender: Sender) -> str:

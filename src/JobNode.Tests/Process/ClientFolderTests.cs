@@ -262,41 +262,30 @@ public sealed class ClientFolderTests : IAsyncLifetime
         await Shell.RunAsync("for size in 10 20000 2M 3M; do head -c $size /dev/zero | sha512sum | cut -c1-128; done"),
         await RunAsync(program, Node, code.Replace("FILE", $"{_directory}/file")));
 
+    /// <summary>The clients lack a function of this name, which the proxy translates.</summary>
     [Theory]
-    [InlineData(Python, PythonSums, "path-unknown", 404, "parameter-invalid", 400)]
-    [InlineData(Python, PythonSums, "node-outdated", 501, "node-outdated", 501)]
-    [InlineData(JavaScript, JavaScriptSums, "path-unknown", 404, "parameter-invalid", 400)]
-    [InlineData(JavaScript, JavaScriptSums, "node-outdated", 501, "node-outdated", 501)]
-    public async Task An_older_cluster_gets_uploads_with_one_warning_and_a_repeat_adds_nothing(
-        string program, string code, string senders, int sendersStatus, string source, int sourceStatus)
+    [InlineData(Python, """print(*cluster.enqueue_files("FOLDER", 1, hash="HASH"))""")]
+    [InlineData(JavaScript, """console.log(...await cluster.enqueueFiles("FOLDER", 1, { hash: "HASH" }));""")]
+    public async Task Uploaded_files_are_identified_like_hashed_ones(string program, string code)
     {
         using var http = new HttpClient { BaseAddress = new Uri($"http://{Node}") };
-        await using FakeNode old = await FakeNode.StartAsync(call =>
+        await using FakeNode proxy = await FakeNode.StartAsync(call =>
         {
-            (call.Response.StatusCode, string? problem) = call.Request.Path.Value switch
-            {
-                "/senders" => (sendersStatus, senders),
-                "/results" => (404, "path-unknown"),
-                _ => call.Request.Query.ContainsKey("source") ? (sourceStatus, source) : (200, null),
-            };
-            if (problem is not null)
-            {
-                return $$"""{"type":"/problems/{{problem}}","detail":"Unknown parameter \"source\"."}""";
-            }
-
-            using var request = new HttpRequestMessage(new(call.Request.Method), $"{call.Request.Path}{call.Request.QueryString}")
+            string target = $"{call.Request.Path}{call.Request.QueryString}".Replace("hash=future", "hash=sha512");
+            using var request = new HttpRequestMessage(new(call.Request.Method), target)
             {
                 Content = new StreamContent(call.Request.Body),
             };
             request.Headers.Add("Accept", "application/json");
-            request.Headers.Add("Idempotency-Key", $"{call.Request.Headers["Idempotency-Key"]}");
             return new StreamReader(http.Send(request).Content.ReadAsStream()).ReadToEnd();
         });
-        string sums = await Shell.RunAsync($"cd {_directory}; echo 1 | tee a >c; head -c 2M /dev/zero >b; sha512sum $PWD/*");
-        for (int run = 0; run < 2; run++)
-        {
-            Assert.Equal(UploadWarning + sums, await Shell.RunAsync($"FOLDER={_directory} {Fill(program, old.Address, code)}"));
-        }
+        await Shell.RunAsync($"cd {_directory}; echo 1 | tee a >c; head -c 2M /dev/zero >b");
+        code = code.Replace("FOLDER", _directory);
+
+        string uploaded = await RunAsync(program, proxy.Address, code.Replace("HASH", "future"));
+
+        Assert.Equal(3, uploaded.Split(' ').Distinct().Count());
+        Assert.Equal(uploaded, await RunAsync(program, Node, code.Replace("HASH", "sha512")));
     }
 
     [Theory]

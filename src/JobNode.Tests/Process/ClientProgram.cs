@@ -25,14 +25,6 @@ internal static class ClientProgram
         {1}'
         """;
 
-    /// <summary>How a node before 0.14 responds to a digest.</summary>
-    public const string UnknownDigest = """
-        [{"type":"/problems/parameter-invalid","status":400,"detail":"Line 1: Unknown field \"digest\": omit it."}]
-        """;
-
-    public const string UploadWarning =
-        "jobnode: the cluster has a node older than 0.14, so the data is uploaded instead of its digests.\n";
-
     public static Task<string> RunAsync(string program, string node, string code) => Shell.RunAsync(Fill(program, node, code));
 
     public static string Fill(string program, string node, string code) => program

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using JobNode.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
@@ -159,33 +161,35 @@ public sealed class ClientSelectionTests
 
     [Theory]
     [InlineData(Python, """
-        print(cluster.cancel_jobs(batch="b").jobs)
-        try: cluster.wait_batch("b", timeout=0)
-        except TimeoutError as error: print(error)
+        for call in lambda: cluster.enqueue("x", 1), lambda: cluster.cancel_jobs(batch="b"), cluster.pull:
+            try: call()
+            except jobnode.Refused as error: print(error.kind, error)
+        print(cluster.status()["nodes"][0]["version"])
         """)]
     [InlineData(JavaScript, """
-        console.log(`${(await cluster.cancelJobs({ batch: "b" })).jobs}`);
-        await cluster.waitBatch("b", { timeout: 0 }).catch(error => console.log(error.message));
+        const calls = [cluster.enqueue("x", 1), cluster.cancelJobs({ batch: "b" }), cluster.pull()];
+        for (const { reason } of await Promise.allSettled(calls)) console.log(reason.kind, reason.message);
+        console.log((await cluster.status()).nodes[0].version);
         """)]
-    public async Task With_an_older_node_a_bulk_action_still_selects_own_jobs_and_a_batch_can_be_read(string program, string code)
+    public async Task A_cluster_older_than_0_14_gets_no_request_and_its_user_the_advice_to_upgrade(string program, string code)
     {
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            (http.Response.StatusCode, string json) = http.Request.Path.Value switch
-            {
-                _ when http.Request.Query.ContainsKey("allClients") =>
-                    (400, """{"type":"/problems/parameter-invalid","detail":"There is no parameter allClients."}"""),
-                "/caller" => (200, """{"name":"ana"}"""),
-                "/batches/b" => (405, FakeNode.ProblemOf("method-not-allowed", 405)),
-                "/batches" => (200, $"[{BatchOf(pending: 1)}]"),
-                _ => (200, """{"jobs":7,"detail":""}"""),
-            };
-            return json;
-        });
-        string[] lines = (await RunAsync(program, node.Address, code)).Split('\n');
-        Assert.Contains("7", lines);
-        Assert.Contains(lines, line => line.StartsWith("Batch b is still paused after 0 s.", StringComparison.Ordinal));
-        Assert.Contains(node.Calls, call => call.StartsWith("POST /jobs/cancel?batch=b&client=ana ", StringComparison.Ordinal));
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
+        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { ApiAddress = node.Address, Version = "0.13.0" }] };
+        string advice = $"node-outdated {node.Address} runs jobnode 0.13.0, and this library needs 0.14 or later. "
+            + "Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first.\n";
+        Assert.Equal($"{advice}{advice}{advice}0.13.0\n", await RunAsync(program, node.Address, code));
+        Assert.Empty(node.Calls);
+    }
+
+    [Theory]
+    [InlineData(Python, """print(cluster.enqueue("x", 1))""")]
+    [InlineData(JavaScript, """console.log(await cluster.enqueue("x", 1));""")]
+    public async Task Version_0_14_is_supported_and_an_older_node_that_is_down_does_not_matter(string program, string code)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => """{"id":"1"}""");
+        MemberStatus member = node.Status.Nodes[0] with { Version = "0.14.0" };
+        node.Status = node.Status with { Nodes = [member, member with { Version = "0.9.0", Alive = false }] };
+        Assert.Equal("1\n", await RunAsync(program, node.Address, code));
     }
 
     [Fact]
@@ -203,8 +207,11 @@ public sealed class ClientSelectionTests
         Assert.Contains("b: cancelled, 0 of 2 jobs unfinished", output);
     }
 
-    /// <summary>A batch of one job, as nodes before 0.12 report it. If the job is pending, it is paused.</summary>
-    private static string BatchOf(int pending) => $$"""
-        {"name":"b","pending":{{pending}},"paused":{{pending}},"completed":{{1 - pending}},"pulled":0,"cancelled":0,"progress":0}
-        """;
+    /// <summary>A batch of one job. If the job is pending, it is paused.</summary>
+    private static string BatchOf(int pending) => JsonSerializer.Serialize(
+        new BatchView("b", pending, 1 - pending, 0, 0, 0, pending, Owners: [], Senders: [])
+        {
+            State = pending > 0 ? "paused" : "done",
+        },
+        JsonSerializerOptions.Web);
 }

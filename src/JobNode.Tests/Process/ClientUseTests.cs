@@ -66,7 +66,7 @@ public sealed class ClientUseTests
         pipe = subprocess.Popen(["cat", file], stdout=subprocess.PIPE).stdout
         for kind in [data, "Grüße\n", bytearray(data), memoryview(data), file, open(file, "rb"), open(file), io.BytesIO(data),
                      io.StringIO("Grüße\n"), pipe, (data[i:i + 2] for i in range(0, len(data), 2))]:
-            print(cluster.enqueue(kind, 1))
+            print(cluster.enqueue(kind, 1, hash="HASH"))
         """)]
     [InlineData(JavaScript, """
         const directory = fs.mkdtempSync("/tmp/jobnode-test-");
@@ -76,7 +76,7 @@ public sealed class ClientUseTests
         const open = await fs.promises.open(file);
         for (const kind of [data, "Grüße\n", new Blob([data]), pathToFileURL(file), fs.createReadStream(file), open, open,
                             Readable.from([data]), new Response(data).body, [data].values()]) {
-            console.log(await cluster.enqueue(kind, 1));
+            console.log(await cluster.enqueue(kind, 1, { hash: "HASH" }));
         }
         await open.close();
         fs.rmSync(directory, { recursive: true });
@@ -84,33 +84,29 @@ public sealed class ClientUseTests
     public async Task Every_kind_of_data_source_is_hashed_or_resent_in_full_after_a_broken_connection(string program, string code)
     {
         string expected = Convert.ToHexStringLower(SHA512.HashData("Grüße\n"u8));
-        foreach (bool knowsDigests in new[] { true, false })
+
+        // The data is uploaded for a function that the client lacks.
+        foreach (string function in (string[])["sha512", "future"])
         {
             int calls = 0;
             await using FakeNode node = await FakeNode.StartAsync(http =>
             {
                 JsonNode? line = http.Request.Method == "POST" ? JsonNode.Parse(http.Request.Body)![0] : null;
-                if (line?["digest"] is not null && !knowsDigests)
-                {
-                    return UnknownDigest;
-                }
-
                 string hash = (string?)line?["digest"] ?? Convert.ToHexStringLower(line is null
                     ? SHA512.HashData(http.Request.Body)
                     : SHA512.HashData(Convert.FromBase64String($"{line["data"]}")));
                 string job = $"{{\"id\":\"{hash}\"}}";
                 return ++calls % 2 == 1 ? FakeNode.BreaksOff : line is null ? job : $"[{job}]";
             });
-            string output = await RunAsync(program, node.Address, code);
-            Assert.Equal(knowsDigests ? 1 : 2, output.Split(UploadWarning).Length);
-            Assert.Equal(Enumerable.Repeat(expected, calls / 2), output.Replace(UploadWarning, "").Trim().Split('\n'));
+            string output = await RunAsync(program, node.Address, code.Replace("HASH", function));
+            Assert.Equal(Enumerable.Repeat(expected, calls / 2), output.Trim().Split('\n'));
         }
     }
 
     [Theory]
-    [InlineData(Python, "cluster.enqueue(pathlib.Path(sys.argv[1]), 1)\nimport resource\n"
+    [InlineData(Python, "cluster.enqueue(pathlib.Path(sys.argv[1]), 1, hash=\"future\")\nimport resource\n"
         + "print(resource.getrusage(resource.RUSAGE_SELF).ru_maxrss)")]
-    [InlineData(JavaScript, "await cluster.enqueue(pathToFileURL(process.argv[1]), 1);\n"
+    [InlineData(JavaScript, "await cluster.enqueue(pathToFileURL(process.argv[1]), 1, { hash: \"future\" });\n"
         + "console.log(process.resourceUsage().maxRSS);")]
     public async Task A_file_need_not_fit_into_memory(string program, string code)
     {
@@ -123,7 +119,7 @@ public sealed class ClientUseTests
 
         string kilobytes = await RunAsync(program.TrimEnd() + $" {file}", server.Address, code);
         File.Delete(file);
-        Assert.InRange(int.Parse(kilobytes.Replace(UploadWarning, "")), 1000, 300_000);
+        Assert.InRange(int.Parse(kilobytes), 1000, 300_000);
     }
 
     [Theory]
@@ -245,17 +241,20 @@ public sealed class ClientUseTests
     }
 
     [Theory]
-    [InlineData(Python, "try: cluster.enqueue(bytes(99 << 20), 1)\nexcept jobnode.Refused as refusal: print(refusal)")]
-    [InlineData(JavaScript, "await cluster.enqueue(new Uint8Array(99 << 20), 1).catch(error => console.log(error.message));")]
+    [InlineData(Python, """
+        try: cluster.enqueue(bytes(99 << 20), 1, hash="future")
+        except jobnode.Refused as refusal: print(refusal)
+        """)]
+    [InlineData(JavaScript, """
+        await cluster.enqueue(new Uint8Array(99 << 20), 1, { hash: "future" }).catch(error => console.log(error.message));
+        """)]
     public async Task The_clients_report_why_a_node_rejects_an_upload_midway(string program, string code)
     {
         await using var server = new EarlyResponseServer(bytes: 1 << 20, "400 Bad Request", FakeNode.ProblemOf("a", 400));
-        Assert.Equal($"{UploadWarning}Detail.\n", await RunAsync(program, server.Address, code));
+        Assert.Equal("Detail.\n", await RunAsync(program, server.Address, code));
     }
 
-    /// <summary>
-    /// Rejects digests. Reads the given number of bytes of an upload, responds, and closes the connection shortly afterward.
-    /// </summary>
+    /// <summary>Reads the given number of bytes of an upload, responds, and closes the connection shortly afterward.</summary>
     private sealed class EarlyResponseServer : IAsyncDisposable
     {
         private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
@@ -287,18 +286,17 @@ public sealed class ClientUseTests
                 NetworkStream stream = client.GetStream();
                 int read = await stream.ReadAsync(buffer, _stop.Token);
                 bool isUpload = buffer.AsSpan(0, read).StartsWith("PUT"u8);
-                bool isStatus = buffer.AsSpan(0, read).StartsWith("GET"u8);
                 for (int left = isUpload ? bytes - read : 0; left > 0; left -= read)
                 {
                     read = await stream.ReadAsync(buffer, _stop.Token);
                 }
 
-                (string line, string body) = isUpload ? (status, json) : ("200 OK", isStatus ? "{\"nodes\":[]}" : UnknownDigest);
+                (string line, string body) = isUpload ? (status, json) : ("200 OK", "{\"nodes\":[]}");
                 await stream.WriteAsync(Encoding.ASCII.GetBytes(
                     $"HTTP/1.1 {line}\r\nContent-Length: {body.Length}\r\nConnection: close\r\n\r\n{body}"));
 
                 // Real time: like a node, linger so that the client can read the response.
-                await Task.Delay(isStatus ? 0 : 1000, _stop.Token);
+                await Task.Delay(isUpload ? 1000 : 0, _stop.Token);
             }
         }
     }

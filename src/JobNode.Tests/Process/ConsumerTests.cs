@@ -102,31 +102,6 @@ public sealed class ConsumerTests
         Assert.Equal(["1"], results.Acknowledged);
     }
 
-    [Theory]
-    [InlineData(Python, "print(result.id)", "node-outdated", 501)]
-    [InlineData(Python, "print(result.id)", "parameter-invalid", 400)]
-    [InlineData(Python, "print(result.id)", null, 200)]
-    [InlineData(JavaScript, "console.log(result.id)", "node-outdated", 501)]
-    [InlineData(JavaScript, "console.log(result.id)", "parameter-invalid", 400)]
-    [InlineData(JavaScript, "console.log(result.id)", null, 200)]
-    public async Task In_a_cluster_without_leases_the_loop_falls_back_to_plain_pulls(
-        string program, string body, string? problem, int status)
-    {
-        var results = new FakeResults(3) { HasLeases = false };
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            if (problem is null || !http.Request.Query.ContainsKey("lease"))
-            {
-                return results.Answer(http);
-            }
-
-            http.Response.StatusCode = status;
-            return FakeNode.ProblemOf(problem, status);
-        });
-        Assert.Equal("1\n2\n3\n", await Shell.RunAsync(Fill(program, node, "3", body)));
-        Assert.DoesNotContain(node.Calls, call => call.StartsWith("POST /ack", StringComparison.Ordinal));
-    }
-
     /// <summary>The first consumer dies while holding 1,000 results. <c>make chaos</c> kills many more.</summary>
     [Fact]
     public async Task Every_result_is_acknowledged_exactly_once_although_a_consumer_and_the_leader_are_killed()

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>The clients' timers are sped up tenfold.</summary>
+/// <summary>The clients' timers are sped up tenfold. They upload the data, because they lack the function.</summary>
 public sealed class SlowConnectionTests
 {
     [Fact]
@@ -14,7 +14,6 @@ public sealed class SlowConnectionTests
         await using WebApplication server = await LocalServer.StartAsync(node =>
         {
             node.MapGet("/status", () => Results.Text("{\"nodes\":[]}"));
-            node.MapPost("/jobs", () => Results.Text(ClientProgram.UnknownDigest));
             node.MapPut("/enqueue", async (HttpContext http) =>
             {
                 byte[] megabyte = new byte[1 << 20];
@@ -37,18 +36,17 @@ public sealed class SlowConnectionTests
             PYTHONPATH=clients/python python3 -c 'import jobnode, socket
             limit = socket.socket.settimeout
             socket.socket.settimeout = lambda self, seconds: limit(self, seconds and seconds / 10)
-            print(jobnode.Cluster("{address}").enqueue(bytes(56 << 20), 1))'
+            print(jobnode.Cluster("{address}").enqueue(bytes(56 << 20), 1, hash="future"))'
             """);
         Task<string> javaScript = Shell.RunAsync($$"""
             node --input-type=module -e '
                 import { Cluster } from "./clients/javascript/jobnode.mjs";
                 const wait = setTimeout;
                 globalThis.setTimeout = (then, ms, ...values) => wait(then, ms / 10, ...values);
-                console.log(await new Cluster("{{address}}").enqueue(new Uint8Array(56 << 20), 1));'
+                console.log(await new Cluster("{{address}}").enqueue(new Uint8Array(56 << 20), 1, { hash: "future" }));'
             """);
 
         // A stall on this machine only causes a retry. With a timeout on the whole upload, no attempt could succeed.
-        Assert.All(
-            await Task.WhenAll(python, javaScript), output => Assert.Equal($"{ClientProgram.UploadWarning}the job\n", output));
+        Assert.All(await Task.WhenAll(python, javaScript), output => Assert.Equal("the job\n", output));
     }
 }
