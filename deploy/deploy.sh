@@ -3,7 +3,7 @@
 # Usage: deploy/deploy.sh [Name=Value...]
 # Names are the parameters of deploy/cloudformation.yaml. On update, omitted parameters keep their values.
 # Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz; 'deployed' keeps the cluster's), TOKEN (API token; default:
-# the first in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions and quotas),
+# the first in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions, quotas and version),
 # BACKUP=no (update without saving a backup first), and the variables of deploy/account.sh.
 # See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
@@ -68,6 +68,7 @@ check_settings
 choose_processor
 choose_package
 [ -n "$existing" ] || [ "${CHECKS:-}" = no ] || check_permissions
+[ -z "$existing" ] || [ "${CHECKS:-}" = no ] || [ "$checksum" = "$(deployed PackageSha256)" ] || check_version
 choose_instances
 [ "$processor" != "$fallback" ] || choose_package
 [ "$processor" != arm64 ] || default Processor arm64

@@ -27,6 +27,27 @@ on_nodes() {
 # The nodes would otherwise fetch them within 15 minutes.
 push_secrets() { on_nodes "/usr/lib/jobnode/ec2 fetch_secrets"; }
 
+core_nodes() {
+    run aws autoscaling describe-auto-scaling-groups --auto-scaling-group-names "$stack-core" --output text \
+        --query "AutoScalingGroups[].Instances[?LifecycleState=='InService'][].InstanceId"
+}
+
+# Fails unless the cluster runs 0.14 or later: a new node could not join an older one. A command reports only success or failure,
+# so a second one tells an old version from a node that does not answer.
+check_version() {
+    local id outdated="'^jobnode 0[.]([0-9]|1[0-3])[.]'"
+    for id in $(core_nodes); do
+        ! run_command "jobnode version | grep -Ev $outdated" --instance-ids "$id" || return 0
+        ! run_command "jobnode version | grep -E $outdated" --instance-ids "$id" ||
+            fail "the cluster runs a version before 0.14, which a rolling update cannot replace. Nothing was changed. Stop all" \
+                "nodes and start them with this version, or upgrade the cluster to 0.16 first.
+  With downtime: save a backup with 'jobnode backup', create a stack with STACK=NAME deploy/deploy.sh, and restore it there.
+  Without: run 'make deb' and deploy/deploy.sh in a checkout of 0.16, then run this again.
+See 'Updating' in docs/ec2.md."
+    done
+    fail "no node reported its version, see above, so the stack is unchanged. If it runs 0.14 or later, set CHECKS=no."
+}
+
 # save_backup URL: has a core node upload a backup to S3. The nodes may write only that object, and only meanwhile. The template
 # cannot grant this, because the backup precedes the update that would apply it.
 save_backup() (
@@ -42,8 +63,7 @@ save_backup() (
     command='. /etc/jobnode/jobnode.env; cd $(mktemp -d -p /var/tmp); trap '\''rm -r $PWD'\'' EXIT; jobnode backup backup;'
     # IAM takes a while to apply the policy.
     command+=" for try in 1 2 3 4 5 6; do aws s3 cp --only-show-errors backup $1 && exit; sleep 10; done; exit 1"
-    for id in $(run aws autoscaling describe-auto-scaling-groups --auto-scaling-group-names "$stack-core" --output text \
-        --query "AutoScalingGroups[].Instances[?LifecycleState=='InService'][].InstanceId"); do
+    for id in $(core_nodes); do
         ! run_command "$command" --instance-ids "$id" || exit 0
     done
     exit 1

@@ -48,6 +48,11 @@ public sealed class Ec2Tests : IDisposable
                 *get-parameters*) [ -z "${SECRETS:-}" ] || echo "$*" | grep -o '/jobnode/[^ ]*' ;;
                 *"get-parameter --name"*.pem*) cat "$HOME/${4##*/}" 2>/dev/null || true ;;
                 *put-parameter*) cp "${9#file://}" "$HOME/${7##*/}" ;;
+                *"jobnode version"*)
+                    command=${*: -1}
+                    echo "jobnode ${VERSION:-0.14.0}+abc" | eval "$(grep -o "grep -E.*'" <<<"$command")" >/dev/null &&
+                        echo passed || echo failed ;;
+                *"--command-id failed"*) echo Failed ;;
                 *list-commands*) echo "${COMMANDS:-Success}" ;;
                 *NodeRole*) echo the-role ;;
                 *get-template*) echo "${TEMPLATE:-WaitOnResourceSignals}" ;;
@@ -245,7 +250,9 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("BACKUP=no DEPLOY_CODE=1 deploy/deploy.sh CoreNodes=6", 1, "Pinned CoreNodes=4")]
     [InlineData("STACK_HAS+=' CoreNodes=5' BACKUP=no deploy/deploy.sh CoreNodes=3", 0, "Pinned CoreNodes=4, CoreNodes=3")]
     [InlineData("BACKUP=no TEMPLATE=old deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
-    [InlineData("BACKUP=no TEMPLATE=old PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "Pinned, DrainTarget=5m")]
+    [InlineData("BACKUP=no TEMPLATE=old PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "version, Pinned, DrainTarget=5m")]
+    [InlineData("BACKUP=no VERSION=1.0.0 PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "version, DrainTarget=5m")]
+    [InlineData("BACKUP=no CHECKS=no PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
     public async Task An_update_begins_with_a_backup_and_takes_only_steps_that_can_be_rolled_back(
         string command, int code, string expected)
     {
@@ -257,12 +264,26 @@ public sealed class Ec2Tests : IDisposable
         {
             [_, _, "put-role-policy", ..] => "grant",
             [_, _, "delete-role-policy", ..] => "revoke",
+            [_, _, "send-command", ..] when call.Contains("jobnode version") => "version",
             [_, _, "send-command", ..] => $"backup {Regex.Match(call, @"i-\d")}",
             [_, _, "deploy", ..] => Regex.Match(call, "(?<=overrides )(PinnedImageId=ami-01d.*|[^ ]*)").Value
                 .Replace("ImageId=ami-01d", ""),
             _ => null,
         });
         Assert.Equal(expected, string.Join(", ", steps.OfType<string>()));
+    }
+
+    [Theory]
+    [InlineData("VERSION=0.13.0", "Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.")]
+    [InlineData("VERSION=0.8.2", "in a checkout of 0.16")]
+    [InlineData("COMMANDS=Failed", "no node reported its version")]
+    public async Task A_new_package_changes_nothing_unless_the_cluster_runs_0_14_or_later(string cluster, string advice)
+    {
+        Shell run = await RunAsync($"export {Deployed}; {cluster} PACKAGE=README.md deploy/deploy.sh");
+
+        Assert.Equal(1, run.Code);
+        Assert.Contains(advice, run.Output);
+        Assert.All(File.ReadAllLines(Calls), call => Assert.Matches(@"^aws \S+ (describe|get|list)-|jobnode version", call));
     }
 
     [Fact]
