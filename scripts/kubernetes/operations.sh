@@ -74,6 +74,8 @@ test_volume_growth() {
 test_restore() {
     follow Backups
     add_results 1 4
+    # As an autoscaler does, this takes the field spec.replicas from Helm.
+    quietly kubectl scale deployment "$name-worker" --replicas 2
     refused 'First delete the claim' helm upgrade queue "$chart" --reset-then-reuse-values \
         --set maintenance.enabled=true,maintenance.restore=newest,maintenance.confirm=true
     follow "Restoring a backup"
@@ -83,7 +85,7 @@ test_restore() {
     add_results 2 5
     restart "$name-0"
     quietly has_results 5
-    step "all volumes were deleted and the CronJob's backup restored; a later restart kept newer jobs"
+    step "all volumes were deleted and the CronJob's backup restored, despite scaled workers; a later restart kept newer jobs"
 }
 
 test_recovery() {

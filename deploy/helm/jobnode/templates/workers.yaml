@@ -1,3 +1,5 @@
+{{- /* Workers store nothing, so maintenance removes them. Setting their replicas would conflict with an autoscaler. */}}
+{{- if not .Values.maintenance.enabled }}
 {{- $name := printf "%s-worker" (include "jobnode.fullname" .) }}
 {{- $autoscaling := .Values.workers.autoscaling }}
 apiVersion: apps/v1
@@ -7,9 +9,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "jobnode.labels" . | nindent 4 }}
 spec:
-  {{- if .Values.maintenance.enabled }}
-  replicas: 0
-  {{- else if not $autoscaling.enabled }}
+  {{- if not $autoscaling.enabled }}
   replicas: {{ .Values.workers.replicas }}
   {{- end }}
   selector:
@@ -17,7 +17,7 @@ spec:
       {{- include "jobnode.selectorLabels" . | nindent 6 }}
       app.kubernetes.io/component: worker
   template: {{- include "jobnode.pod" (list . "worker") | nindent 4 }}
-{{- if and $autoscaling.enabled (not .Values.maintenance.enabled) }}
+{{- if $autoscaling.enabled }}
 {{- if not (and .Values.serviceMonitor.enabled $autoscaling.prometheusUrl) }}
 {{- fail "Autoscaling reads Prometheus: set serviceMonitor.enabled and workers.autoscaling.prometheusUrl." }}
 {{- end }}
@@ -40,4 +40,5 @@ spec:
         threshold: "1"
         # A failed scrape must not remove the workers.
         ignoreNullValues: "false"
+{{- end }}
 {{- end }}
