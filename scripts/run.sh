@@ -7,12 +7,12 @@ cluster=127.0.0.1:${2:?the cluster port is missing}
 data=${3:?the data directory is missing}
 cd "$(dirname "$0")/.."
 
+# A Mac's AirPlay Receiver listens on port 5000 of all addresses. A node can still bind 127.0.0.1, and then gets its connections.
+is_airplay() { curl -sI --noproxy '*' --max-time 2 "http://127.0.0.1:$1/" | grep -i '^server: AirTunes' >/dev/null; }
+
 for port in "$1" "$2"; do
-    if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
+    if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null && ! { [ "$(uname -s)" = Darwin ] && is_airplay "$port"; }; then
         echo "run: port $port is in use. Choose others: make run PORT=5100 CLUSTER_PORT=5101" >&2
-        if [ "$port" = 5000 ] && [ "$(uname -s)" = Darwin ]; then
-            echo "On a Mac, AirPlay Receiver listens on that port, unless it is turned off in System Settings." >&2
-        fi
         exit 1
     fi
 done

@@ -54,7 +54,8 @@ internal static class Ports
 
     private static string Explain(string flag, HostPort endpoint, SocketException error) => error.SocketErrorCode switch
     {
-        var code when Tcp.FindPortOwner(endpoint.Port, code) is { } owner => $"{owner}, or {SuggestPort(flag, endpoint)}",
+        var code when Tcp.FindPortOwner(endpoint.Port, endpoint.IsWildcard, code) is { } owner =>
+            $"{owner}, or {SuggestPort(flag, endpoint)}",
         SocketError.AddressAlreadyInUse => "the port is already in use. Stop that process "
             + $"('{Shell.ListPortsCommand}' shows it), or {SuggestPort(flag, endpoint)}",
         SocketError.AddressNotAvailable =>

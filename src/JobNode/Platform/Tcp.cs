@@ -45,9 +45,10 @@ internal static class Tcp
     }
 
     /// <summary>Names the usual reason on this system why a port cannot be bound. Null if there is none.</summary>
-    public static string? FindPortOwner(int port, SocketError error) => error switch
+    public static string? FindPortOwner(int port, bool isWildcard, SocketError error) => error switch
     {
-        SocketError.AddressAlreadyInUse when OperatingSystem.IsMacOS() && port is 5000 or 7000 =>
+        // AirPlay listens on all addresses. With SO_REUSEADDR, which .NET sets, xnu lets a specific one be bound beside it.
+        SocketError.AddressAlreadyInUse when OperatingSystem.IsMacOS() && isWildcard && port is 5000 or 7000 =>
             "macOS uses this port for its AirPlay Receiver. Turn that off in System Settings",
         SocketError.AccessDenied when OperatingSystem.IsWindows() =>
             "Windows has reserved this port, usually for Hyper-V or WSL, or another program has. Free it",
