@@ -17,7 +17,7 @@ earlier=${FROM_BINARY:-}
 if [ -n "$earlier" ]; then
     [[ -f $earlier && -x $earlier ]] || fail "FROM_BINARY is '$earlier', which is not an executable file."
 elif [ -z "$from" ]; then
-    fail "specify the commit to upgrade from, for example: make upgrade FROM=68c7e3b"
+    fail "specify a commit of version 0.14 or later to upgrade from, for example: make upgrade FROM=7c7a8931"
 elif commit=$(git rev-parse --quiet --verify --end-of-options "$from^{commit}" 2>/dev/null); then
     earlier=$PWD/artifacts/earlier/$commit/jobnode
 else

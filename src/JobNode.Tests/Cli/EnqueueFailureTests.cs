@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary><c>jobnode enqueue</c> against nodes that fail, refuse, or are too old.</summary>
+/// <summary><c>jobnode enqueue</c> against nodes that fail or refuse.</summary>
 public sealed class EnqueueFailureTests : IDisposable
 {
     private const string Accepted = "{\"id\":\"new\"}\n";
@@ -44,39 +44,8 @@ public sealed class EnqueueFailureTests : IDisposable
         Assert.Matches("^PUT /senders.*&lease=0 $", node.Changes[^1]);
     }
 
-    [Theory]
-    [InlineData("parameter-invalid", 400)]
-    [InlineData("node-outdated", 501)]
-    public async Task An_older_cluster_gets_uploads_under_keys_that_a_repeat_uses_too(string problem, int status)
-    {
-        List<string> bodies = [];
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            if (http.Request.Path == "/enqueue")
-            {
-                lock (bodies)
-                {
-                    bodies.AddRange(ReadLines(http));
-                }
-
-                return Accepted;
-            }
-
-            bool isLookup = http.Request.Method == "GET";
-            http.Response.StatusCode = isLookup ? 404 : status;
-            return FakeNode.ProblemOf(isLookup ? "job-unknown" : problem, http.Response.StatusCode);
-        });
-        await node.RunAsync($"enqueue {_directory} -i 3 -b night");
-        CliRun run = await node.RunAsync($"enqueue {_directory}/./ -i 3 -b night");
-        Assert.Equal((0, "new\nnew\n"), (run.Code, run.Output));
-        Assert.Contains("the files are uploaded instead", run.Errors, StringComparison.Ordinal);
-        Assert.Equal(["first", "first", "second", "second"], bodies.Order());
-        Assert.Equal([2, 2], node.Changes.Where(call => call.StartsWith("PUT", StringComparison.Ordinal))
-            .CountBy(call => call.Split(' ')[^1]).Select(key => key.Value));
-    }
-
     [Fact]
-    public async Task With_wait_each_file_gets_its_own_result_even_from_a_node_that_cannot_list_jobs_by_ID()
+    public async Task With_wait_each_file_gets_its_own_result_even_if_the_list_of_IDs_is_refused()
     {
         await File.WriteAllTextAsync($"{_directory}/c", "third");
         await using FakeNode node = await FakeNode.StartAsync(http =>

@@ -89,25 +89,6 @@ public sealed class PullExecTests : IDisposable
         Assert.Equal(["1"], results.Acknowledged);
     }
 
-    [Theory]
-    [InlineData("node-outdated", 501, "Title: Detail.")]
-    [InlineData("parameter-invalid", 400, "runs an earlier version of jobnode, which does not support this: upgrade it.")]
-    [InlineData(null, 200, "upgrade it. To get the results of this pull again, run: jobnode pull --idempotency-key once:cli-")]
-    public async Task Without_leases_no_command_runs_and_the_error_says_which_node_to_upgrade(
-        string? problem, int status, string error)
-    {
-        var results = new FakeResults(1) { HasLeases = false };
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            http.Response.StatusCode = status;
-            return problem is null ? results.Answer(http) : FakeNode.ProblemOf(problem, status);
-        });
-        CliRun run = await RunAsync(node, $"--exec=touch {_directory}/begun");
-        Assert.Equal(1, run.Code);
-        Assert.Contains(error, run.Errors, StringComparison.Ordinal);
-        Assert.False(File.Exists($"{_directory}/begun"));
-    }
-
     [Fact]
     public async Task An_empty_command_is_rejected_because_it_would_succeed_with_every_result()
     {

@@ -1,23 +1,34 @@
+using Google.Protobuf;
 using Grpc.Core;
+using JobNode.Hashing.Kernels;
+using JobNode.Hosting;
+using JobNode.Hosting.Legacy;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace JobNode.Tests.Membership;
 
-/// <summary>Rolling upgrades work from 0.6 on. A node that meets an older one explains how to upgrade.</summary>
+/// <summary>Rolling upgrades work from 0.14 on. A node that meets an older one explains how to upgrade.</summary>
 public sealed class OldNodeTests
 {
-    private const string Advice = "it runs jobnode 0.5.0, and rolling upgrades only work from 0.6 on. Stop all nodes";
+    private const string Advice = "older than 0.14. Stop all nodes and start them with this version, or upgrade the cluster "
+        + "to 0.16 first.";
 
     [Theory]
-    [InlineData("0.5.0", 2, true)]
+    [InlineData("0.13.0", 7, true)]
     [InlineData("0.2.0", 0, true)]
-    [InlineData("0.6.0", 3, false)]
+    [InlineData("0.14.0", 8, false)]
     [InlineData("", 0, false)] // A placeholder for a voter that has not connected yet.
-    public void Versions_before_0_6_are_incompatible(string version, uint protocol, bool isIncompatible) => Assert.Equal(
+    public void Versions_before_0_14_are_incompatible(string version, uint protocol, bool isIncompatible) => Assert.Equal(
         isIncompatible, LogProtocol.FindIncompatibility(new Member { Version = version, Protocol = protocol }) is not null);
 
     [Fact]
@@ -50,5 +61,44 @@ public sealed class OldNodeTests
         Assert.True(lifetime.Stopping.IsCancellationRequested);
     }
 
-    private static Member OldNode() => new() { Id = "old", Address = "10.0.0.9:5001", Version = "0.5.0", Protocol = 2 };
+    [Theory]
+    [InlineData(404, true)]
+    [InlineData(405, false)] // Version 0.14, whose greeting has no protocol either.
+    public async Task A_node_looks_for_old_peers_before_it_opens_its_log(int sendersStatus, bool isOld)
+    {
+        await using WebApplication peer = await LocalServer.StartAsync(
+            app =>
+            {
+                app.MapGet("/api/senders", http => Results.StatusCode(sendersStatus).ExecuteAsync(http));
+                app.MapPost("/jobnode.Nodes/Greet", async http =>
+                {
+                    byte[] reply = new GreetReply { Address = "old:5001", Leader = "old:5001" }.ToByteArray();
+                    http.Response.ContentType = "application/grpc";
+                    await http.Response.Body.WriteAsync((byte[])[0, 0, 0, 0, (byte)reply.Length, .. reply]);
+                    http.Response.AppendTrailer("grpc-status", "0");
+                });
+            },
+            listen: port => port.Protocols = HttpProtocols.Http2);
+        DirectoryInfo data = Directory.CreateTempSubdirectory("jobnode");
+        var options = new NodeOptions
+        {
+            DataDirectory = data.FullName,
+            Peers = [new("127.0.0.1", new Uri(peer.Urls.Single()).Port)],
+        };
+        var kernel = KernelCatalog.Create("scalar");
+        using (var directory = new DataDirectory(data.FullName))
+        {
+            await using WebApplication node = NodeApp.Create(options, directory, kernel, new LenientClock());
+
+            Exception? error = await Record.ExceptionAsync(new OldPeers(node.Services).RequireNoneAsync);
+
+            Assert.Equal(
+                isOld ? $"This node cannot run beside {options.Peers[0]}: it runs a jobnode {Advice}" : null, error?.Message);
+            Assert.False(directory.HasLog);
+        }
+
+        data.Delete(recursive: true);
+    }
+
+    private static Member OldNode() => new() { Id = "old", Address = "10.0.0.9:5001", Version = "0.13.0", Protocol = 7 };
 }

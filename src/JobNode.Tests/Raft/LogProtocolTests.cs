@@ -37,6 +37,19 @@ public sealed class LogProtocolTests
     }
 
     [Theory]
+    [InlineData("8 8 7", 8)]
+    [InlineData("8 8 0", 8)]
+    [InlineData("8 7 7", 7)]
+    [InlineData("8 8 4 4", 4)]
+    [InlineData("9 9 7", 8)]
+    public void A_majority_does_not_wait_for_a_voter_that_can_only_return_upgraded(string nodes, uint common)
+    {
+        Report report = ReportOf(nodes);
+        LogProtocol.Negotiate(report, learner: null, required: 0);
+        Assert.Equal(common, report.Totals.Protocol);
+    }
+
+    [Theory]
     [InlineData("3 3 3", 2, false)]
     [InlineData("3 3 0", 2, false)] // The log may use protocol 3, even though the unknown voter blocks new features.
     [InlineData("3 3 2", 2, true)]

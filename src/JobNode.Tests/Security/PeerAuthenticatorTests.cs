@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Hosting;
@@ -25,13 +26,11 @@ public sealed class PeerAuthenticatorTests : IDisposable
     private readonly ConcurrentQueue<string> _received = new();
 
     [Theory]
-    [InlineData(false, false)]
-    [InlineData(true, false)]
-    [InlineData(false, true)]
-    public async Task A_revoked_node_loses_its_connections_and_receives_neither_requests_nor_the_new_token(
-        bool hasTls, bool isLegacy)
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_revoked_node_loses_its_connections_and_receives_neither_requests_nor_the_new_token(bool hasTls)
     {
-        await using WebApplication other = await StartAsync(OptionsOf("b", hasTls, Old), isLegacy);
+        await using WebApplication other = await StartAsync(OptionsOf("b", hasTls, Old));
         NodeOptions own = OptionsOf("a", hasTls, Old);
         using HttpClient client = ClientOf(own, other);
         await using Stream response = await client.GetStreamAsync("/endless");
@@ -41,6 +40,16 @@ public sealed class PeerAuthenticatorTests : IDisposable
         await Assert.ThrowsAnyAsync<IOException>(() => response.ReadAsync(new byte[1]).AsTask());
         await Assert.ThrowsAsync<HttpRequestException>(() => client.GetStringAsync("/jobs"));
         Assert.DoesNotContain(_received, request => request.Contains(New) || request.Contains("/jobs"));
+    }
+
+    [Fact]
+    public async Task A_peer_that_poses_as_0_9_gets_no_token_and_the_error_says_how_to_upgrade()
+    {
+        await using WebApplication other = await StartAsync(OptionsOf("b", hasTls: false, Old), isLegacy: true);
+        using HttpClient client = ClientOf(OptionsOf("a", hasTls: false, Old), other);
+        HttpRequestException error = await Assert.ThrowsAsync<HttpRequestException>(() => client.GetStringAsync("/jobs"));
+        Assert.EndsWith(Upgrades.Advice, error.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain(_received, request => request.Contains(Old) || request.Contains("/jobs"));
     }
 
     [Fact]

@@ -90,6 +90,7 @@ internal static class ApiServices
         api.MapSenders();
         api.MapCluster();
         api.MapEvents();
+        api.MapOldRuns();
         app.Services.GetRequiredService<ApiTokens>().MapCaller(api);
         api.ProducesProblems();
         ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);

@@ -17,7 +17,7 @@ internal sealed record EnqueuedJob(
 /// <param name="CompletedAt">ISO 8601, UTC, milliseconds.</param>
 /// <param name="Name">The job's name, or null.</param>
 /// <param name="Deliveries">How many times the result has been delivered. Present only with a lease.</param>
-/// <param name="Hash">The function, as in the parameter "hash". Versions before 0.13 omit it.</param>
+/// <param name="Hash">The function, as in the parameter "hash".</param>
 internal sealed record PulledJob(
     string Id,
     string Result,
@@ -88,7 +88,7 @@ internal sealed record ResultPage(
 /// <param name="State">pending, completed, pulled or cancelled.</param>
 /// <param name="Result">Lowercase hex once completed, else null.</param>
 /// <param name="Iterations">How many times to apply the function.</param>
-/// <param name="Hash">The function, as in the parameter "hash". Versions before 0.13 omit it.</param>
+/// <param name="Hash">The function, as in the parameter "hash".</param>
 internal sealed record ListedResult(
     string Id, string? Name, string State, string? Result, ulong Iterations, string Hash = "sha512");
 
@@ -117,7 +117,7 @@ internal sealed record ClientView(string? Name, int Pending, int Completed, doub
 /// <param name="Node">API address of the node that is computing it, or null.</param>
 /// <param name="Paused">Whether the job is paused.</param>
 /// <param name="StartsInSeconds">Estimated seconds until it starts running; null if unknown or if it is not waiting.</param>
-/// <param name="Hash">The function, as in the parameter "hash". Versions before 0.13 omit it.</param>
+/// <param name="Hash">The function, as in the parameter "hash".</param>
 internal sealed record JobView(
     string Id,
     string State,

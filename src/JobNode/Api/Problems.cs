@@ -192,7 +192,7 @@ internal static class Problems
 
     /// <param name="node">The outdated node and its version.</param>
     public static Problem NodeOutdated(string node) => new("node-outdated", 501, "Node outdated",
-        $"This request needs this version of jobnode on every node: upgrade {node}. Nothing was changed.");
+        $"A voter may not support this request: {node}. Nothing was changed. {Upgrades.Advice}");
 
     public static Problem NotReady(string detail) => new("not-ready", 503, "Node not ready", detail, 1);
 

@@ -29,7 +29,7 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
     {
         for (long startedAt = time.GetTimestamp(); !voters.Supports(feature); await Task.Delay(PollInterval, time, token))
         {
-            if (voters.Protocol > 0 || time.GetElapsedTime(startedAt) > NegotiationTimeout)
+            if (voters.Protocol >= LogProtocol.Oldest || time.GetElapsedTime(startedAt) > NegotiationTimeout)
             {
                 Report report = monitor.Report ?? throw new ProblemException(Problems.NotReady(
                     "This node has not heard from the leader yet: try again, possibly on another node."));

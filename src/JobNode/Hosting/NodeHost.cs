@@ -1,6 +1,7 @@
 using DotNext.IO.Log;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
+using JobNode.Hosting.Legacy;
 using JobNode.Membership;
 using JobNode.Platform;
 using JobNode.Raft;
@@ -41,6 +42,11 @@ internal static partial class NodeHost
             var time = app.Services.GetRequiredService<TimeProvider>();
             lifetime.Failure = failure;
             bool isAlone = options.Peers.All(peer => peer == (options.Advertise ?? options.ClusterListen));
+            if (isFirstRun)
+            {
+                await new OldPeers(app.Services).RequireNoneAsync();
+            }
+
             try
             {
                 directory.VerifyVoters();

@@ -146,6 +146,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
         // Only now, because an eviction may have removed the client.
         job = job with { Client = (ushort)Tables.Clients.Register(command) };
+        Tables.LegacyRules.MayHaveSha256Keys |= function == HashKind.Sha256 && key != UInt128.Zero && source == 0;
         Tables.Jobs.Add(job, key, command.Name, command.Batch, batch, source);
         Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
         return new Outcome();

@@ -19,8 +19,8 @@ namespace JobNode.Raft;
 /// </remarks>
 internal static class LogProtocol
 {
-    /// <summary>The protocol of version 0.6, the oldest that may share a cluster with this version.</summary>
-    public const uint Oldest = 3;
+    /// <summary>The protocol of version 0.14, the oldest that may share a cluster with this version.</summary>
+    public const uint Oldest = 8;
 
     public const uint LeasesAndProofs = 3;
 
@@ -55,6 +55,14 @@ internal static class LogProtocol
     {
         Member[] voters = [.. report.Members.Where(member => member.IsVoter || VoterName.Of(member) == learner)];
         uint common = voters.Length == 0 ? 0 : voters.Min(voter => voter.Protocol);
+
+        // A voter below Oldest can return only upgraded, so the others need not wait for it. But while such voters are the
+        // majority, their cluster may still be running, and must remain able to read its log.
+        if (voters.Count(voter => voter.Protocol >= Oldest) > voters.Length / 2)
+        {
+            common = Math.Max(common, Oldest);
+        }
+
         report.Totals.Protocol = Math.Max(common, required);
         report.Totals.Outdated = voters.FindOutdated();
     }
@@ -110,9 +118,8 @@ internal static class LogProtocol
         node.Protocol >= voters.Select(voter => voter.Protocol).Where(protocol => protocol > 0).DefaultIfEmpty().Min();
 
     /// <summary>Explains why a node is too old to run beside this one; null if it is not.</summary>
-    public static string? FindIncompatibility(Member node) => node.Version.Length == 0 || node.Protocol >= Oldest ? null
-        : $"it runs jobnode {node.Version}, and rolling upgrades only work from 0.6 on. Stop all nodes, upgrade them, and start "
-            + "them again. No data is lost.";
+    public static string? FindIncompatibility(Member node) =>
+        node.Version.Length == 0 || node.Protocol >= Oldest ? null : Upgrades.DescribeOld(node.Version);
 
     /// <summary>Describes the node with the oldest protocol; empty if all support <see cref="Current"/>.</summary>
     public static string FindOutdated(this IEnumerable<Member> members) =>

@@ -1,4 +1,3 @@
-using JobNode.Security.Legacy;
 using JobNode.Settings;
 
 namespace JobNode.Security;
@@ -10,6 +9,9 @@ namespace JobNode.Security;
 internal sealed class JoinToken
 {
     private const string Header = "Jobnode-Token";
+
+    /// <summary>Without this header, nodes up to 0.16 would pass the token on to any peer that poses as 0.9.</summary>
+    private const string HandshakeHeader = "Jobnode-Handshake";
 
     private readonly PeerAuthFailures _authFailures;
     private readonly TimeProvider _time;
@@ -24,7 +26,6 @@ internal sealed class JoinToken
             ? new("join token", [path], () => new TokenFile(path, hasScopes: false), time, logger)
             : null;
         _first = _file?.Current.First ?? "";
-        Legacy = new LegacyTokens(_first);
     }
 
     /// <summary>Raised when the first token changes. Outbound calls in flight still carry the old one.</summary>
@@ -48,12 +49,10 @@ internal sealed class JoinToken
         }
     }
 
-    public LegacyTokens Legacy { get; }
-
     public static void AddTo(HttpRequestMessage request, string token)
     {
         request.Headers.TryAddWithoutValidation(Header, token);
-        request.Headers.TryAddWithoutValidation(LegacyTokens.HandshakeHeader, "1");
+        request.Headers.TryAddWithoutValidation(HandshakeHeader, "1");
     }
 
     public bool IsValid(string presented) => _file is null || _file.Current.Find(presented) is not null;
@@ -69,11 +68,6 @@ internal sealed class JoinToken
         {
             Reject(http, presented.Length == 0 ? "it sent no" : "it sent a different");
             return;
-        }
-
-        if (IsRequired)
-        {
-            Legacy.Observe(http.Request, presented);
         }
 
         await using ITimer? check = AbortWhenRevoked(presented, http.Abort);

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using JobNode.Protocol;
 using JobNode.Settings;
 
 namespace JobNode.Security;
@@ -63,7 +64,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         Handshake result = await handshake.WaitAsync(token);
         return result.Rejection is { } reason
             ? throw new HttpRequestException($"{node.Authority}: {reason}", new PeerRejectedException(reason))
-            : result.Token;
+            : result.Tokens.First;
 
         bool IsValid(Handshake last) =>
             last.Tokens == tokens && (last.Rejection is null || time.GetElapsedTime(last.At) < RetryDelay);
@@ -102,7 +103,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
 
         void CheckToken()
         {
-            if (!joinToken.IsValid(peer.Accepted!.Token))
+            if (!joinToken.IsValid(peer.Accepted!.Tokens.First))
             {
                 connection.Dispose();
             }
@@ -148,9 +149,10 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
             using HttpResponseMessage response = await client.SendAsync(request, timeout.Token);
             bool isProved = response.Headers.TryGetValues(TokenProof.Header, out IEnumerable<string>? proofs)
                 && TokenProof.Matches(TokenProof.OfServer(tokens.First, binding, nonce), proofs.First());
-            (string token, string? rejection) = isProved ? (tokens.First, null)
-                : joinToken.Legacy.Choose(response, tokens) ?? ("", DifferentToken);
-            var result = new Handshake(tokens, token, binding, rejection, time.GetTimestamp());
+            string? rejection = isProved ? null
+                : response.StatusCode == HttpStatusCode.BadRequest ? Upgrades.DescribeOld()
+                : DifferentToken;
+            var result = new Handshake(tokens, binding, rejection, time.GetTimestamp());
             peer.Accepted = rejection is null ? result : peer.Accepted;
             return result;
         }
@@ -160,12 +162,11 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         }
     }
 
-    /// <param name="Tokens">This node's tokens at the time of the handshake.</param>
-    /// <param name="Token">The token to present.</param>
+    /// <param name="Tokens">This node's tokens at the time of the handshake. The first is the one to present.</param>
     /// <param name="Binding">See <see cref="TokenProof.BindingOf"/>.</param>
     /// <param name="Rejection">Why the peer was rejected, or null.</param>
     /// <param name="At">The timestamp of completion.</param>
-    private sealed record Handshake(TokenFile Tokens, string Token, string Binding, string? Rejection, long At);
+    private sealed record Handshake(TokenFile Tokens, string Binding, string? Rejection, long At);
 
     /// <summary>The handshake state for one address.</summary>
     private sealed class Peer

@@ -11,7 +11,7 @@ namespace JobNode.Security;
 /// </summary>
 internal static class TokenProof
 {
-    /// <summary>Must not change: see <see cref="Legacy.LegacyTokens.Choose"/>.</summary>
+    /// <summary>Nodes up to 0.9 have no handshake, and respond 400 to this path.</summary>
     public const string Path = "/cluster-handshake";
 
     public const string NonceHeader = "Jobnode-Nonce";

@@ -20,7 +20,7 @@ internal sealed class ClusterIdentity
     /// <summary>Empty if unknown.</summary>
     public string Id => _id;
 
-    /// <summary>Up to version 0.9, only bootstrap members reveal their cluster ID, as the first bootstrap ID.</summary>
+    /// <summary>Until its log is open, only a bootstrap member knows its cluster ID: it is the first bootstrap ID.</summary>
     public static string IdOf(GreetReply node) =>
         node.ClusterId.Length > 0 ? node.ClusterId : node.BootstrapIds.FirstOrDefault("");
 

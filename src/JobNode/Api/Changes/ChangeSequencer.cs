@@ -18,9 +18,9 @@ namespace JobNode.Api.Changes;
 /// <item>A completed request's Idempotency-Key is recorded in the log as an empty pull, which makes duplicates no-ops.</item>
 /// </list>
 /// </summary>
-internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs, VoterSet voters, ChangeFence fence)
+internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs, ChangeFence fence)
 {
-    /// <summary>Carries the ticket. Nodes up to version 0.9 omit it and are not fenced.</summary>
+    /// <summary>Carries the ticket.</summary>
     public const string FenceHeader = "Jobnode-Fence";
 
     private readonly ClientMutex _clients = new();
@@ -57,9 +57,8 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
             throw new LeaderLostException(mayBeLogged: false, lost);
         }
 
-        var shared = new SharedChangeKey(keyText, request);
-        if (key != 0
-            && jobs.Read(tables => tables.Deliveries.Pulls.Records.Find(key) >= 0 || shared.WasRecordedByOldLeader(tables)))
+        if (key != 0 && jobs.Read(
+            tables => tables.Deliveries.Pulls.Records.Find(key) >= 0 || SharedChangeKey.IsRecorded(tables, keyText, request)))
         {
             http.Response.Headers[JobEndpoints.ReplayedHeader] = "true";
             return await change(_ => Task.FromResult(new Outcome()), true);
@@ -68,7 +67,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         IResult result = await change(ProposeStepAsync, false);
         if (key != 0 && result is not Problem)
         {
-            await ProposeAsync([ToRecord(key), .. shared.ForOldLeaders(voters).Select(ToRecord)]);
+            await ProposeAsync([ToRecord(key)]);
         }
 
         return result;
@@ -87,6 +86,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
             : proposer.ProposeAsync(commands, CancellationToken.None);
     }
 
+    /// <summary>A pull from a batch that cannot exist. It takes nothing, but its key is kept until it expires.</summary>
     private static Command ToRecord(UInt128 key)
     {
         ByteString bytes = key.ToBytes();

@@ -19,7 +19,7 @@ internal sealed class Enqueuer(
     {
         var fields = JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
 
-        // Fails the whole request rather than each job, since clients then upload their files instead.
+        // Fails the whole request rather than each job, which is what clients expect.
         await gate.RequireAsync(fields.SourceKey == 0 ? 0 : LogProtocol.Files, http.RequestAborted);
         return fields;
     }

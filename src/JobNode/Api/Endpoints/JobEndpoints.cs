@@ -2,7 +2,6 @@ using System.Runtime.CompilerServices;
 using JobNode.Api.Changes;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
-using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
@@ -41,6 +40,7 @@ internal static class JobEndpoints
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
         routes.MapDelete("/batches/{name}", CancelBatchAsync)
             .RequireScope("enqueue", needsToken: true)
+            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.BulkChanges))
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("CancelBatch")
             .WithSummary("Cancel the unfinished jobs of a batch")
@@ -126,46 +126,25 @@ internal static class JobEndpoints
         };
     }
 
-    private static Task<IResult> CancelBatchAsync(
-        HttpContext http, string name, ChangeSequencer sequencer, BulkChanges bulk, ReplicatedJobs jobs, EventLog log)
+    /// <summary>Unlike <c>POST /jobs/cancel</c>, it covers all clients if the caller may, and then needs a known batch.</summary>
+    private static async Task<IResult> CancelBatchAsync(HttpContext http, string name, BulkChanges bulk, ReplicatedJobs jobs)
     {
         name = Query.LastPathSegment(http);
-        return !Ownership.MayReachOthers(Caller.Of(http), JobAction.CancelByName)
-            ? bulk.RunAsync(http, new Selection { Batch = name }, new BulkOptions(), new Change { Kind = ChangeKind.Cancel })
-            : sequencer.RunAsync(http, (propose, _) => CancelWholeBatchAsync(http, name, propose, jobs, log));
-    }
-
-    /// <summary>Uses a command that voters of 0.6, which lack bulk changes, support too.</summary>
-    private static async Task<IResult> CancelWholeBatchAsync(
-        HttpContext http, string name, Func<Command, Task<Outcome>> propose, ReplicatedJobs jobs, EventLog log)
-    {
-        var progress = WriteProgress.Of(http);
-        bool exists = false;
-        foreach (UInt128 key in LegacySpellings.BatchKeys(name))
+        var selection = new Selection { Batch = name };
+        var cancel = new Change { Kind = ChangeKind.Cancel };
+        if (!Ownership.MayReachOthers(Caller.Of(http), JobAction.CancelByName))
         {
-            var command = new Command
-            {
-                CancelBatch = new CancelBatch { BatchKey = key.ToBytes(), Max = Limits.MaxJobsPerCommand },
-                Caller = Caller.Of(http).Name,
-            };
-            Outcome outcome;
-            do
-            {
-                outcome = await propose(command);
-                progress.Add(outcome.Changed, "job", "cancelled");
-                exists |= outcome.Code != Code.UnknownBatch;
-            }
-            while (outcome.Changed == Limits.MaxJobsPerCommand);
+            return await bulk.RunAsync(http, selection, new BulkOptions(), cancel);
         }
 
-        if (!exists)
+        if (jobs.Read(tables => LegacySpellings.BatchKeys(name).All(key => tables.Labels.FindBatch(key) is null)))
         {
             return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, client: null));
         }
 
-        string subject = $"{HumanFormat.Count(progress.Count, "job")} of batch {name}";
-        log.Add(http, $"cancelled {subject}");
-        return new JsonResponse(new Done($"{subject} cancelled."));
+        IResult result = await bulk.RunAsync(http, selection, new BulkOptions { AllClients = "true" }, cancel);
+        return result is not JsonResponse ? result
+            : new JsonResponse(new Done($"{HumanFormat.Count(WriteProgress.Of(http).Count, "job")} of batch {name} cancelled."));
     }
 
     private static async Task<JsonResponse> ListAsync(

@@ -15,7 +15,6 @@ namespace JobNode.Api.Endpoints;
 /// so a write carries its <see cref="WriteProgress"/> from attempt to attempt.
 /// </summary>
 internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHostApplicationLifetime node, TimeProvider time)
-    : IDisposable
 {
     /// <summary>Path prefix of the API on the cluster port.</summary>
     public const string Prefix = "/api";
@@ -30,9 +29,6 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     private const int MaxFencedAttempts = 10;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
-
-    /// <summary>A leader of 0.10 to 0.13 has a single ticket, which this node's changes would otherwise race for.</summary>
-    private readonly SemaphoreSlim _oldLeaderTicket = new(1);
 
     /// <summary>Rewrites a request on the cluster port so that the regular API pipeline, with its checks, serves it.</summary>
     public static void AcceptForwarded(HttpContext http, PathString rest)
@@ -56,14 +52,12 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         return isRead ? RunAsync(context, next, progress: null) : WriteAsync(context, next);
     }
 
-    public void Dispose() => _oldLeaderTicket.Dispose();
-
     private async ValueTask<object?> WriteAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
         HttpContext http = context.HttpContext;
         var progress = WriteProgress.Of(http);
-        string? inherited = Caller.Of(http).IsForwarded ? http.Request.Headers[WriteProgress.Header] : default;
-        progress.ReadHeader(inherited ?? "");
+        bool isForwarded = Caller.Of(http).IsForwarded;
+        progress.ReadHeader(isForwarded ? http.Request.Headers[WriteProgress.Header].ToString() : "");
         object? result;
         try
         {
@@ -74,14 +68,9 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
             result = ProblemException.ToProblem(error, http);
         }
 
-        if (inherited is not null)
+        if (isForwarded)
         {
             http.Response.Headers[WriteProgress.Header] = progress.ToHeader();
-        }
-        else if (progress.MayHaveEffect && result is IStatusCodeHttpResult { StatusCode: NotLeader })
-        {
-            // An older node would try the next leader and, failing that, claim that nothing was changed.
-            result = Problems.OutcomeUnknown();
         }
 
         return result is Problem problem ? progress.Explain(problem) : result;
@@ -155,25 +144,18 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     private async Task<IResult?> TryForwardAsync(
         HttpContext http, Leader leader, WriteProgress? progress, CancellationToken token)
     {
-        bool holdsOldTicket = false;
         try
         {
             string ticket = "none";
             for (int attempt = 0; attempt < MaxFencedAttempts; attempt++)
             {
                 using HttpResponseMessage response = await SendAsync(http, leader, ticket, progress, token);
-                bool isOldLeader = !response.Headers.Contains(WriteProgress.Header);
                 if (!response.Headers.TryGetValues(ChangeSequencer.FenceHeader, out IEnumerable<string>? tickets))
                 {
-                    return await RelayAsync(http, response, isOldLeader ? progress : null, token);
+                    return await RelayAsync(http, response, token);
                 }
 
                 ticket = tickets.First();
-                if (isOldLeader && !holdsOldTicket)
-                {
-                    await _oldLeaderTicket.WaitAsync(token);
-                    holdsOldTicket = true;
-                }
             }
 
             return null;
@@ -181,13 +163,6 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         catch (Exception error) when (error is HttpRequestException or IOException && !http.Response.HasStarted)
         {
             return null;
-        }
-        finally
-        {
-            if (holdsOldTicket)
-            {
-                _oldLeaderTicket.Release();
-            }
         }
     }
 
@@ -229,11 +204,6 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
             {
                 progress.ReadHeader(reported.First());
             }
-            else
-            {
-                // An older leader gives these answers even if it was lost halfway through.
-                progress.MayHaveEffect |= (int)response.StatusCode is NotLeader or StatusCodes.Status503ServiceUnavailable;
-            }
 
             return response;
         }
@@ -248,21 +218,11 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         }
     }
 
-    /// <param name="http">The client's request.</param>
-    /// <param name="response">The leader's response.</param>
-    /// <param name="unexplained">The progress of a write, if the leader is too old to account for it.</param>
-    /// <param name="token">Ends the request.</param>
-    private static async Task<IResult?> RelayAsync(
-        HttpContext http, HttpResponseMessage response, WriteProgress? unexplained, CancellationToken token)
+    private static async Task<IResult?> RelayAsync(HttpContext http, HttpResponseMessage response, CancellationToken token)
     {
         if ((int)response.StatusCode == NotLeader)
         {
             return null;
-        }
-
-        if (unexplained is { MayHaveEffect: true } && !response.IsSuccessStatusCode)
-        {
-            return Problems.OutcomeUnknown();
         }
 
         http.Response.StatusCode = (int)response.StatusCode;

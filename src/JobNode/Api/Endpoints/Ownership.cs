@@ -25,7 +25,7 @@ internal enum JobAction
 /// </summary>
 internal static class Ownership
 {
-    /// <summary>A preference as in RFC 7240. Older nodes ignore it, whereas they would reject a new parameter.</summary>
+    /// <summary>A preference as in RFC 7240.</summary>
     public const string PreferHeader = "Prefer";
     public const string AppliedHeader = "Preference-Applied";
     public const string OwnJobs = "own-jobs";

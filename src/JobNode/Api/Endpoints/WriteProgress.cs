@@ -9,7 +9,7 @@ namespace JobNode.Api.Endpoints;
 /// </summary>
 internal sealed class WriteProgress
 {
-    /// <summary>Carries the progress with a forwarded write, and back. Nodes before 0.14 send it in neither direction.</summary>
+    /// <summary>Carries the progress with a forwarded write, and back.</summary>
     public const string Header = "Jobnode-Progress";
 
     private const string Nothing = "none";

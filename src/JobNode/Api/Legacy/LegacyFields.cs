@@ -1,4 +1,4 @@
-// Needed for jobs and pulls stored by versions 0.1 to 0.5, and for voters of versions up to 0.11.
+// Needed for jobs and pulls stored by versions 0.1 to 0.5, and for data of versions up to 0.11 until it is migrated.
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
@@ -8,7 +8,7 @@ namespace JobNode.Api.Legacy;
 
 /// <summary>
 /// Fills in the fields of a command that only an old state reads. Each costs hashes, so it is left out once the leader reports
-/// that its state cannot need it, which is final. An older leader reports nothing, and gets them all.
+/// that its state cannot need it, which is final. A leader of 0.14 reports nothing, and gets them all.
 /// </summary>
 internal sealed class LegacyFields(ClusterMonitor monitor)
 {

@@ -58,8 +58,7 @@ internal sealed class ClusterHasher
     public static async Task<int?> CheckAsync(
         ParseResult parsed, ApiClient client, ChainCheck check, ProgressTask bar, CancellationToken cancellation)
     {
-        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
-        await client.GetStatusAsync(cancellation);
+        await client.ConnectAsync(cancellation);
         CallerView caller = await new WaitRetries(parsed, client.Time, timeout: null).RunAsync(
             () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
         return await new ClusterHasher(parsed, client, check, caller.Name).RunAsync(bar, cancellation);

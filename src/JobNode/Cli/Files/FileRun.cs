@@ -31,21 +31,15 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     public async Task SendAsync(ProgressTask bar, CancellationToken cancellation)
     {
         List<InputFile> files = inputs.Files;
-
-        // Fails fast if the cluster is unreachable, and discovers other nodes for failover.
-        Task connecting = client.GetStatusAsync(cancellation);
-        using var uploader = new FileUploader(parsed, client, options, inputs, _legacy, Jobs, SubmitDigestsAsync);
-        await uploader.ProbeAsync(connecting, cancellation);
-
+        Task connecting = client.ConnectAsync(cancellation);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        var hasher = new FileHasher(options.Function, files.Count, uploader.Open, mayBlock: i => files[i].IsStream);
+        var hasher = new FileHasher(options.Function, files.Count, i => files[i].Open(), mayBlock: i => files[i].IsStream);
         IAsyncEnumerable<List<HashedFile>> chunks = HashOrder.ReadChunksAsync(hasher.Start(stop.Token), client.Time, stop.Token);
         try
         {
             await connecting;
             await using BatchSender? sender = options.Batch is not { } batch ? null
-                : await parsed.RetryAsync(() => BatchSender.BeginAsync(client, batch, inputs, cancellation), cancellation)
-                    .OrNullAsync();
+                : await parsed.RetryAsync(() => BatchSender.BeginAsync(client, batch, inputs, cancellation), cancellation);
 
             // Only for the bar, since it takes a system call per file.
             long bytes = Terminal.IsTerminal(parsed.Error) ? files.Sum(file => file.Size) : 0;
@@ -58,7 +52,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
                 if (chunk.FindAll(file => file.Error is null) is { Count: > 0 } readable)
                 {
                     await _legacy.AddAsync(readable, cancellation);
-                    await uploader.SubmitAsync(readable, cancellation);
+                    await SubmitAsync(readable, cancellation);
                 }
 
                 submitted += chunk.Count;
@@ -76,7 +70,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         }
     }
 
-    private Task SubmitDigestsAsync(List<HashedFile> chunk, CancellationToken cancellation)
+    private Task SubmitAsync(List<HashedFile> chunk, CancellationToken cancellation)
     {
         bool isRetry = false;
         return parsed.RetryAsync(SubmitRestAsync, cancellation);

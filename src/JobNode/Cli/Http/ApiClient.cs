@@ -4,7 +4,6 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
-using JobNode.Cli.Legacy;
 using JobNode.Runtime;
 
 namespace JobNode.Cli.Http;
@@ -68,6 +67,18 @@ internal sealed class ApiClient : IDisposable
         return (status, json);
     }
 
+    /// <summary>
+    /// Begins a command that works with jobs: fails fast if the cluster is unreachable or too old, and discovers other nodes for
+    /// failover.
+    /// </summary>
+    public async Task ConnectAsync(CancellationToken cancellation)
+    {
+        if (ApiErrors.FindOldNode((await GetStatusAsync(cancellation)).Status) is { } reason)
+        {
+            throw new CliException(reason);
+        }
+    }
+
     /// <summary>Directs the next request to another node, if one is known.</summary>
     public void FailOver() => Nodes.FailOver(Nodes.Current);
 
@@ -101,7 +112,6 @@ internal sealed class ApiClient : IDisposable
         Task<string> ReadResponseAsync(HttpResponseMessage response)
         {
             onHeaders?.Invoke(response.Headers);
-            LegacyNodes.RejectEventStream(response, target);
             return response.Content.ReadAsStringAsync(timeout.Token);
         }
     }
@@ -228,6 +238,11 @@ internal sealed class ApiClient : IDisposable
             if (rejection.Code == ExitCode.NoLeader)
             {
                 Nodes.FailOver(target);
+            }
+            else if (path != StatusPath && ApiErrors.IsUnsupported(rejection))
+            {
+                // If the node is too old, that is the error to report.
+                await ConnectAsync(cancellation);
             }
 
             throw rejection;

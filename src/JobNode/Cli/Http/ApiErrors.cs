@@ -1,8 +1,8 @@
 using System.Net;
 using System.Text.Json;
 using JobNode.Api;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Queues;
+using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;
 
@@ -11,6 +11,21 @@ namespace JobNode.Cli.Http;
 /// <summary>Gives a failed request its exit code, and a message that says what to do.</summary>
 internal static class ApiErrors
 {
+    /// <summary>The CLI never sends an invalid parameter to a node of its own version.</summary>
+    private const string ParameterInvalid = "/problems/parameter-invalid";
+
+    /// <summary>Whether the node does not know the route or one of the parameters.</summary>
+    public static bool IsUnsupported(CliException failure) =>
+        failure.Problem?.Type is ParameterInvalid or "/problems/method-not-allowed" or "/problems/path-unknown";
+
+    /// <summary>Says what to do if a running node is too old for this CLI; otherwise null.</summary>
+    public static string? FindOldNode(ClusterStatus status) =>
+        status.Nodes.Where(node => node.Alive).Select(node => (Address: node.ApiAddress ?? node.Address, node.Version))
+            .Prepend((Address: status.Node.ApiAddress, status.Node.Version))
+            .Where(node => Upgrades.IsTooOld(node.Version))
+            .Select(node => $"{node.Address} is too old: {Upgrades.DescribeOld(node.Version)}")
+            .FirstOrDefault();
+
     public static CliException OfNetwork(Uri node, HttpRequestException error)
     {
         string name = NodeAddress.NameOf(node);
@@ -56,7 +71,9 @@ internal static class ApiErrors
                 + "default)."
             : problem?.Detail is null ? $"{name} returned {(int)status} without details. Is it running jobnode?"
             : problem.Type == "/problems/job-id-invalid" ? $"that is not a job ID. {ShortIds.Advice}"
-            : LegacyNodes.Explain(problem, name) ?? $"{problem.Title}: {problem.Detail}";
+            : problem.Type == ParameterInvalid
+                ? $"{name} runs an earlier version of jobnode, which does not support this: upgrade it. ({problem.Detail})"
+            : $"{problem.Title}: {problem.Detail}";
         return new CliException(status == HttpStatusCode.ServiceUnavailable ? ExitCode.NoLeader : ExitCode.Failed, message)
         {
             Problem = problem,

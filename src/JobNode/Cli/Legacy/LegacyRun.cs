@@ -2,6 +2,7 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using JobNode.Api;
+using JobNode.Api.Legacy;
 using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
@@ -11,7 +12,6 @@ using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft.Legacy;
-using JobNode.Settings;
 
 namespace JobNode.Cli.Legacy;
 
@@ -23,7 +23,6 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
 
     private readonly Dictionary<Digest512, int> _copies = [];
     private readonly Dictionary<int, string> _keys = [];
-    private string? _caller;
     private bool _hasProbed;
 
     /// <summary>Call it with every file once, in order, before the file is sent.</summary>
@@ -49,35 +48,6 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     /// <summary>Returns the line field "legacyKey", or null if it is not needed.</summary>
     public string? KeyOf(int index) => _keys.GetValueOrDefault(index);
 
-    /// <summary>Describes a file's job as the node does when it derives the job's keys.</summary>
-    public async Task<Job> DescribeAsync(HashedFile file, CancellationToken cancellation) => new()
-    {
-        ClientName = _caller ??=
-            (await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation).OrNullAsync())?.Name ?? "",
-        Batch = Batches.Normalize(options.Batch ?? ""),
-        Hash = options.Function.Kind,
-        Iterations = options.Iterations,
-        Priority = (uint)options.Priority,
-        HasProof = options.HasProof,
-        Name = StoredName.Shorten(inputs.Files[file.Index].Name),
-        Path = inputs.Files[file.Index].Identity,
-        Digest = file.Digest.ToBytes(),
-        LegacyKey = KeyOf(file.Index) ?? "",
-    };
-
-    /// <summary>Looks up a job by its idempotency key; null if there is none.</summary>
-    public async Task<JobView?> FindAsync(string key, CancellationToken cancellation)
-    {
-        try
-        {
-            return await client.GetAsync($"/jobs/key:{key}", ApiJson.Default.JobView, cancellation);
-        }
-        catch (CliException failure) when (failure.Problem?.Status == StatusCodes.Status404NotFound)
-        {
-            return null;
-        }
-    }
-
     private string? Number(HashedFile file) =>
         ++CollectionsMarshal.GetValueRefOrAddDefault(_copies, file.Digest, out _) is > 1 and int copy ? $"-{copy}" : null;
 
@@ -98,6 +68,12 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
 
     private async Task<bool> ExistsAsync(CancellationToken cancellation)
     {
+        // Nodes up to 0.16 do not know.
+        if (await FindAsync(OldRuns.Path, cancellation) == "false")
+        {
+            return false;
+        }
+
         string path = new JobSelection { Batch = options.Batch }.AppendTo("/jobs?limit=1000");
         HashSet<string> names =
         [
@@ -115,15 +91,36 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
         ];
         foreach (HashedFile file in await HashAsync(probes, cancellation))
         {
-            Job job = await DescribeAsync(file, cancellation);
-            job.LegacyKey = file.Digest.ToString();
-            if (await FindAsync(ContentKeys.Of(job)[0], cancellation) is not null)
+            var job = new Job
+            {
+                ClientName = (await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation)).Name,
+                Batch = Batches.Normalize(options.Batch ?? ""),
+                Hash = options.Function.Kind,
+                Iterations = options.Iterations,
+                Priority = (uint)options.Priority,
+                HasProof = options.HasProof,
+                LegacyKey = file.Digest.ToString(),
+            };
+            if (await FindAsync($"/jobs/key:{ContentKeys.Of(job)[0]}", cancellation) is not null)
             {
                 return true;
             }
         }
 
         return false;
+    }
+
+    /// <returns>The response, or null for a 404.</returns>
+    private async Task<string?> FindAsync(string path, CancellationToken cancellation)
+    {
+        try
+        {
+            return await client.SendAsync(HttpMethod.Get, path, cancellation);
+        }
+        catch (CliException failure) when (failure.Problem?.Status == StatusCodes.Status404NotFound)
+        {
+            return null;
+        }
     }
 
     /// <summary>Returns the SHA-512 of the files that can be read, in order. The run itself reports the others.</summary>

@@ -1,6 +1,5 @@
 using JobNode.Api;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Jobs.Text;
 using JobNode.Platform;
 using JobNode.Settings;
@@ -28,12 +27,11 @@ internal static class Batches
         // A URL cannot have . or .. as a path segment.
         return name is "." or ".."
             ? await FindInListAsync(client, selection, query, cancellation)
-            : await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs)
-                .OrFindInListAsync(client, selection, cancellation);
+            : await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
     }
 
     /// <inheritdoc cref="ReadAsync"/>
-    public static async Task<BatchView> FindInListAsync(
+    private static async Task<BatchView> FindInListAsync(
         ApiClient client, JobSelection selection, string query, CancellationToken cancellation)
     {
         string name = Normalize(selection.Batch!);
@@ -56,8 +54,6 @@ internal static class Batches
 
     /// <summary>The number of jobs that were computed, whatever became of their results.</summary>
     public static long DoneOf(BatchView batch) => batch.Completed + batch.Pulled + batch.Expired;
-
-    public static string StateOf(BatchView batch) => batch.State ?? LegacyBatches.StateOf(batch);
 
     /// <summary>Says of each sender that more is coming, or that it has stopped. The last sentence says what to do.</summary>
     public static IEnumerable<string> DescribeSenders(IReadOnlyList<SenderView>? senders, string batch, JobSelection selection)

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Settings;
 using Spectre.Console;
@@ -36,11 +35,11 @@ internal static class BatchesVerb
             : new("~/NAME", "STATE", ">PROGRESS", ">JOBS", ">LEFT", "?>TO PULL", "?CLIENTS");
         foreach (BatchView batch in batches)
         {
-            IReadOnlyList<string> owners = batch.Owners ?? LegacyBatches.OwnersOf(batch);
+            IReadOnlyList<string> owners = batch.Owners ?? [];
             table.AddRow(
                 Style.Plain,
                 batch.Name,
-                Batches.StateOf(batch) == "done" && !isForScript ? "completed" : Batches.StateOf(batch),
+                batch.State == "done" && !isForScript ? "completed" : batch.State!,
                 HumanFormat.Percent(batch.Progress),
                 $"{Batches.DoneOf(batch)}/{batch.Total}",
                 Terminal.ShortEstimate(batch.EtaSeconds),
@@ -60,6 +59,7 @@ internal static class BatchesVerb
     private static async Task ListAsync(
         ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
     {
+        await client.ConnectAsync(cancellation);
         string json = await client.SendAsync(
             HttpMethod.Get, selection.AppendTo("/batches"), cancellation, ownJobs: selection.PrefersOwnJobs);
         if (parsed.AsJson)

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Sharing;
 
@@ -76,6 +75,13 @@ internal static class BulkVerbs
         ApiClient client,
         CancellationToken cancellation)
     {
+        if (selection.Ids.Count == 0 && !selection.HasFilter)
+        {
+            throw new CliException(
+                ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
+        }
+
+        await client.ConnectAsync(cancellation);
         if (selection.Ids.Count > 0)
         {
             // Cancelling a single job is idempotent, so it needs no key.
@@ -93,12 +99,6 @@ internal static class BulkVerbs
             });
         }
 
-        if (!selection.HasFilter)
-        {
-            throw new CliException(
-                ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
-        }
-
         if (verb == "cancel" && selection is { Batch: not null, Client: null, Search: null, State: null })
         {
             await RequireBatchAsync(selection, client, cancellation);
@@ -111,8 +111,7 @@ internal static class BulkVerbs
             return 0;
         }
 
-        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs)
-            .OrDeleteBatchAsync(verb, selection, parsed, client, cancellation);
+        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs);
         return 0;
     }
 
@@ -146,7 +145,7 @@ internal static class BulkVerbs
                 ApiJson.Default.ChangedJobs);
 
             // A pause also holds future jobs, so it is worth a question even if it matches none now.
-            if (dryRun is not { Jobs: 0, DryRunId: not null } || verb == "pause")
+            if (dryRun.Jobs > 0 || verb == "pause")
             {
                 await parsed.Error.WriteAsync(Terminal.Format(parsed.Error, $"{dryRun.Detail} Continue? (y/n)") + " ");
 
@@ -161,7 +160,7 @@ internal static class BulkVerbs
 
             try
             {
-                string counted = dryRun.DryRunId is { } id ? $"&dryRunId={Uri.EscapeDataString(id)}" : "";
+                string counted = $"&dryRunId={Uri.EscapeDataString(dryRun.DryRunId!)}";
                 await client.ChangeAsync(parsed, HttpMethod.Post, path + counted, cancellation, ApiClient.NewKey(), ownJobs);
                 return;
             }

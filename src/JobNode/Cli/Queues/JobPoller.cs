@@ -27,8 +27,6 @@ internal sealed class JobPoller(
     private readonly Entry[] _jobs = [.. ids.Select(id => new Entry(id))];
 
     private int _rounds;
-    private bool _readsPages = true;
-    private bool _readsResults = true;
     private bool _hasReportedPause;
     private bool _hasGivenUp;
 
@@ -88,7 +86,7 @@ internal sealed class JobPoller(
 
     private async Task ReadPageAsync(Entry[] jobs, bool expectsResults, CancellationToken cancellation)
     {
-        if (expectsResults && _readsResults && jobs.Length > 1)
+        if (expectsResults && jobs.Length > 1)
         {
             await ReadResultsAsync(jobs, cancellation);
             jobs = Array.FindAll(jobs, job => !job.IsSettled);
@@ -97,7 +95,7 @@ internal sealed class JobPoller(
         Dictionary<string, JobView> found = new(StringComparer.OrdinalIgnoreCase);
         try
         {
-            if (_readsPages && jobs.Length > 1)
+            if (jobs.Length > 1)
             {
                 string path = $"/jobs?{QueryOf(jobs)}";
                 foreach (JobView view in (await client.GetAsync(path, ApiJson.Default.JobPage, cancellation)).Jobs)
@@ -108,8 +106,7 @@ internal sealed class JobPoller(
         }
         catch (CliException failure) when (failure.Code == ExitCode.Failed)
         {
-            // The node is older than 0.12, or an ID is malformed.
-            _readsPages = false;
+            // An ID is malformed. Its own read, below, says which.
         }
 
         List<Entry> missing = [];
@@ -143,8 +140,7 @@ internal sealed class JobPoller(
         }
         catch (CliException failure) when (failure.Code == ExitCode.Failed)
         {
-            // The node is older than 0.14, or an ID is malformed.
-            _readsResults = false;
+            // An ID is malformed. The caller reads these jobs again, and finds out which.
         }
     }
 

@@ -48,9 +48,6 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
         return Selection;
     }
 
-    /// <summary>Leaves the choice of clients to the node again.</summary>
-    public void Release() => Selection = Selection with { Client = null, IsDefaultScope = false };
-
     /// <summary>Call once the command has found jobs. Says, once, if they may be other clients' although no flag asks.</summary>
     public void WarnOfOtherClients()
     {

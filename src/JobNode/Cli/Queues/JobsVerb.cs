@@ -1,7 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Settings;
 using Spectre.Console;
@@ -96,7 +95,7 @@ internal static class JobsVerb
 
         JobView job = ApiClient.Deserialize(json, ApiJson.Default.JobView);
         List<JobHistoryEntry> history =
-            await client.GetAsync($"{path}/history", ApiJson.Default.ListJobHistoryEntry, cancellation).OrNullAsync() ?? [];
+            await client.GetAsync($"{path}/history", ApiJson.Default.ListJobHistoryEntry, cancellation);
         (string Label, string? Value)[] lines =
         [
             ("id", job.Id),

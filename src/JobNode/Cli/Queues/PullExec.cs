@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Platform;
 
@@ -41,7 +40,6 @@ internal sealed class PullExec(
 
             foreach (PulledJob job in jobs)
             {
-                LegacyNodes.RequireLease(job, client.Node, pull.RetryHint(key));
                 int code = await RunCommandAsync(job, key);
                 if (code == 0)
                 {

@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
@@ -95,8 +94,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
 
     private async Task RunAsync(CancellationToken cancellation)
     {
-        // Fail before consuming anything if the cluster is unreachable, and discover other nodes for failover.
-        await client.GetStatusAsync(cancellation);
+        await client.ConnectAsync(cancellation);
         var notices = new PullNotices(parsed, client, _scope);
         if (options.IsFollowing)
         {
@@ -235,10 +233,8 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     {
         await _scope.FixAsync(cancellation);
         string path = $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={options.Order}{extraQuery}";
-        Task<string> SendAsync() => client.SendAsync(
+        string json = await client.SendAsync(
             HttpMethod.Post, _scope.Selection.AppendTo(path), cancellation, key, ownJobs: _scope.Selection.PrefersOwnJobs);
-
-        string json = await SendAsync().OrPullUnscopedAsync(parsed, _scope, SendAsync);
         if (json != "[]")
         {
             _scope.WarnOfOtherClients();
@@ -300,7 +296,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
         return isOpen != false;
     }
 
-    public string RetryHint(string key) =>
+    private string RetryHint(string key) =>
         $"To get the results of this pull again, run: jobnode pull --idempotency-key {Shell.Quote(key)}"
         + _scope.Selection.AsFlags;
 }

@@ -5,7 +5,6 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Files;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
@@ -77,8 +76,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
 
     private async Task<int> RunAsync(bool pulls, CancellationToken cancellation)
     {
-        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
-        await client.GetStatusAsync(cancellation);
+        await client.ConnectAsync(cancellation);
         var scope = new JobScope(parsed, client, _selection);
         _selection = await parsed.RetryAsync(() => scope.FixAsync(cancellation), cancellation);
         ResultPage? page = null;
@@ -111,8 +109,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             parsed.WriteNotice("other clients have jobs in this batch too; --all-clients would include them.");
         }
 
-        long expired = await LegacyBatches.CountExpiredAsync(
-            page, _listed, () => parsed.RetryAsync(() => Batches.ReadAsync(client, _selection, cancellation), cancellation));
+        long expired = page.Expired;
         string[] reasons =
         [
             .. _missing.Count > 0 ? [$"See the {HumanFormat.Count(_missing.Count, "job")} above."] : Array.Empty<string>(),
@@ -127,12 +124,11 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         return reasons.Length == 0 ? 0 : throw new CliException($"the list is incomplete. {string.Join(' ', reasons)}");
     }
 
-    private Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation)
-    {
-        string query = _selection.AppendTo($"?limit={PageSize}{cursor}");
-        return client.GetAsync($"/results{query}", ApiJson.Default.ResultPage, cancellation, _selection.PrefersOwnJobs)
-            .OrListJobsAsync(client, _selection, query, cancellation);
-    }
+    private Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation) => client.GetAsync(
+        _selection.AppendTo($"/results?limit={PageSize}{cursor}"),
+        ApiJson.Default.ResultPage,
+        cancellation,
+        _selection.PrefersOwnJobs);
 
     private void Add(ListedResult job)
     {

@@ -42,8 +42,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             throw new CliException(ExitCode.Usage, "specify either job IDs or --batch.");
         }
 
-        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
-        await client.GetStatusAsync(cancellation);
+        await client.ConnectAsync(cancellation);
         Func<ProgressTask, CancellationToken, Task<int>> wait = selection.Batch is null ? WaitForJobsAsync : WaitForBatchAsync;
         try
         {
@@ -125,7 +124,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         }
 
         // Cancellations from before the wait may belong to an earlier batch of the same name.
-        if (Batches.StateOf(batch) == "cancelled" || batch.Cancelled > cancelledBefore)
+        if (batch.State == "cancelled" || batch.Cancelled > cancelledBefore)
         {
             throw new CliException($"jobs of the batch were cancelled. {Batches.Describe(batch)}.");
         }

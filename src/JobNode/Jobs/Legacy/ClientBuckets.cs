@@ -1,4 +1,4 @@
-// Needed for data of versions up to 0.11, and while such a voter is in the cluster.
+// Needed for data of versions up to 0.11.
 using System.Globalization;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;

@@ -1,4 +1,4 @@
-// Needed for logs and snapshots of versions up to 0.13, and while such a voter is in the cluster.
+// Needed for logs and snapshots of versions up to 0.13.
 using System.Globalization;
 using Google.Protobuf.Collections;
 using JobNode.Jobs.Sharing;
@@ -38,6 +38,12 @@ internal sealed class LegacyRules
 
     /// <summary>False once the state is known to hold none of the <see cref="LegacyKeys"/>. Not in the digest.</summary>
     public bool MayHaveOldKeys { get; set; } = true;
+
+    /// <summary>
+    /// False while no SHA-256 job can have a key that its client chose, as those of 0.13's CLI do. It is not stored, so a
+    /// snapshot with any SHA-256 job sets it.
+    /// </summary>
+    public bool MayHaveSha256Keys { get; set; }
 
     /// <summary>Whether the state requires a node that supports leases and proofs.</summary>
     public bool UsesLeases => _tables.Deliveries.Leases.Active.Next > 0 || _tables.Jobs.Proofs.Points.Count > 0;

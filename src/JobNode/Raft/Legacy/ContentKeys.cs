@@ -44,11 +44,11 @@ internal static class ContentKeys
     }
 
     /// <summary>The key under which a file was sent again after its job had been cancelled.</summary>
-    public static string Successor(string key, string cancelledId) => $"{key[..Math.Min(key.Length, 200)]}-{cancelledId}";
+    private static string Successor(string key, string cancelledId) => $"{key[..Math.Min(key.Length, 200)]}-{cancelledId}";
 
     /// <summary>Whether a job with a file's content key is that file's, and not that of a copy or another batch.</summary>
     /// <remarks>The job's name is the path as it was typed, or only its last segment if it was long.</remarks>
-    public static bool BelongsTo(Job file, string? client, string batch, string name)
+    private static bool BelongsTo(Job file, string? client, string batch, string name)
     {
         string[] typed = [.. name.Split('/').Where(segment => segment is not ("" or "." or ".."))];
         return client == file.ClientName && batch == file.Batch && typed.Length > 0

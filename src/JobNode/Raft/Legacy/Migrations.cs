@@ -1,4 +1,4 @@
-// Needed for data and voters of versions up to 0.13. In a new cluster without them, these are the first commands.
+// Needed for data of versions up to 0.13. In a new cluster, these are the first commands.
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Settings;

@@ -1,4 +1,4 @@
-// Needed for voters of versions up to 0.11.
+// Needed for data of versions up to 0.11 until it is migrated.
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;

@@ -1,0 +1,20 @@
+// Needed for runs of 'jobnode enqueue --hash sha256' that version 0.13 began.
+using JobNode.Api.Endpoints;
+using JobNode.Protocol;
+using JobNode.Raft;
+
+namespace JobNode.Api.Legacy;
+
+/// <summary>Tells the CLI whether the cluster may hold such a run, since looking for one takes a long listing.</summary>
+internal static class OldRuns
+{
+    public const string Path = "/old-runs";
+
+    public static void MapOldRuns(this IEndpointRouteBuilder routes) => routes.MapGet(Path, MayExist)
+        .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
+        .ExcludeFromDescription();
+
+    private static IResult MayExist(ReplicatedJobs jobs) => Results.Json<bool?>(
+        jobs.Read(tables => tables.LegacyRules.MayHaveSha256Keys && tables.Jobs.Functions.Contains(HashKind.Sha256)),
+        ApiJson.Default.NullableBoolean);
+}
