@@ -150,6 +150,36 @@ public sealed class LogProtocolTests
         Assert.InRange(function.Protocol, 0U, LogProtocol.Current);
     }
 
+    [Theory]
+    [EachFunction]
+    public void An_enqueue_names_the_protocol_of_its_job(string name)
+    {
+        Job job = new() { Hash = HashFunction.Find(name)!.Kind };
+        Assert.All(
+            (Job[])[job, new(job) { HasProof = true }, new(job) { SourceKey = 1 }],
+            job => Assert.Equal(LogProtocol.RequiredBy(job), LogProtocol.ToEnqueue(job).Protocol));
+    }
+
+    [Fact]
+    public void A_voter_halts_at_a_job_of_a_newer_protocol_instead_of_ignoring_its_fields()
+    {
+        var machine = new JobStateMachine();
+        machine.Apply(EntryOf(id: 1, LogProtocol.Current));
+        InvariantException error = Assert.Throws<InvariantException>(
+            () => machine.Apply(EntryOf(id: 2, LogProtocol.Current + 1)));
+        Assert.Contains("upgrade this node", error.Message, StringComparison.Ordinal);
+        Assert.Equal(1, machine.Tables.Jobs.Count);
+
+        static Entry EntryOf(int id, uint protocol) => new()
+        {
+            TimeMs = 1,
+            Commands =
+            {
+                new Command { Enqueue = new() { Id = Number(id), Digest = Digest(0), Iterations = 2 }, Protocol = protocol },
+            },
+        };
+    }
+
     [Fact]
     public void The_outdated_node_is_named()
     {

@@ -12,6 +12,9 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>Events emitted so far by the entry being applied.</summary>
+    /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
+    public const uint Protocol = 8;
+
     private List<JobEvent> _events = [];
 
     /// <summary>The current state. Replaced when a snapshot is installed.</summary>
@@ -31,6 +34,12 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
     private Outcome Apply(Command command, long timeMs)
     {
+        // A job field that this version does not know would be ignored, and this voter would silently diverge.
+        if (command.Protocol > Protocol)
+        {
+            throw new InvariantException($"a job needs protocol {command.Protocol} of a newer jobnode; upgrade this node");
+        }
+
         Tables.LastTimeMs = Math.Max(Tables.LastTimeMs, timeMs);
         Tables.LegacyRules.RuleOutOldKeys();
         return command.KindCase switch

@@ -43,7 +43,7 @@ internal static class LogProtocol
     public const uint FairLimits = 8;
 
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
-    public const uint Current = 8;
+    public const uint Current = JobStateMachine.Protocol;
 
     /// <summary>Sets the protocol in the leader's report to max(required, the lowest protocol of the voters and the
     /// learner).</summary>
@@ -93,14 +93,14 @@ internal static class LogProtocol
 
     /// <summary>
     /// Returns the oldest command that carries all of a job. The last two read every field, so a new field needs a protocol, but
-    /// no command of its own.
+    /// no command of its own. The command names that protocol, so a voter that was downgraded below it halts.
     /// </summary>
     public static Command ToEnqueue(Job job) => RequiredBy(job) switch
     {
         0 => new() { Enqueue = job },
-        LeasesAndProofs => new() { EnqueueWithProof = job },
-        _ when job.SourceKey == 0 => new() { EnqueueWithHash = job },
-        _ => new() { EnqueueFile = job },
+        LeasesAndProofs => new() { EnqueueWithProof = job, Protocol = LeasesAndProofs },
+        var required when job.SourceKey == 0 => new() { EnqueueWithHash = job, Protocol = required },
+        var required => new() { EnqueueFile = job, Protocol = required },
     };
 
     /// <summary>The protocol that a state already uses.</summary>
