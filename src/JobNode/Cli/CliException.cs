@@ -26,4 +26,13 @@ internal sealed class CliException(int code, string message) : Exception(message
 
     /// <summary>The node's response, if it rejected a request.</summary>
     public ProblemView? Problem { get; init; }
+
+    /// <summary>The node that a failed request was sent to, in <c>--node</c> syntax.</summary>
+    public string? Node { get; init; }
+
+    /// <summary>The delay that the response asked for.</summary>
+    public TimeSpan? RetryAfter { get; init; }
+
+    /// <summary>Whether the same request may succeed later, or on another node.</summary>
+    public bool IsTransient => Code is ExitCode.Unreachable or ExitCode.NoLeader || RetryAfter is not null;
 }

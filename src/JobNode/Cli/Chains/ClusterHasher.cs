@@ -29,14 +29,12 @@ internal sealed class ClusterHasher
     /// <summary>While a piece is awaited, how often the results of later ones are searched for a wrong one.</summary>
     private static readonly TimeSpan LookAheadInterval = TimeSpan.FromSeconds(3);
 
-    private static readonly TimeSpan PullRetryDelay = TimeSpan.FromMilliseconds(500);
-
     /// <summary>The verdict is known by then, so tidying up is not worth a long wait.</summary>
     private static readonly TimeSpan CleanUpTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ParseResult _parsed;
     private readonly ApiClient _client;
-    private readonly WaitRetries _retries;
+    private readonly Retries _retries;
     private readonly ChainCheck _check;
 
     /// <summary>The whole pieces, as they are sent.</summary>
@@ -48,7 +46,7 @@ internal sealed class ClusterHasher
     private ClusterHasher(ParseResult parsed, ApiClient client, ChainCheck check, string caller)
     {
         (_parsed, _client, _check, _pieces, _function) = (parsed, client, check, [.. check.Pieces], check.Proof.Function);
-        _retries = new WaitRetries(parsed, client.Time, timeout: null);
+        _retries = Retries.ForWait(parsed);
         string chain = string.Join(' ', _pieces.Select(piece => $"{_function.Format(piece.Digest)} {piece.Left}"));
         _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{chain}"):x16}";
     }
@@ -59,7 +57,7 @@ internal sealed class ClusterHasher
         ParseResult parsed, ApiClient client, ChainCheck check, ProgressTask bar, CancellationToken cancellation)
     {
         await client.ConnectAsync(cancellation);
-        CallerView caller = await new WaitRetries(parsed, client.Time, timeout: null).RunAsync(
+        CallerView caller = await Retries.ForWait(parsed).RunAsync(
             () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
         return await new ClusterHasher(parsed, client, check, caller.Name).RunAsync(bar, cancellation);
     }
@@ -198,14 +196,8 @@ internal sealed class ClusterHasher
     {
         while (true)
         {
-            try
-            {
-                await PullAsync("&wait=10s", cancellation);
-            }
-            catch (CliException failure) when (failure.Code != ExitCode.Failed)
-            {
-                await Task.Delay(PullRetryDelay, _client.Time, cancellation);
-            }
+            // Silently, since the wait for the pieces reports an outage.
+            await Retries.ForRequest(_parsed, int.MaxValue).RunAsync(() => PullAsync("&wait=10s", cancellation), cancellation);
         }
     }
 

@@ -105,8 +105,7 @@ internal sealed class ApiClient : IDisposable
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
             Nodes.FailOver(target);
-            throw new CliException(
-                ExitCode.Unreachable, $"no answer from {NodeAddress.NameOf(target)} within {RequestTimeout.TotalSeconds} s.");
+            throw ApiErrors.OfSilence(target, name => $"no answer from {name} within {RequestTimeout.TotalSeconds} s.");
         }
 
         Task<string> ReadResponseAsync(HttpResponseMessage response)
@@ -138,7 +137,7 @@ internal sealed class ApiClient : IDisposable
         catch (TimeoutException)
         {
             Nodes.FailOver(target);
-            throw new CliException(ExitCode.Unreachable, $"{NodeAddress.NameOf(target)} stopped responding.");
+            throw ApiErrors.OfSilence(target, name => $"{name} stopped responding.");
         }
     }
 
@@ -189,6 +188,12 @@ internal sealed class ApiClient : IDisposable
         }
     }
 
+    /// <summary>A proxy may name a date, or no delay at all, which must not make a wait spin.</summary>
+    private TimeSpan? RetryAfterOf(HttpResponseMessage response) =>
+        (response.Headers.RetryAfter?.Delta ?? response.Headers.RetryAfter?.Date - Time.GetUtcNow()) is { } delay
+            ? TimeSpan.FromSeconds(Math.Clamp(delay.TotalSeconds, 0.1, 3600))
+            : null;
+
     private async Task<T> SendCoreAsync<T>(
         HttpMethod method,
         string path,
@@ -234,7 +239,7 @@ internal sealed class ApiClient : IDisposable
             }
 
             CliException rejection = ApiErrors.FindAirPlay(target, response) ?? ApiErrors.OfResponse(
-                target, response.StatusCode, await response.Content.ReadAsStringAsync(cancellation));
+                target, response.StatusCode, await response.Content.ReadAsStringAsync(cancellation), RetryAfterOf(response));
             if (rejection.Code == ExitCode.NoLeader)
             {
                 Nodes.FailOver(target);

@@ -26,6 +26,11 @@ internal static class ApiErrors
             .Select(node => $"{node.Address} is too old: {Upgrades.DescribeOld(node.Version)}")
             .FirstOrDefault();
 
+    /// <param name="node">The node that did not answer.</param>
+    /// <param name="describe">Gets its name.</param>
+    public static CliException OfSilence(Uri node, Func<string, string> describe) =>
+        new(ExitCode.Unreachable, describe(NodeAddress.NameOf(node))) { Node = NodeAddress.NameOf(node) };
+
     public static CliException OfNetwork(Uri node, HttpRequestException error)
     {
         string name = NodeAddress.NameOf(node);
@@ -43,17 +48,20 @@ internal static class ApiErrors
                 $"{name} closed the connection without an answer. If it has an --api-cert, use --node https://{node.Authority}, "
                 + "with --ca FILE for your own CA. Otherwise, try again, or choose another node.",
             _ => $"{silence} Start a node with 'jobnode serve', or choose another with --node (https://HOST:PORT for HTTPS).",
-        });
+        })
+        {
+            Node = name,
+        };
     }
 
     /// <summary>For the answer of a Mac's AirPlay Receiver, which has the default port. Null for any other.</summary>
     public static CliException? FindAirPlay(Uri node, HttpResponseMessage response) =>
         response.Headers.Server.Any(server => server.Product?.Name == "AirTunes")
-            ? new CliException(ExitCode.Unreachable, $"{NodeAddress.NameOf(node)} is the AirPlay Receiver of macOS. Start a node "
-                + "with 'jobnode serve --listen 127.0.0.1:5100', and add --node 127.0.0.1:5100 here.")
+            ? OfSilence(node, name => $"{name} is the AirPlay Receiver of macOS. Start a node with 'jobnode serve --listen "
+                + "127.0.0.1:5100', and add --node 127.0.0.1:5100 here.")
             : null;
 
-    public static CliException OfResponse(Uri node, HttpStatusCode status, string json)
+    public static CliException OfResponse(Uri node, HttpStatusCode status, string json, TimeSpan? retryAfter = null)
     {
         ProblemView? problem = null;
         try
@@ -77,6 +85,8 @@ internal static class ApiErrors
         return new CliException(status == HttpStatusCode.ServiceUnavailable ? ExitCode.NoLeader : ExitCode.Failed, message)
         {
             Problem = problem,
+            Node = name,
+            RetryAfter = status is HttpStatusCode.TooManyRequests or HttpStatusCode.ServiceUnavailable ? retryAfter : null,
         };
     }
 }

@@ -7,7 +7,10 @@ namespace JobNode.Cli.Http;
 internal static class Changes
 {
     /// <summary>Sends a mutating request and prints the response's message.</summary>
-    /// <remarks>With a key, an unanswered request is retried once, which also fences off a delayed duplicate.</remarks>
+    /// <remarks>
+    /// With a key, an unanswered request is retried once, which also makes a delayed duplicate a no-op. A 503 is final, because
+    /// it says how much was changed, which the answer to a retry might not.
+    /// </remarks>
     public static async Task ChangeAsync(
         this ApiClient client,
         ParseResult parsed,
@@ -17,16 +20,10 @@ internal static class Changes
         string? key = null,
         bool ownJobs = false)
     {
-        string json;
-        try
-        {
-            json = await client.SendAsync(method, path, cancellation, key, ownJobs: ownJobs);
-        }
-        catch (CliException failure) when (key is not null && failure.Code == ExitCode.Unreachable)
-        {
-            json = await client.SendAsync(method, path, cancellation, key, ownJobs: ownJobs);
-        }
-
+        string json = await Retries.ForRequest(parsed, attempts: key is null ? 1 : 2).RunAsync(
+            () => client.SendAsync(method, path, cancellation, key, ownJobs: ownJobs),
+            cancellation,
+            isFinal: failure => failure.Code == ExitCode.NoLeader);
         await parsed.Out.WriteLineAsync(
             parsed.AsJson ? json : Terminal.Format(parsed.Out, ApiClient.Deserialize(json, ApiJson.Default.Done).Detail));
     }

@@ -23,7 +23,7 @@ internal sealed class JobPoller(
     private const int MaxConcurrentReads = 16;
     private const int MaxConcurrentPages = 8;
 
-    private readonly WaitRetries _retries = new(parsed, client.Time, timeout);
+    private readonly Retries _retries = Retries.ForWait(parsed, timeout);
     private readonly Entry[] _jobs = [.. ids.Select(id => new Entry(id))];
 
     private int _rounds;
@@ -104,7 +104,7 @@ internal sealed class JobPoller(
                 }
             }
         }
-        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        catch (CliException failure) when (!failure.IsTransient)
         {
             // An ID is malformed. Its own read, below, says which.
         }
@@ -138,7 +138,7 @@ internal sealed class JobPoller(
             Dictionary<string, ListedResult> found = page.Jobs.ToDictionary(job => job.Id, StringComparer.OrdinalIgnoreCase);
             Array.ForEach(jobs, job => job.Done = found.GetValueOrDefault(job.Id) is { Result: not null } done ? done : null);
         }
-        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        catch (CliException failure) when (!failure.IsTransient)
         {
             // An ID is malformed. The caller reads these jobs again, and finds out which.
         }
@@ -154,7 +154,7 @@ internal sealed class JobPoller(
             string path = $"/jobs/{Uri.EscapeDataString(job.Id)}{query}";
             job.Update(await client.GetAsync(path, ApiJson.Default.JobView, cancellation), _rounds);
         }
-        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        catch (CliException failure) when (!failure.IsTransient)
         {
             job.Failure = failure;
         }

@@ -39,7 +39,7 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
             Selection = caller.OwnJobsOnly ? Selection
                 : Selection with { Client = hasJobs ? caller.Name : null, IsAllClients = !hasJobs, IsDefaultScope = true };
         }
-        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        catch (CliException failure) when (!failure.IsTransient)
         {
             // The command's own request explains the refusal better.
         }

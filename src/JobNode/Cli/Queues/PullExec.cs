@@ -17,8 +17,7 @@ namespace JobNode.Cli.Queues;
 internal sealed class PullExec(
     PullVerb pull, PullNotices notices, PullOptions options, ParseResult parsed, ApiClient client)
 {
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
-
+    private readonly Retries _retries = Retries.ForConsumer(parsed, client);
     private readonly TimeSpan _lease = TimeSpan.FromSeconds(options.LeaseSeconds ?? 60);
     private readonly ProcessStartInfo _shell = Shell.Prepare(options.Command!);
 
@@ -31,7 +30,7 @@ internal sealed class PullExec(
             List<PulledJob> jobs;
             try
             {
-                jobs = await RetryAsync(() => PullAsync(key, "10s", cancellation), cancellation);
+                jobs = await _retries.RunAsync(() => PullAsync(key, "10s", cancellation), cancellation);
             }
             catch (OperationCanceledException)
             {
@@ -43,7 +42,7 @@ internal sealed class PullExec(
                 int code = await RunCommandAsync(job, key);
                 if (code == 0)
                 {
-                    await RetryAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
+                    await _retries.RunAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
                     notices.Pulled++;
                     remaining--;
                 }
@@ -107,7 +106,7 @@ internal sealed class PullExec(
         for (bool isLeased = true; isLeased;)
         {
             await Task.Delay(_lease / 3, client.Time, token);
-            isLeased = (await RetryAsync(() => PullAsync(key, "0", token), token)).Exists(job => job.Id == id);
+            isLeased = (await _retries.RunAsync(() => PullAsync(key, "0", token), token)).Exists(job => job.Id == id);
         }
     }
 
@@ -132,26 +131,4 @@ internal sealed class PullExec(
         CancellationToken.None,
         key,
         new StringContent($"[\"{id}\"]", Encoding.UTF8, "application/json"));
-
-    /// <summary>Retries a request until a node responds.</summary>
-    private async Task<T> RetryAsync<T>(Func<Task<T>> call, CancellationToken cancellation)
-    {
-        for (bool hasWarned = false; ; hasWarned = true)
-        {
-            string node = client.Node;
-            try
-            {
-                return await call();
-            }
-            catch (CliException failure) when (failure.Code != ExitCode.Failed)
-            {
-                if (!hasWarned)
-                {
-                    parsed.WriteNotice($"no answer from {node}; trying {client.Node}. No result is lost.");
-                }
-            }
-
-            await Task.Delay(RetryDelay, client.Time, cancellation);
-        }
-    }
 }

@@ -21,9 +21,6 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     private const int DefaultFollowTop = 1000;
     private const int MaxLeaseSeconds = 12 * 60 * 60;
 
-    /// <summary>Together with <see cref="PollInterval"/>, enough for <c>--all</c> to outlast an election.</summary>
-    private const int MaxAttempts = 12;
-
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Long enough for a reader such as <c>head</c> to exit once it has its lines.</summary>
@@ -115,7 +112,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
         {
             cancellation.ThrowIfCancellationRequested();
             string pullKey = options.Key ?? NewKey();
-            string json = await PullOrAdviseAsync(top, pullKey, isAll ? MaxAttempts : 1, cancellation);
+            string json = await PullOrAdviseAsync(top, pullKey, isAll ? Retries.DefaultAttempts : 1, cancellation);
             count = Print(json, pullKey, raw: parsed.AsJson && !isAll);
             notices.Pulled += count;
             if (!HasReader(count, pullKey, ReaderExitTimeout))
@@ -128,97 +125,44 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     }
 
     /// <summary>Pulls with retries. A failure says how to get the results that the pull may have taken.</summary>
-    private async Task<string> PullOrAdviseAsync(int top, string key, int maxAttempts, CancellationToken cancellation)
+    private async Task<string> PullOrAdviseAsync(int top, string key, int attempts, CancellationToken cancellation)
     {
-        for (int attempt = 1; ; attempt++)
+        try
         {
-            try
-            {
-                await Task.Delay(attempt == 1 ? TimeSpan.Zero : PollInterval, client.Time, cancellation);
-                return await PullAsync(top, key, cancellation);
-            }
-            catch (CliException failure) when (failure.Code != ExitCode.Failed)
-            {
-                if (attempt == maxAttempts)
-                {
-                    throw new CliException(failure.Code, $"{failure.Message} {RetryHint(key)}");
-                }
-            }
-            catch (OperationCanceledException)
-            {
-                throw new CliException(ExitCode.Interrupted, $"interrupted before the response arrived. {RetryHint(key)}");
-            }
+            return await Retries.ForRequest(parsed, attempts).RunAsync(() => PullAsync(top, key, cancellation), cancellation);
+        }
+        catch (CliException failure) when (failure.IsTransient)
+        {
+            throw new CliException(failure.Code, $"{failure.Message} {RetryHint(key)}");
+        }
+        catch (OperationCanceledException)
+        {
+            throw new CliException(ExitCode.Interrupted, $"interrupted before the response arrived. {RetryHint(key)}");
         }
     }
 
     private async Task FollowAsync(PullNotices notices, CancellationToken cancellation)
     {
+        var retries = Retries.ForConsumer(parsed, client);
+
+        // The key of a pull that has not been answered yet.
         string? key = null;
         string lastKey = "";
         int lastCount = 0;
-        bool hasWarned = false;
         long remaining = options.Count ?? long.MaxValue;
-        while (remaining > 0 && !cancellation.IsCancellationRequested)
+        while (remaining > 0 && !cancellation.IsCancellationRequested && HasReader(lastCount, lastKey))
         {
-            if (!HasReader(lastCount, lastKey))
-            {
-                return;
-            }
-
             int top = (int)Math.Min(options.Top ?? DefaultFollowTop, remaining);
-            int count = 0;
-            string node = client.Node;
             try
             {
-                // Check for results first: even an empty pull appends to the log.
-                (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
-                if (status.Leader is null)
+                if (await retries.RunAsync(() => PollAsync(top), cancellation) < top)
                 {
-                    client.FailOver();
+                    await Task.Delay(PollInterval, client.Time, cancellation);
                 }
-                else if (key is null && status.Queue.Completed == 0)
-                {
-                    await _scope.FixAsync(cancellation);
-                }
-                else
-                {
-                    // Ctrl-C must not discard a response that is in flight.
-                    key ??= NewKey();
-                    count = Print(await PullAsync(top, key, CancellationToken.None), key, raw: false);
-                    if (count > 0)
-                    {
-                        (lastCount, lastKey) = (count, key);
-                        remaining -= count;
-                        notices.Pulled += count;
-                    }
-
-                    key = null;
-                }
-
-                if (count == 0 && status.Leader is not null)
-                {
-                    await notices.WhileIdleAsync(status, cancellation);
-                }
-
-                hasWarned = false;
-            }
-            catch (CliException failure) when (failure.Code != ExitCode.Failed)
-            {
-                if (!hasWarned)
-                {
-                    parsed.WriteNotice($"no answer from {node}; trying {client.Node}. No result is lost.");
-                }
-
-                hasWarned = true;
             }
             catch (OperationCanceledException)
             {
                 break;
-            }
-
-            if (count < top && remaining > 0)
-            {
-                await Task.Delay(PollInterval, client.Time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 
@@ -226,6 +170,47 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
         if (key is not null)
         {
             throw new CliException(ExitCode.Unreachable, $"the last pull got no response. {RetryHint(key)}");
+        }
+
+        // Returns the number of results.
+        async Task<int> PollAsync(int top)
+        {
+            // The reader may exit during an outage.
+            if (!HasReader(lastCount, lastKey))
+            {
+                return 0;
+            }
+
+            // Check for results first: even an empty pull appends to the log.
+            (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
+            if (status.Leader is null)
+            {
+                client.FailOver();
+                return 0;
+            }
+
+            int count = 0;
+            if (key is null && status.Queue.Completed == 0)
+            {
+                await _scope.FixAsync(cancellation);
+            }
+            else
+            {
+                // Ctrl-C must not discard a response that is in flight.
+                key ??= NewKey();
+                count = Print(await PullAsync(top, key, CancellationToken.None), key, raw: false);
+                (lastCount, lastKey) = count > 0 ? (count, key) : (lastCount, lastKey);
+                key = null;
+                remaining -= count;
+                notices.Pulled += count;
+            }
+
+            if (count == 0)
+            {
+                await notices.WhileIdleAsync(status, cancellation);
+            }
+
+            return count;
         }
     }
 

@@ -59,7 +59,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
 
     private async Task<int> WaitForJobsAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        var retries = new WaitRetries(parsed, client.Time, timeout);
+        var retries = Retries.ForWait(parsed, timeout);
         List<string> ids = [];
         int lookupCode = await selection.ForEachIdAsync(parsed, async (id, _) =>
             ids.Add(await retries.RunAsync(() => ShortIds.ExpandAsync(client, id, cancellation), cancellation)));
@@ -84,7 +84,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
 
     private async Task<int> WaitForBatchAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        var retries = new WaitRetries(parsed, client.Time, timeout);
+        var retries = Retries.ForWait(parsed, timeout);
         var scope = new JobScope(parsed, client, selection);
         Task<BatchView> ReadAsync() => retries.RunAsync(
             async () => await Batches.ReadAsync(client, await scope.FixAsync(cancellation), cancellation), cancellation);

@@ -1,0 +1,73 @@
+using System.Collections.Concurrent;
+
+namespace JobNode.Tests.Cli;
+
+public sealed class RetryTests
+{
+    private const string Job = "{\"id\":\"1\",\"state\":\"completed\",\"iterations\":3,\"result\":\"r\"}";
+    private const string Id = "0198c0de-0000-7000-8000-000000000000";
+
+    [Theory]
+    [InlineData("pull --all", "[]", 503, "7", 7)]
+    [InlineData("pull --all", "[]", 429, "7", 7)]
+    [InlineData("pull --all", "[]", 503, null, 1)]
+    [InlineData("pull --all", "[]", 503, "0", 0.1)]
+    [InlineData("pull --follow --count 1", $"[{Job}]", 503, "7", 7)]
+    [InlineData($"wait {Id}", Job, 503, "7", 7)]
+    [InlineData($"wait {Id}", Job, 429, "40", 40)]
+    public async Task A_command_retries_after_the_delay_that_the_node_asks_for(
+        string command, string answer, int status, string? retryAfter, double seconds)
+    {
+        (CliRun run, double[] delays) = await RunAsync(command, answer, status, retryAfter, failures: 2);
+        Assert.Equal(0, run.Code);
+        Assert.Equal([seconds, seconds], delays);
+    }
+
+    [Theory]
+    [InlineData(503, "2", 4, 5)]
+    [InlineData(429, "30", 1, 0)]
+    [InlineData(429, null, 1, 0)]
+    [InlineData(507, "2", 1, 0)]
+    public async Task A_request_gives_up_after_six_attempts_or_if_waiting_is_unlikely_to_help(
+        int status, string? retryAfter, int code, int retries)
+    {
+        (CliRun run, double[] delays) = await RunAsync("pull --all", "[]", status, retryAfter, failures: int.MaxValue);
+        Assert.Equal((code, retries), (run.Code, delays.Length));
+    }
+
+    private static async Task<(CliRun, double[] Delays)> RunAsync(
+        string command, string answer, int status, string? retryAfter, int failures)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            if (failures-- <= 0)
+            {
+                return answer;
+            }
+
+            http.Response.Headers.RetryAfter = retryAfter;
+            return FakeNode.ProblemOf("busy", http.Response.StatusCode = status);
+        });
+        node.Status = node.Status with { Queue = node.Status.Queue with { Completed = 1 } };
+        var clock = new RecordingClock();
+        return (await CliRun.OfAsync(clock, command.Split(' '), ("JOBNODE_NODE", node.Address)), [.. clock.Delays]);
+    }
+
+    /// <summary>Records each delay in seconds, and ends it at once. No timeout ever expires.</summary>
+    private sealed class RecordingClock : TimeProvider
+    {
+        public ConcurrentQueue<double> Delays { get; } = new();
+
+        // Task.Delay passes its task as its timer's state.
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            bool isDelay = state is Task;
+            if (isDelay)
+            {
+                Delays.Enqueue(dueTime.TotalSeconds);
+            }
+
+            return base.CreateTimer(callback, state, isDelay ? TimeSpan.Zero : Timeout.InfiniteTimeSpan, period);
+        }
+    }
+}
