@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using JobNode.Api.BulkEnqueue;
 using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
@@ -86,7 +87,7 @@ internal static class ApiServices
         api.MapBulkChanges();
         api.MapResults();
         api.MapBatchResults();
-        api.MapBulkEnqueue();
+        BulkEnqueueEndpoint.Map(api);
         api.MapSenders();
         api.MapCluster();
         api.MapEvents();

@@ -1,0 +1,163 @@
+using System.IO.Pipelines;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Parsing;
+using JobNode.Hashing.Messages;
+using JobNode.Protocol;
+using JobNode.Settings;
+
+namespace JobNode.Api.BulkEnqueue;
+
+/// <summary>
+/// <c>POST /jobs</c>: enqueues many jobs from NDJSON (<see cref="JobLineReader"/>) or a multipart form
+/// (<see cref="JobFormReader"/>), and responds with one line per job, in order (<see cref="BulkResponseWriter"/>).
+/// </summary>
+internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, JobFields fields, BulkResponseWriter response)
+{
+    /// <summary>Enough to fill a log entry. Larger chunks would delay other clients.</summary>
+    public const int MaxChunkJobs = 128;
+
+    private const int MaxInvalidLines = 10;
+
+    /// <summary>
+    /// Delay after a chunk, as a multiple of that chunk's latency. At 1, a bulk enqueue takes at most half of the cluster's time
+    /// from single ones, and is at most twice as slow when competing with them.
+    /// </summary>
+    private const int BackoffFactor = 1;
+    private static readonly TimeSpan LatencyAllowance = TimeSpan.FromMilliseconds(8);
+
+    public static void Map(IEndpointRouteBuilder routes) =>
+        routes.MapPost("/jobs", EnqueueManyAsync).RequireScope("enqueue")
+            .WithMetadata(JobField.ParametersOf(Places.BulkQuery))
+            .WithTags("BatchEndpoint") // Generated clients name a class after it.
+            .WithName("EnqueueMany")
+            .WithSummary("Enqueue many jobs")
+            .WithDescription("Takes NDJSON with one job per line, or a form with one file per part. Responds in the same order.")
+            .Produces<EnqueuedJob>(contentType: "application/x-ndjson");
+
+    private static async Task EnqueueManyAsync(
+        HttpContext http,
+        Enqueuer enqueuer,
+        Backpressure backpressure,
+        MessageLanes lanes,
+        NodeOptions options,
+        TimeProvider time)
+    {
+        backpressure.Check();
+        JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.BulkQuery);
+        PipeReader rawBody = http.Request.BodyReader;
+        http.Request.Decompress();
+        var response = new BulkResponseWriter(http, options, time);
+        var request = new BulkEnqueueEndpoint(http, enqueuer, fields, response);
+        try
+        {
+            if (http.Request.IsMultipart())
+            {
+                await request.EnqueueFilesAsync(new JobFormReader(http, fields, lanes, options));
+            }
+            else
+            {
+                PipeReader body = await JobLineReader.ReadAsUtf8Async(http.Request, options);
+                var lines = new JobLineReader(http, body, isDecoded: body != rawBody, enqueuer, fields, lanes, options, time);
+                await request.EnqueueLinesAsync(lines, backpressure, time);
+            }
+        }
+        catch (Exception error) when (response.HasLines && ProblemException.ToProblem(error, http) is { } problem)
+        {
+            // The status code has already been sent, so report the error in the last line.
+            response.Write(problem);
+        }
+        catch
+        {
+            await response.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+
+        await response.FinishAsync();
+        await http.DrainBodyAsync(rawBody);
+    }
+
+    private async Task EnqueueFilesAsync(JobFormReader form)
+    {
+        await foreach (Job[] chunk in form.ReadChunksAsync())
+        {
+            await SendAsync([.. chunk.Select(RequireSupportAsync)]);
+        }
+
+        async Task<Job> RequireSupportAsync(Job job)
+        {
+            await enqueuer.RequireSupportAsync(job, http);
+            return job;
+        }
+    }
+
+    private async Task EnqueueLinesAsync(JobLineReader lines, Backpressure backpressure, TimeProvider time)
+    {
+        int invalidLines = 0;
+        bool isRejected = false;
+        while (!isRejected && await lines.ReadChunkAsync() is { Length: > 0 } chunk)
+        {
+            long startedAt = time.GetTimestamp();
+            foreach (Problem problem in await SendAsync(chunk))
+            {
+                invalidLines += problem.Status == StatusCodes.Status400BadRequest ? 1 : 0;
+
+                // The cluster is rejecting jobs, so stop reading.
+                isRejected |= problem.Status is StatusCodes.Status429TooManyRequests
+                    or >= StatusCodes.Status500InternalServerError;
+            }
+
+            if (invalidLines >= MaxInvalidLines)
+            {
+                throw new ProblemException(Problems.LineInvalid(
+                    $"{invalidLines} lines were invalid, so the rest was not read. Fix them, and resend every line that did "
+                    + "not get an ID."));
+            }
+
+            // Back off so that single enqueues do not starve. Those arriving at other nodes are invisible here, so high
+            // latency also counts as contention.
+            TimeSpan allowance = backpressure.HasSingleJobs ? TimeSpan.Zero : LatencyAllowance;
+            TimeSpan elapsed = time.GetElapsedTime(startedAt);
+            if (elapsed > allowance)
+            {
+                await Task.Delay(BackoffFactor * (elapsed - allowance), time, http.RequestAborted);
+            }
+        }
+    }
+
+    /// <summary>Enqueues the valid jobs, responds with a line for each task, and returns the problems among those lines.</summary>
+    private async Task<List<Problem>> SendAsync(Task<Job>[] chunk)
+    {
+        await Task.WhenAll((IEnumerable<Task>)chunk).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Job[] valid = await Task.WhenAll(chunk.Where(job => job.IsCompletedSuccessfully));
+        Task<(EnqueuedJob? Job, Problem? Problem)[]> results = enqueuer.EnqueueAsync(valid, http);
+        var problems = new List<Problem>();
+        int next = 0;
+        foreach (Task<Job> job in chunk)
+        {
+            (EnqueuedJob? Job, Problem? Problem) result;
+            try
+            {
+                await job;
+                result = (await results)[next++];
+            }
+            catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
+            {
+                result = (null, problem);
+            }
+
+            if (result.Job is { } enqueued)
+            {
+                // Without a source, the response to a retry is the same as the first.
+                response.Write(fields.SourceKey == 0 && enqueued.Replayed ? new EnqueuedJob(enqueued.Id) : enqueued);
+            }
+            else
+            {
+                response.Write(result.Problem!);
+                problems.Add(result.Problem!);
+            }
+        }
+
+        await response.FlushAsync();
+        return problems;
+    }
+}

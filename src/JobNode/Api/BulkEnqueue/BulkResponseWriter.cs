@@ -1,0 +1,111 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Text;
+using System.Text.Json;
+using JobNode.Api.Parsing;
+using JobNode.Settings;
+using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
+
+namespace JobNode.Api.BulkEnqueue;
+
+/// <summary>Writes a line per job. It buffers them, because many clients send the whole body before they read anything.</summary>
+internal sealed class BulkResponseWriter
+{
+    private const int ChunkBytes = 1 << 16;
+
+    private readonly HttpContext _http;
+    private readonly TimeSpan _idleTimeout;
+    private readonly TimeProvider _time;
+
+    /// <summary>Clients that accept only JSON get an array.</summary>
+    private readonly bool _isArray;
+    private readonly Pipe _buffer;
+    private readonly Task _sending;
+    private long _bytesSent;
+
+    public BulkResponseWriter(HttpContext http, NodeOptions options, TimeProvider time)
+    {
+        (_http, _idleTimeout, _time) = (http, options.IdleTimeout, time);
+        _isArray = http.Request.Headers.Accept == "application/json";
+        http.Response.ContentType = _isArray ? "application/json" : "application/x-ndjson";
+        _buffer = new Pipe(new PipeOptions(
+            pauseWriterThreshold: options.MaxResponseBufferBytes, resumeWriterThreshold: options.MaxResponseBufferBytes / 2));
+        _sending = SendAsync();
+    }
+
+    public bool HasLines { get; private set; }
+
+    public void Write(EnqueuedJob job) => WriteLine(JsonSerializer.Serialize(job, ApiJson.Default.EnqueuedJob));
+
+    public void Write(Problem problem) => WriteLine(problem.ToJson(_http.Response));
+
+    /// <summary>Releases the lines so far, and waits while the buffer is full.</summary>
+    public async ValueTask FlushAsync() =>
+        await _buffer.Writer.FlushAsync(_http.RequestAborted).WithIdleTimeout(_http, _idleTimeout);
+
+    /// <summary>Ends the response, and waits until it is sent.</summary>
+    public Task FinishAsync()
+    {
+        if (_isArray)
+        {
+            _buffer.Writer.Write(HasLines ? "]\n"u8 : "[]\n"u8);
+        }
+
+        return CloseAsync();
+    }
+
+    /// <summary>Sends what has been written and nothing else, so that a request without lines can still fail.</summary>
+    public async Task CloseAsync()
+    {
+        await _buffer.Writer.CompleteAsync();
+        for (long last = -1; !_sending.IsCompleted && last != _bytesSent;)
+        {
+            // The client has finished sending, so it must now keep reading or time out.
+            last = _bytesSent;
+            await Task.WhenAny(_sending, Task.Delay(_idleTimeout, _time, _http.RequestAborted));
+        }
+
+        if (!_sending.IsCompleted)
+        {
+            _http.Abort();
+        }
+
+        await _sending;
+    }
+
+    private void WriteLine(string line)
+    {
+        string separator = HasLines ? ",\n" : "[";
+        _buffer.Writer.Write(Encoding.UTF8.GetBytes(_isArray ? separator + line : line + "\n"));
+        HasLines = true;
+    }
+
+    private async Task SendAsync()
+    {
+        // Kestrel's minimum response rate would abort a client that is still sending and not yet reading.
+        if (_http.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
+        {
+            rate.MinDataRate = null;
+        }
+
+        try
+        {
+            while (await _buffer.Reader.ReadAsync() is { Buffer.IsEmpty: false } read)
+            {
+                ReadOnlySequence<byte> chunk = read.Buffer.Slice(0, Math.Min(ChunkBytes, read.Buffer.Length));
+                foreach (ReadOnlyMemory<byte> part in chunk)
+                {
+                    _http.Response.BodyWriter.Write(part.Span);
+                }
+
+                _bytesSent += chunk.Length;
+                _buffer.Reader.AdvanceTo(chunk.End);
+                await _http.Response.BodyWriter.FlushAsync(_http.RequestAborted);
+            }
+        }
+        finally
+        {
+            await _buffer.Reader.CompleteAsync();
+        }
+    }
+}

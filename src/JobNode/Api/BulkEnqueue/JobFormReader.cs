@@ -1,0 +1,74 @@
+using JobNode.Api.Parsing;
+using JobNode.Hashing;
+using JobNode.Hashing.Messages;
+using JobNode.Protocol;
+using JobNode.Settings;
+
+namespace JobNode.Api.BulkEnqueue;
+
+/// <summary>Reads a multipart form with a job per file. Its other parts are settings for all of them.</summary>
+internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageLanes lanes, NodeOptions options)
+{
+    /// <summary>How many files of a form to hold back before enqueuing, because settings may follow the files.</summary>
+    private const int MaxBufferedFiles = 4096;
+
+    private readonly List<(Task<UploadDigest> Digest, string Name)> _files = [];
+    private int _jobCount;
+
+    public async IAsyncEnumerable<Job[]> ReadChunksAsync()
+    {
+        // Rejects an invalid query before the body is read.
+        if (fields.Iterations is not null)
+        {
+            fields.ToJob(options.MaxIterations);
+        }
+
+        var hashes = new FormFileHasher(lanes, options.MaxBodyBytes);
+        MultipartPipeReader form = http.Request.OpenForm(options);
+        for (bool hasMore = true; hasMore; _files.Clear())
+        {
+            hasMore = await BufferFilesAsync(form, hashes);
+            foreach ((Task<UploadDigest> Digest, string Name)[] chunk in _files.Chunk(BulkEnqueueEndpoint.MaxChunkJobs))
+            {
+                UploadDigest[] digests = await Task.WhenAll(chunk.Select(file => file.Digest));
+                yield return [.. chunk.Zip(digests, (file, digest) => ToJob(file.Name, digest))];
+            }
+        }
+
+        if (_jobCount == 0)
+        {
+            throw new ProblemException(Problems.BodyFieldMissing(
+                "The form has no files. Example: curl \"http://HOST:5000/jobs?iterations=3\" -F a=@file1 -F b=@file2."));
+        }
+    }
+
+    /// <returns>False at the end of the form.</returns>
+    private async Task<bool> BufferFilesAsync(MultipartPipeReader form, FormFileHasher hashes)
+    {
+        while (_files.Count < MaxBufferedFiles && await FormPart.ReadNextAsync(form) is { } part)
+        {
+            if (await part.TryReadSettingAsync(_jobCount == 0 ? fields : null))
+            {
+                continue;
+            }
+
+            // Once a job is enqueued, no setting can follow.
+            (long length, Task<UploadDigest> digest) = await hashes.ReadAsync(
+                part.Body, _jobCount == 0 ? UploadHasher.ForForm(fields, http.Request) : new(Query.ParseHash(fields.Hash)));
+            if (length > 0 || !part.MayBePlaceholder)
+            {
+                _files.Add((digest, Query.SanitizeFileName(part.FileName ?? "")));
+            }
+        }
+
+        return _files.Count == MaxBufferedFiles;
+    }
+
+    private Job ToJob(string fileName, UploadDigest digest)
+    {
+        Job job = fields.ToJob(options.MaxIterations, ++_jobCount);
+        job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
+        job.Name = fields.Name is null ? fileName : job.Name;
+        return job;
+    }
+}

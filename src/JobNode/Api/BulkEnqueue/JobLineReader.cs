@@ -1,0 +1,130 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Text;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Parsing;
+using JobNode.Hashing;
+using JobNode.Hashing.Messages;
+using JobNode.Protocol;
+using JobNode.Settings;
+using Microsoft.Net.Http.Headers;
+
+namespace JobNode.Api.BulkEnqueue;
+
+/// <summary>Reads NDJSON with a job per line, and hashes the data in those lines.</summary>
+internal sealed class JobLineReader(
+    HttpContext http,
+    PipeReader body,
+    bool isDecoded,
+    Enqueuer enqueuer,
+    JobFields fields,
+    MessageLanes lanes,
+    NodeOptions options,
+    TimeProvider time)
+{
+    private const int MaxLineBytes = 16 << 20;
+    private const int MaxReadAheadLineBytes = 512 << 10;
+
+    private static readonly TimeSpan ReadAheadTimeout = TimeSpan.FromMilliseconds(5);
+
+    private readonly JsonJobParser _parser = new();
+    private int _jobCount;
+
+    /// <summary>Transcodes UTF-16 (common on Windows) and UTF-32 bodies to UTF-8, with or without a byte order mark.</summary>
+    public static async Task<PipeReader> ReadAsUtf8Async(HttpRequest request, NodeOptions options)
+    {
+        const int PrefixBytes = 4;
+        PipeReader body = request.BodyReader;
+        ReadResult read = await body.ReadAtLeastAsync(PrefixBytes).WithIdleTimeout(request.HttpContext, options.IdleTimeout);
+        byte[] prefix = read.Buffer.Slice(0, Math.Min(PrefixBytes, read.Buffer.Length)).ToArray();
+        body.AdvanceTo(read.Buffer.Start);
+        _ = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type);
+        Encoding encoding = prefix switch
+        {
+            [0xff, 0xfe, 0, 0] or [not 0, 0, 0, 0] => Encoding.UTF32,
+            [0xff, 0xfe, ..] or [not 0, 0, ..] => Encoding.Unicode,
+            [0xfe, 0xff, ..] or [0, not 0, ..] => Encoding.BigEndianUnicode,
+            [0xef, 0xbb, 0xbf, ..] => Encoding.UTF8,
+            _ => type?.Encoding ?? Encoding.UTF8,
+        };
+        return encoding.CodePage == Encoding.UTF8.CodePage ? body
+            : PipeReader.Create(Encoding.CreateTranscodingStream(body.AsStream(), encoding, Encoding.UTF8));
+    }
+
+    /// <summary>Waits for at least one complete job, then hashes all that have arrived.</summary>
+    /// <returns>A finished task per line, which has failed if the line is invalid. None at the end of the body.</returns>
+    public async Task<Task<Job>[]> ReadChunkAsync()
+    {
+        var lines = new List<(byte[] Text, int Number)>();
+        long firstAt = 0;
+        bool isEnd = false;
+        while (!isEnd && (lines.Count == 0 || ShouldReadAhead(lines, firstAt)))
+        {
+            ReadResult read = lines.Count == 0
+                ? await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout)
+                : await ReadWithTimeoutAsync(ReadAheadTimeout - time.GetElapsedTime(firstAt));
+            ReadOnlySequence<byte> rest = read.Buffer;
+            isEnd = read.IsCompleted;
+            firstAt = lines.Count == 0 ? time.GetTimestamp() : firstAt;
+            while (lines.Count < BulkEnqueueEndpoint.MaxChunkJobs
+                && _parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
+            {
+                lines.Add((job, line));
+            }
+
+            if (lines.Count == 0 && rest.Length > MaxLineBytes)
+            {
+                body.AdvanceTo(rest.End);
+                throw new ProblemException(Problems.LineInvalid(
+                    $"This job is longer than {MaxLineBytes} bytes. Send large bodies one at a time with PUT /enqueue.")
+                    .AtLine(_parser.Line));
+            }
+
+            body.AdvanceTo(rest.Start, lines.Count == BulkEnqueueEndpoint.MaxChunkJobs ? rest.Start : rest.End);
+        }
+
+        Task<Job>[] hashed = [.. lines.Select(line => HashAsync(line.Text, line.Number, ++_jobCount))];
+        await Task.WhenAll((IEnumerable<Task>)hashed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return hashed;
+    }
+
+    /// <summary>
+    /// A single read rarely yields enough long lines to fill the lanes. Reading ahead is safe if the client sent
+    /// Content-Length, since it then does not wait for responses. Interrupting a read through a decoder would break it.
+    /// </summary>
+    private bool ShouldReadAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
+        http.Request.ContentLength is not null
+        && !isDecoded
+        && lines[0].Text.Length is >= MessageLanes.MinBytes and <= MaxReadAheadLineBytes
+        && lines.Count < 4 * lanes.Lanes
+        && time.GetElapsedTime(firstAt) < ReadAheadTimeout;
+
+    private async Task<Job> HashAsync(byte[] text, int line, int part)
+    {
+        (Job job, ReadOnlyMemory<byte> data) = JsonJobParser.Parse(text, line, fields, part, options.MaxIterations);
+        await enqueuer.RequireSupportAsync(job, http);
+        if (job.Digest.IsEmpty)
+        {
+            var hasher = new BodyHasher(HashFunction.Of(job.Hash));
+            job.Digest = (await lanes.AppendAsync(hasher, new(data), mayBlock: false)).Finish().ToBytes();
+        }
+
+        return job;
+    }
+
+    /// <summary>Reads with a timeout. On expiry, returns whatever is buffered, which may be nothing new.</summary>
+    private async ValueTask<ReadResult> ReadWithTimeoutAsync(TimeSpan timeout)
+    {
+        // Round up, because timers truncate to whole milliseconds.
+        timeout = TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(timeout.TotalMilliseconds)));
+        Task<ReadResult> reading = body.ReadAsync().AsTask();
+        await ((Task)reading.WaitAsync(timeout, time)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!reading.IsCompleted)
+        {
+            // Cancelling through a token would make Kestrel fail all further reads.
+            body.CancelPendingRead();
+        }
+
+        return await reading;
+    }
+}
