@@ -124,7 +124,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         }
     }
 
-    /// <summary>Enqueues the valid jobs, responds with a line for each task, and returns the problems among those lines.</summary>
+    /// <summary>Enqueues the valid jobs, responds with a line for each task, and returns the problems among them.</summary>
     private async Task<List<Problem>> SendAsync(Task<Job>[] chunk)
     {
         await Task.WhenAll((IEnumerable<Task>)chunk).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

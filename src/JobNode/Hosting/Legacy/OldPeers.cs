@@ -72,7 +72,7 @@ internal sealed class OldPeers(IServiceProvider node)
         }
     }
 
-    /// <summary>A greeting has no protocol up to 0.14, so that version is told from older ones by a route that it added.</summary>
+    /// <summary>A greeting has no protocol up to 0.14, so 0.14 is told from older versions by a route that it added.</summary>
     private async Task<bool> LacksSendersAsync(string address, CancellationToken token)
     {
         using var request = new HttpRequestMessage(
