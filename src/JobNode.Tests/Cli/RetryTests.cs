@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using JobNode.Tests.Api;
 
 namespace JobNode.Tests.Cli;
 
@@ -48,7 +49,7 @@ public sealed class RetryTests
             http.Response.Headers.RetryAfter = retryAfter;
             return FakeNode.ProblemOf("busy", http.Response.StatusCode = status);
         });
-        node.Status = node.Status with { Queue = node.Status.Queue with { Completed = 1 } };
+        node.Status = TestStatus.StatusOf(TestStatus.Node(node.Address, "leader")) with { Queue = new(0, 0, 1, 0, 0) };
         var clock = new RecordingClock();
         return (await CliRun.OfAsync(clock, command.Split(' '), ("JOBNODE_NODE", node.Address)), [.. clock.Delays]);
     }

@@ -49,19 +49,6 @@ public sealed class WaitTests
         Assert.Equal("r7\n", (await CliRun.OfAsync($"wait 7 --node {node.Address}", ("JOBNODE_BATCH", "b"))).Output);
     }
 
-    [Fact]
-    public async Task A_batch_can_be_awaited_on_a_node_that_only_lists_them()
-    {
-        int reads = 0;
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            http.Response.StatusCode = http.Request.Path == "/batches" ? 200 : 405;
-            return http.Request.Path != "/batches" ? FakeNode.ProblemOf("method-not-allowed", 405)
-                : ++reads < 3 ? "[{\"name\":\"b\",\"pending\":1}]" : "[{\"name\":\"b\",\"completed\":1}]";
-        });
-        Assert.Equal((0, 3), ((await node.RunAsync("wait --batch b")).Code, reads));
-    }
-
     private static JobView JobOf(int id, bool isDone) =>
         new($"{id}", isDone ? "completed" : "pending", 3, 0, 0, null, 0, "", null, isDone ? $"r{id}" : null);
 

@@ -71,13 +71,12 @@ internal sealed class ApiClient : IDisposable
     /// Begins a command that works with jobs: fails fast if the cluster is unreachable or too old, and discovers other nodes for
     /// failover.
     /// </summary>
-    public async Task ConnectAsync(CancellationToken cancellation)
-    {
-        if (ApiErrors.FindOldNode((await GetStatusAsync(cancellation)).Status) is { } reason)
-        {
-            throw new CliException(reason);
-        }
-    }
+    public async Task ConnectAsync(CancellationToken cancellation) =>
+        ApiErrors.ThrowIfTooOld((await GetStatusAsync(cancellation)).Status);
+
+    /// <summary>Like <see cref="ConnectAsync"/>, for a command that stays with the node of <c>--node</c>.</summary>
+    public async Task CheckVersionAsync(CancellationToken cancellation) =>
+        ApiErrors.ThrowIfTooOld(await GetAsync(StatusPath, ApiJson.Default.ClusterStatus, cancellation));
 
     /// <summary>Directs the next request to another node, if one is known.</summary>
     public void FailOver() => Nodes.FailOver(Nodes.Current);
@@ -247,7 +246,7 @@ internal sealed class ApiClient : IDisposable
             else if (path != StatusPath && ApiErrors.IsUnsupported(rejection))
             {
                 // If the node is too old, that is the error to report.
-                await ConnectAsync(cancellation);
+                await CheckVersionAsync(cancellation);
             }
 
             throw rejection;

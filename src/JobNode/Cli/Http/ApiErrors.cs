@@ -18,13 +18,19 @@ internal static class ApiErrors
     public static bool IsUnsupported(CliException failure) =>
         failure.Problem?.Type is ParameterInvalid or "/problems/method-not-allowed" or "/problems/path-unknown";
 
-    /// <summary>Says what to do if a running node is too old for this CLI; otherwise null.</summary>
-    public static string? FindOldNode(ClusterStatus status) =>
-        status.Nodes.Where(node => node.Alive).Select(node => (Address: node.ApiAddress ?? node.Address, node.Version))
-            .Prepend((Address: status.Node.ApiAddress, status.Node.Version))
-            .Where(node => Upgrades.IsTooOld(node.Version))
-            .Select(node => $"{node.Address} is too old: {Upgrades.DescribeOld(node.Version)}")
-            .FirstOrDefault();
+    /// <exception cref="CliException">A running node is too old for this CLI.</exception>
+    public static void ThrowIfTooOld(ClusterStatus status)
+    {
+        foreach ((string address, string version) in status.Nodes.Where(node => node.Alive)
+            .Select(node => (node.ApiAddress ?? node.Address, node.Version))
+            .Prepend((status.Node.ApiAddress, status.Node.Version)))
+        {
+            if (Upgrades.IsTooOld(version))
+            {
+                throw new CliException($"{address} is too old: {Upgrades.DescribeOld(version)}");
+            }
+        }
+    }
 
     /// <param name="node">The node that did not answer.</param>
     /// <param name="describe">Gets its name.</param>

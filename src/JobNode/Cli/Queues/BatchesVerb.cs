@@ -59,7 +59,7 @@ internal static class BatchesVerb
     private static async Task ListAsync(
         ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
     {
-        await client.ConnectAsync(cancellation);
+        await client.CheckVersionAsync(cancellation);
         string json = await client.SendAsync(
             HttpMethod.Get, selection.AppendTo("/batches"), cancellation, ownJobs: selection.PrefersOwnJobs);
         if (parsed.AsJson)

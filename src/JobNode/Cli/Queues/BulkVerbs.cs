@@ -81,7 +81,7 @@ internal static class BulkVerbs
                 ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
         }
 
-        await client.ConnectAsync(cancellation);
+        await client.CheckVersionAsync(cancellation);
         if (selection.Ids.Count > 0)
         {
             // Cancelling a single job is idempotent, so it needs no key.

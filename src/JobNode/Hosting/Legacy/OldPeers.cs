@@ -1,4 +1,4 @@
-// Needed to recognize a running cluster of version 0.13 or older.
+// Needed for running clusters of version 0.13 or older, which this version must not join.
 using System.Net;
 using Grpc.Core;
 using JobNode.Api.Endpoints;
