@@ -37,7 +37,11 @@ git diff --check "$(git hash-object -t tree /dev/null)" || fail "wrong white spa
 ! git grep --untracked -nE '^.{131,}' -- '*.cs' ':!*.g.cs' || fail "lines of more than 130 columns, see above"
 ! git grep --untracked -nEi 'FlushToDisk' -- 'src/JobNode/*.cs' || fail ".NET 10 ignores failed syncs: use DurableFile.Sync"
 
+echo "lint: packages"
+# Without --force, a restore that is up to date does not look for new advisories.
+dotnet restore JobNode.sln --force -warnaserror:NU1901,NU1902,NU1903,NU1904 -v quiet --nologo '-clp:ErrorsOnly;NoSummary'
+
 echo "lint: code"
 # This also checks the formatting: IDE0055 is an error, like every warning.
-dotnet build JobNode.sln -c Release -v quiet --nologo '-clp:ErrorsOnly;NoSummary'
+dotnet build JobNode.sln -c Release --no-restore -v quiet --nologo '-clp:ErrorsOnly;NoSummary'
 echo "lint: clean"
