@@ -4,7 +4,8 @@
 # Usage: scripts/chaos.sh TIME        (90s, 10m or 2h)
 #        scripts/chaos.sh obstacle    (prints why it cannot run on this machine, or an empty line if it can)
 # Environment: SEED, NODES (3 to 9), VOTERS (default: 5 with five or more nodes, otherwise 3), FAULTS (all, or a
-# comma-separated list), JOBNODE_BINARY. With EARLIER_BINARY, runs a rolling upgrade from that binary instead (upgrade.sh).
+# comma-separated list), JOBNODE_BINARY, HARNESS (a jobnode-chaos.dll that is already built). With EARLIER_BINARY, runs a
+# rolling upgrade from that binary instead (upgrade.sh).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -34,12 +35,14 @@ esac
 
 nodes=${NODES:-3}
 program=artifacts/chaos-program
-dotnet publish src/JobNode.Chaos -c Release -o $program --disable-build-servers -v quiet --nologo
+mkdir -p $program
+[ -n "${HARNESS:-}" ] ||
+    dotnet publish src/JobNode.Chaos -c Release -o $program -p:RunAnalyzers=false --disable-build-servers -v quiet --nologo
 gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o $program/shim.so src/JobNode.Chaos/shim.c
 
 # The harness is PID 1 of its own namespaces, so the kernel kills everything in them however it exits.
 setpriv --pdeathsig KILL unshare --net --mount --pid --mount-proc --fork --kill-child \
-    dotnet $program/jobnode-chaos.dll "${JOBNODE_BINARY:-artifacts/jobnode}" $program/shim.so artifacts/chaos \
+    dotnet "${HARNESS:-$program/jobnode-chaos.dll}" "${JOBNODE_BINARY:-artifacts/jobnode}" $program/shim.so artifacts/chaos \
     "$seconds" "${SEED:-$RANDOM}" "$nodes" "${VOTERS:-$((nodes < 5 ? 3 : 5))}" "${FAULTS:-all}" \
     ${EARLIER_BINARY:+"$EARLIER_BINARY"} &
 harness=$!

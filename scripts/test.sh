@@ -8,7 +8,8 @@ cd "$(dirname "$0")/.."
 mkdir -p artifacts
 log=artifacts/test.log
 code=0
-dotnet test src/JobNode.Tests -c Release --nologo -v minimal --logger "${2:-console;verbosity=normal}" \
+# The analyzers take longer than the compiler, and 'make lint' runs them.
+dotnet test src/JobNode.Tests -c Release -p:RunAnalyzers=false --nologo -v minimal --logger "${2:-console;verbosity=normal}" \
     --blame-hang-timeout "${HANG_AFTER:-5m}" --blame-hang-dump-type none --results-directory artifacts/test-results \
     ${1:+--filter "$1"} 2>&1 | tee "$log" |
     while IFS= read -r line; do

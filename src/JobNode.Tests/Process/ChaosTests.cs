@@ -92,7 +92,8 @@ public sealed class ChaosTests(ITestOutputHelper output)
         Needs.NativeBinary();
         string obstacle = (await RunAsync("scripts/chaos.sh obstacle")).Output.Trim();
         Needs.That(obstacle.Length == 0, $"simulated hosts: {obstacle.TrimEnd('.')}");
-        (int exitCode, string text) = await RunAsync($"SEED=7 FAULTS={ShortFaults} scripts/chaos.sh 30s");
+        string harness = Path.Combine(AppContext.BaseDirectory, "jobnode-chaos.dll");
+        (int exitCode, string text) = await RunAsync($"HARNESS='{harness}' SEED=7 FAULTS={ShortFaults} scripts/chaos.sh 30s");
         output.WriteLine(text);
         Assert.Equal(0, exitCode);
     }
