@@ -1,5 +1,6 @@
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Api;
@@ -11,7 +12,7 @@ public sealed class EventLogTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        int lost = await cluster.WaitForLeaderAsync();
+        int lost = await cluster.PinLeaderAsync();
         await cluster.UntilHealthyAsync();
         RecordedLog[] logs = [.. cluster.Running.Where(node => node != lost).Select(node => Record(cluster, node))];
         string name = cluster.OptionsOf(lost).Listen.ToString();
@@ -20,9 +21,15 @@ public sealed class EventLogTests
 
         await ClusterUnderTest.UntilAsync(
             () => logs.All(log => log.Lines.Contains($"{name} is unreachable")), "the loss is logged");
-        string next = cluster.OptionsOf(await cluster.WaitForLeaderAsync()).Listen.ToString();
-        Assert.All(logs, log => Assert.Single(log.Lines, line => line == $"{next} is the leader now"));
+        string next = $"{cluster.OptionsOf(await cluster.PinLeaderAsync()).Listen} is the leader now";
+        await ClusterUnderTest.UntilAsync(() => logs.All(log => Leaders(log) is [.., var last] && last == next), next);
+
+        // It may have taken more than one election.
+        Assert.All(logs.Select(Leaders), lines => Assert.DoesNotContain(lines.Zip(lines[1..]), two => two.First == two.Second));
         Assert.All(logs, log => Assert.Single(log.Lines, line => line == $"{name} is unreachable"));
+
+        static string[] Leaders(RecordedLog log) =>
+            [.. log.Lines.Where(line => line.EndsWith("is the leader now", StringComparison.Ordinal))];
     }
 
     [Fact]

@@ -7,6 +7,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Hosting;
 
 namespace JobNode.Tests.Api;
@@ -109,7 +110,7 @@ public sealed class LargeChangeTests
     {
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
-        int leader = await cluster.WaitForLeaderAsync();
+        int leader = await cluster.PinLeaderAsync();
         using var lines = new StringContent(string.Concat(Enumerable.Repeat("{\"text\":\"x\"}\n", Count)));
         (await cluster.Http.PostAsync(cluster.Api(leader, "/jobs?iterations=9&batch=b"), lines)).EnsureSuccessStatusCode();
         return leader;

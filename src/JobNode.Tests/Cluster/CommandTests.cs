@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api.Endpoints;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -38,7 +39,7 @@ public sealed class CommandTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        int leader = await cluster.WaitForLeaderAsync();
+        int leader = await cluster.PinLeaderAsync();
         int follower = (leader + 1) % 3;
         await cluster.EnqueueAsync(follower);
 

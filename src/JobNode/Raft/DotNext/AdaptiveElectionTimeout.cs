@@ -8,10 +8,13 @@ namespace JobNode.Raft.DotNext;
 /// <remarks>Works around: DotNext reads its timeouts only at construction, so this writes three of its private fields.</remarks>
 internal sealed class AdaptiveElectionTimeout
 {
-    private const int MaxLowerBoundMs = 10_000;
+    public const int MaxLowerBoundMs = 10_000;
 
     /// <summary>An election must leave time for this many writes.</summary>
     private const int WritesPerElection = 4;
+
+    /// <summary>The lower bound on a fast disk. Only tests raise it.</summary>
+    public int FloorMs { get; set; } = RaftSettings.MinElectionMs;
 
     /// <summary>The current upper bound of the randomized election timeout.</summary>
     public int MaxMs { get; private set; } = RaftSettings.MaxElectionMs;
@@ -21,8 +24,7 @@ internal sealed class AdaptiveElectionTimeout
     public void Adapt(IRaftCluster raft, TimeSpan writeLatency)
     {
         ref ElectionTimeout range = ref PrivateFields.Range(raft);
-        int min = (int)Math.Clamp(
-            WritesPerElection * writeLatency.TotalMilliseconds, RaftSettings.MinElectionMs, MaxLowerBoundMs);
+        int min = (int)Math.Clamp(WritesPerElection * writeLatency.TotalMilliseconds, FloorMs, MaxLowerBoundMs);
         int max = min * RaftSettings.MaxElectionMs / RaftSettings.MinElectionMs;
 
         // DotNext may read the two bounds during this write, so the new range must overlap the old one.
