@@ -3,6 +3,7 @@ using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -35,7 +36,8 @@ internal sealed class SharedCluster : IAsyncDisposable
     {
         var shared = new SharedCluster(nodes);
         await shared.Cluster.StartAsync();
-        shared._node = (await shared.Cluster.WaitForLeaderAsync() + 1) % nodes;
+        shared._node = nodes == 1 ? await shared.Cluster.WaitForLeaderAsync()
+            : (await shared.Cluster.PinLeaderAsync() + 1) % nodes;
 
         await ClusterUnderTest.UntilAsync(
             () => shared.Cluster.Running.All(node => shared.Cluster.Get<VoterSet>(node).Supports(LogProtocol.Current)),
