@@ -6,7 +6,9 @@ namespace JobNode.Tests.Deploy;
 /// <summary>Tests of the Debian package and the container image.</summary>
 public sealed class PackageTests
 {
-    private static readonly Lazy<Task> s_packages = new(() => Shell.RunAsync("bash scripts/deb.sh"));
+    /// <summary>Compressing the package and unpacking it for each installation would take longer than all the rest.</summary>
+    private static readonly Lazy<Task> s_packages =
+        new(() => Shell.RunAsync("DPKG_DEB_COMPRESSOR_TYPE=none bash scripts/deb.sh"));
 
     public PackageTests()
     {

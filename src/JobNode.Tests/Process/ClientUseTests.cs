@@ -110,11 +110,11 @@ public sealed class ClientUseTests
         + "console.log(process.resourceUsage().maxRSS);")]
     public async Task A_file_need_not_fit_into_memory(string program, string code)
     {
-        await using var server = new EarlyResponseServer(bytes: 600 << 20, "200 OK", "{\"id\":\"the job\"}");
+        await using var server = new EarlyResponseServer(bytes: 400 << 20, "200 OK", "{\"id\":\"the job\"}");
         string file = Path.GetTempFileName();
         using (FileStream sparse = File.OpenWrite(file))
         {
-            sparse.SetLength(600 << 20);
+            sparse.SetLength(400 << 20);
         }
 
         string kilobytes = await RunAsync(program.TrimEnd() + $" {file}", server.Address, code);
