@@ -1,14 +1,11 @@
 using System.Collections.Concurrent;
-using System.Diagnostics.CodeAnalysis;
 using Deque.AxeCore.Commons;
-using Deque.AxeCore.Playwright;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>One headless Chromium per test class. Each page gets its own browser context, and thus its own storage.</summary>
-[SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the browser through IAsyncLifetime.DisposeAsync.")]
+/// <summary>One headless Chromium for all tests. Each page gets its own browser context, and thus its own storage.</summary>
 public sealed class Browser : IAsyncLifetime
 {
     /// <summary>Generous, so that a busy machine does not cause failures. Only a failing test waits this long.</summary>
@@ -17,29 +14,19 @@ public sealed class Browser : IAsyncLifetime
     /// <summary>In order of preference. The full browser builds a window with its toolbars for every page.</summary>
     private static readonly string[] Programs = ["chromium-headless-shell", "chromium"];
 
-    private IPlaywright? _playwright;
-    private IBrowser? _browser;
+    /// <summary>Playwright's driver closes it when this process exits.</summary>
+    private static readonly Lazy<Task<IBrowser>> s_chromium = new(LaunchAsync);
 
-    public async Task InitializeAsync()
-    {
-        string program = Needs.Program(Programs);
-        _playwright = await Playwright.CreateAsync();
-        _browser = await _playwright.Chromium.LaunchAsync(new()
-        {
-            ExecutablePath = program,
-            Args =
-            [
-                "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-                "--disable-component-update", "--disable-sync",
-                "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-            ],
-        });
-    }
+    private IBrowser _browser = null!;
+
+    public async Task InitializeAsync() => _browser = await s_chromium.Value;
+
+    public Task DisposeAsync() => Task.CompletedTask;
 
     internal async Task<OpenPage> OpenAsync(
         string url, int width = 1280, ColorScheme scheme = ColorScheme.Light, string? script = null)
     {
-        IBrowserContext context = await _browser!.NewContextAsync(new()
+        IBrowserContext context = await _browser.NewContextAsync(new()
         {
             ColorScheme = scheme,
             ViewportSize = new() { Width = width, Height = 900 },
@@ -58,14 +45,20 @@ public sealed class Browser : IAsyncLifetime
         return open;
     }
 
-    public async Task DisposeAsync()
+    private static async Task<IBrowser> LaunchAsync()
     {
-        if (_browser is not null)
+        string program = Needs.Program(Programs);
+        IPlaywright playwright = await Playwright.CreateAsync();
+        return await playwright.Chromium.LaunchAsync(new()
         {
-            await _browser.DisposeAsync();
-        }
-
-        _playwright?.Dispose();
+            ExecutablePath = program,
+            Args =
+            [
+                "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
+                "--disable-component-update", "--disable-sync",
+                "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+            ],
+        });
     }
 }
 
@@ -178,8 +171,16 @@ internal sealed class OpenPage : IAsyncDisposable
     /// <summary>Asserts that axe finds nothing in the current view, and that it fits the window.</summary>
     public async Task AuditAsync()
     {
-        AxeResult found = await Page.RunAxe(new AxeRunOptions { ResultTypes = [ResultType.Violations] });
-        string[] violations = [.. found.Violations.SelectMany(rule => rule.Nodes.Select(node => $"{rule.Id}: {node.Html}"))];
+        // Loading axe takes longer than running it, so a page keeps it.
+        if (await Page.EvaluateAsync<bool>("() => !window.axe"))
+        {
+            await Page.EvaluateAsync($"() => {{ {new BundledAxeScriptProvider().GetScript()}\n}}");
+        }
+
+        string[] violations = await Page.EvaluateAsync<string[]>("""
+            async () => (await axe.run({ resultTypes: ["violations"] })).violations
+                .flatMap(rule => rule.nodes.map(node => `${rule.id}: ${node.html}`))
+            """);
         Assert.True(violations.Length == 0, string.Join('\n', violations));
         Assert.True(
             await Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"),
