@@ -63,7 +63,7 @@ public sealed class EventLogTests
         await cluster.Http.DeleteAsync(cluster.Api(0, "/batches/photos"));
         await cluster.Http.GetAsync(cluster.Api(0, "/backup"));
 
-        Assert.Contains("127.0.0.1 cancelled 1 job of batch photos", log.Lines);
+        Assert.Contains("127.0.0.1 cancelled 1 job in batch photos", log.Lines);
         Assert.Contains("127.0.0.1 started a backup", log.Lines);
     }
 
