@@ -30,13 +30,24 @@ internal sealed record ChaosOptions(
             throw new FormatException($"unknown fault '{unknown}'; choose from {string.Join(',', known)}");
         }
 
+        int count = int.Parse(nodes);
+        if (count is < 3 or > 9)
+        {
+            throw new FormatException("NODES must be from 3 to 9.");
+        }
+
+        if (Chaos.Faults.All.FirstOrDefault(fault => names.Contains(fault.Name) && fault.MinNodes > count) is { } large)
+        {
+            throw new FormatException($"the fault '{large.Name}' needs NODES={large.MinNodes} or more.");
+        }
+
         return new ChaosOptions(
             Path.GetFullPath(binary),
             Path.GetFullPath(shim),
             Path.GetFullPath(results),
             TimeSpan.FromSeconds(int.Parse(seconds)),
             int.Parse(seed),
-            int.Parse(nodes) is >= 3 and <= 9 and var count ? count : throw new FormatException("NODES must be from 3 to 9."),
+            count,
             int.Parse(voters),
             names,
             args[8..] is [var upgradeFrom] ? Path.GetFullPath(upgradeFrom) : null);

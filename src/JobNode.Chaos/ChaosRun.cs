@@ -82,6 +82,11 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
 
     private IEnumerable<Fault[]> ChooseRounds()
     {
+        foreach (Fault fault in Faults.All.Where(fault => options.Faults.Count == 0 && fault.MinNodes > options.Nodes))
+        {
+            report.Log($"the fault {fault.Name} is left out, because it needs NODES={fault.MinNodes} or more");
+        }
+
         for (long begin = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(begin) < options.Duration;)
         {
             yield return ChooseFaults();
@@ -146,7 +151,7 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         if (_faultQueue.Count == 0)
         {
             Fault[] shuffled = [.. Faults.All.Where(
-                fault => options.Faults.Count == 0 || options.Faults.Contains(fault.Name))];
+                fault => options.Faults.Count == 0 ? fault.MinNodes <= options.Nodes : options.Faults.Contains(fault.Name))];
             _random.Shuffle(shuffled);
             Array.ForEach(shuffled, _faultQueue.Enqueue);
         }

@@ -19,7 +19,9 @@ internal enum FaultGroup
 /// <param name="RunAsync">Injects the fault.</param>
 /// <param name="LosesData">Whether nodes may lose persisted data. At most one such fault runs at a time, because a majority of
 /// voters must keep their data intact.</param>
-internal sealed record Fault(string Name, FaultGroup Group, Func<FaultContext, Task> RunAsync, bool LosesData = false);
+/// <param name="MinNodes">The number of nodes that it needs.</param>
+internal sealed record Fault(
+    string Name, FaultGroup Group, Func<FaultContext, Task> RunAsync, bool LosesData = false, int MinNodes = 3);
 
 /// <summary>The cluster, load and parameters of one fault injection.</summary>
 internal sealed record FaultContext(Cluster Cluster, LoadGenerator Load, Report Report, Random Random, TimeSpan Duration)
@@ -113,6 +115,7 @@ internal static class Faults
         new("late-delivery", FaultGroup.Network, DeliverLateAsync),
         new("join", FaultGroup.Exclusive, JoinFaults.RejoinAsync),
         new("join-second", FaultGroup.Exclusive, JoinFaults.ShrinkAndRegrowAsync),
+        new("resize", FaultGroup.Exclusive, ResizeFault.RunAsync, MinNodes: 5),
         new("foreign", FaultGroup.Exclusive, ForeignFault.RunAsync),
         new("clock-restart", FaultGroup.Exclusive, ClockFaults.JumpAndRestartAsync),
     ];

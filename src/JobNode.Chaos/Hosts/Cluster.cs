@@ -13,6 +13,9 @@ internal sealed class Cluster
     private readonly Report _report;
     private readonly int _voters;
 
+    /// <summary>The names of the voters in each configuration that a voter has had, by version.</summary>
+    private readonly Dictionary<long, string> _configurations = [];
+
     public Cluster(ChaosOptions options, Report report)
     {
         _report = report;
@@ -131,7 +134,8 @@ internal sealed class Cluster
     });
 
     /// <summary>
-    /// Waits until all voters have applied the same entries, then compares their states. The load must be paused.
+    /// Waits until all voters have applied the same entries, then compares their states and configurations. The load must be
+    /// paused.
     /// </summary>
     public async Task CompareStatesAsync(TimeSpan timeout)
     {
@@ -149,7 +153,9 @@ internal sealed class Cluster
 
             // The index and the digest in a response may be one entry apart, so only a persistent difference counts.
             differences = voters.Select(voter => voter.Status!.Digest).Distinct().Count() == 1 ? 0 : differences + 1;
-            return differences == 0 ? null : $"the voters' states diverge: {seen}";
+            return differences == 0
+                ? CompareConfigurations([.. voters.Select(voter => voter.Host)])
+                : $"the voters' states diverge: {seen}";
         });
         if (reason is null)
         {
@@ -159,6 +165,22 @@ internal sealed class Cluster
         {
             _report.Fail(Anomaly.Other, reason);
         }
+    }
+
+    /// <returns>Null if these voters have one configuration, and no voter has ever had another list for its version.</returns>
+    private string? CompareConfigurations(Host[] voters)
+    {
+        (long Version, string Names)[] stored = Array.ConvertAll(voters, voter => voter.Disk.ReadConfiguration());
+        foreach ((long version, string names) in stored)
+        {
+            if (!_configurations.TryAdd(version, names) && _configurations[version] != names)
+            {
+                return $"configuration {version} is both {_configurations[version]} and {names}";
+            }
+        }
+
+        return stored.Distinct().Count() == 1 ? null
+            : $"the voters' configurations differ: {string.Join(", ", voters.Zip(stored, (host, has) => $"{host.Name} {has}"))}";
     }
 
     private async Task<string?> WaitAsync(

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Text;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Chaos.Hosts;
@@ -69,6 +70,14 @@ internal sealed class Disk
     public string? FindSnapshotAfter(long index) => Directory.GetFiles(Path.Join(DataDir, "snapshots")).FirstOrDefault(
         path => Path.GetFileName(path).Split('-') is ["snapshot", var last, var term]
             && term.All(char.IsAsciiDigit) && long.Parse(last) > index);
+
+    /// <summary>Returns the version of the node's raft configuration, and the sorted IDs of its voters.</summary>
+    public (long Version, string Names) ReadConfiguration()
+    {
+        byte[] bytes = File.ReadAllBytes(Path.Join(DataDir, "voters"));
+        IEnumerable<string> ids = Encoding.Latin1.GetString(bytes).Split("//node-")[1..].Select(rest => rest.Split('/')[0]);
+        return (BitConverter.ToInt64(bytes), string.Join(' ', ids.Order(StringComparer.Ordinal)));
+    }
 
     /// <summary>Returns the size of a subdirectory of the data directory. The node may be modifying it.</summary>
     public long SizeOf(string part)

@@ -62,6 +62,9 @@ internal sealed class Host
     /// <summary>The jobnode binary to use from the next start on.</summary>
     public string Binary { get; set; }
 
+    /// <summary>Whether the node compacts its log every few hundred entries, from its next start on.</summary>
+    public bool HasSmallLog { get; set; }
+
     public bool IsRunning => _process is { HasExited: false };
 
     /// <summary>
@@ -70,7 +73,8 @@ internal sealed class Host
     /// </summary>
     public string ExecPrefix => $"exec setsid ip netns exec {Name}";
 
-    private string CommandPrefix => $"{ExecPrefix} env LD_PRELOAD='{_shim}' {Disk.Environment} '{Binary}'";
+    private string CommandPrefix =>
+        $"{ExecPrefix} env LD_PRELOAD='{_shim}' {Disk.Environment} {(HasSmallLog ? "JOBNODE_TEST_SMALL_LOG=1" : "")} '{Binary}'";
 
     /// <summary>Restores a backup. Call before the first start.</summary>
     public void Restore(string backup) =>

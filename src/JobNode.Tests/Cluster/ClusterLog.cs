@@ -17,12 +17,16 @@ internal sealed class ClusterLog(TimeProvider time)
     public ILoggerProvider ProviderFor(int node) => new NodeLogger(this, node);
 
     /// <summary>Saves the log of a run with random faults that has failed, and returns the message for the test.</summary>
-    public string SaveFailure(string test, int seed, string failure)
+    public string SaveFailure(string test, int seed, string failure) =>
+        $"SEED={seed}: {SaveFailure($"{test}-{seed}", failure)} The seed reproduces only the choice of faults, not the timing, "
+        + "so another run may pass.";
+
+    /// <summary>Saves the log of a run that has failed, and returns the message for the test.</summary>
+    public string SaveFailure(string run, string failure)
     {
-        string path = $"{Directory.CreateDirectory(Repository.PathOf("artifacts/test-results")).FullName}/{test}-{seed}.log";
+        string path = $"{Directory.CreateDirectory(Repository.PathOf("artifacts/test-results")).FullName}/{run}.log";
         File.WriteAllLines(path, [.. _lines.Select(line => line.ToString()), failure]);
-        return $"SEED={seed}: {failure}\nThe faults and the nodes' logs are in {path}. The seed reproduces only the choice of "
-            + "faults, not the timing, so another run may pass.";
+        return $"{failure}\nThe faults and the nodes' logs are in {path}.";
     }
 
     private void Add(int? node, string text) => _lines.Enqueue(new Line(time.GetUtcNow(), node, text));

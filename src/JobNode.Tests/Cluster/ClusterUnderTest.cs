@@ -74,6 +74,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <summary>The exceptions of nodes that stopped unexpectedly.</summary>
     public ConcurrentQueue<Exception?> Failures { get; } = new();
 
+    /// <summary>Called with a node before each of its syncs. May block, or fail the sync by throwing.</summary>
+    public Action<int, SyncRequest>? OnSync { get; set; }
+
     public int Count => _nodes.Length;
 
     public IEnumerable<int> Running => Enumerable.Range(0, Count).Where(i => _nodes[i] is not null);
@@ -83,6 +86,27 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     /// <summary>The disk of a running node. Stopping the node releases a hung disk.</summary>
     public SimulatedDisk DiskOf(int node) => NodeAt(node).Disk;
+
+    /// <summary>Runs a query on each running node, except for those that stop meanwhile.</summary>
+    public List<T> Inspect<T>(Func<int, T> query)
+    {
+        List<T> results = [];
+        foreach (int node in Running)
+        {
+            try
+            {
+                results.Add(query(node));
+            }
+            catch (ObjectDisposedException)
+            {
+                // It is no longer running.
+            }
+        }
+
+        return results;
+    }
+
+    public int NodeWithPort(int clusterPort) => Array.FindIndex(_options, options => options.ClusterListen.Port == clusterPort);
 
     public NodeOptions OptionsOf(int node) => _options[node];
 
@@ -107,7 +131,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         Log.Note($"starts node {node} at {_options[node].Listen}, cluster port {_options[node].ClusterListen.Port}");
         var directory = new DataDirectory(_options[node].DataDirectory);
-        var disk = new SimulatedDisk(directory.Root);
+        var disk = new SimulatedDisk(directory.Root) { OnSync = sync => OnSync?.Invoke(node, sync) };
         WebApplication app = NodeApp.Create(
             _options[node], directory, Kernel, Clock, Network.HooksFor(_options[node].ClusterListen.Port));
         app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node));
@@ -119,7 +143,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             }
         });
         _nodes[node] = new Node(app, directory, disk);
-        await app.StartAsync();
+        await NodeApp.StartAsync(app);
     }
 
     public async Task StopAsync(int node)
@@ -132,11 +156,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
     }
 
-    /// <summary>Cuts the power of several nodes at once. <see cref="StartAsync(int)"/> restarts a node with the data that it had
-    /// synced. With a nonzero seed, a random subset of the unsynced writes survives too.</summary>
-    public async Task CrashAsync(params int[] nodes)
+    /// <summary>The first half of <see cref="CrashAsync"/>, which does not block: from now on, the nodes acknowledge nothing.
+    /// </summary>
+    public void CutPower(params int[] nodes)
     {
-        Log.Note($"cuts the power of node {string.Join(", ", nodes)}");
         Interlocked.Increment(ref _powerFailures);
         foreach (int node in nodes)
         {
@@ -144,6 +167,14 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
 
         Array.ForEach(nodes, node => _nodes[node]?.Disk.CutPower());
+    }
+
+    /// <summary>Cuts the power of several nodes at once. <see cref="StartAsync(int)"/> restarts a node with the data that it had
+    /// synced. With a nonzero seed, a random subset of the unsynced writes survives too.</summary>
+    public async Task CrashAsync(params int[] nodes)
+    {
+        Log.Note($"cuts the power of node {string.Join(", ", nodes)}");
+        CutPower(nodes);
         await Task.WhenAll(nodes.Select(async node =>
         {
             int incarnation = Interlocked.Increment(ref _incarnations);
@@ -176,7 +207,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         (await Http.GetFromJsonAsync(Api(node, "/status"), ApiJson.Default.ClusterStatus))!;
 
     /// <summary>The node that considers itself the leader, or -1.</summary>
-    public int Leader() => Running.FirstOrDefault(node => Get<LeaderDiscovery>(node).IsSelf, -1);
+    public int Leader() => Inspect(node => Get<LeaderDiscovery>(node).IsSelf ? node : -1).FirstOrDefault(node => node >= 0, -1);
 
     /// <returns>The leader.</returns>
     public async Task<int> WaitForLeaderAsync()
@@ -249,17 +280,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     /// <summary>Each node's view of the cluster, for failure messages.</summary>
-    public string Describe() => string.Join('\n', Running.Select(node =>
-    {
-        try
-        {
-            return Describe(node);
-        }
-        catch (ObjectDisposedException)
-        {
-            return $"{_options[node].ClusterListen}: has just stopped";
-        }
-    }));
+    public string Describe() => string.Join('\n', Inspect(Describe));
 
     private string Describe(int node)
     {

@@ -180,20 +180,20 @@ public sealed class CorruptionTests : IDisposable
     public void A_bit_flip_in_the_list_of_voters_is_detected_and_does_not_rename_this_node()
     {
         using var directory = new DataDirectory(DataPath);
-        byte[] written = Encoding.ASCII.GetBytes($"\n{VoterName.Of(directory.NodeId)}\n{VoterName.Of("0123456789abcdef")}");
-        File.WriteAllBytes(directory.SavedVoters, written);
-        directory.VerifyVoters();
+        var written = new VoterConfiguration(7, [VoterName.Of(directory.NodeId), VoterName.Of("0123456789abcdef")]);
+        File.WriteAllBytes(directory.SavedVoters, written.Bytes.Span);
+        directory.ReadVoters();
         directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
         directory.WriteVoters(written);
-        directory.VerifyVoters();
+        directory.ReadVoters();
         byte[] list = File.ReadAllBytes(directory.SavedVoters);
-        for (int bit = 0; bit < 8 * written.Length; bit++)
+        for (int bit = 0; bit < 8 * written.Bytes.Length; bit++)
         {
             list[bit / 8] ^= (byte)(1 << (bit % 8));
             File.WriteAllBytes(directory.SavedVoters, list);
             directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
             Assert.Equal(VoterName.Of(directory.NodeId), directory.VoterName);
-            Assert.Throws<IntegrityException>(directory.VerifyVoters);
+            Assert.Throws<IntegrityException>(directory.ReadVoters);
             list[bit / 8] ^= (byte)(1 << (bit % 8));
         }
     }

@@ -18,6 +18,7 @@ internal sealed class FaultyNetwork(int seed)
     private readonly ConcurrentDictionary<(int From, int To), CancellationTokenSource> _links = new();
     private readonly ConcurrentDictionary<(int From, int To), Bandwidth> _bandwidths = new();
     private readonly ConcurrentDictionary<(int From, int To), int> _preVotes = new();
+    private readonly ConcurrentDictionary<(int From, int To, string Message), string> _lastContents = new();
 
     /// <summary>The fraction of messages that are dropped.</summary>
     public double Loss { get; set; }
@@ -48,6 +49,10 @@ internal sealed class FaultyNetwork(int seed)
 
     /// <summary>Sees every HTTP request between nodes.</summary>
     public Action<HttpRequestMessage>? OnRequest { get; set; }
+
+    /// <summary>Called with two cluster ports and a kind of message once it has arrived, before its sender learns of that.
+    /// Repeats, such as the heartbeats of an idle leader, are left out.</summary>
+    public Action<int, int, string>? OnDelivered { get; set; }
 
     /// <summary>Returns the hooks for the outgoing connections of the node with this cluster port.</summary>
     public NetworkHooks HooksFor(int from) => new(
@@ -130,6 +135,15 @@ internal sealed class FaultyNetwork(int seed)
         return new MemoryStream(frame);
     }
 
+    private void Deliver(int from, int to, string message, string content)
+    {
+        if (OnDelivered is { } onDelivered && _lastContents.GetValueOrDefault((from, to, message)) != content)
+        {
+            _lastContents[(from, to, message)] = content;
+            onDelivered(from, to, message);
+        }
+    }
+
     private double Next()
     {
         lock (_random)
@@ -198,6 +212,12 @@ internal sealed class FaultyNetwork(int seed)
                 }
 
                 HttpResponseMessage response = await base.SendAsync(request, linked.Token);
+                network.Deliver(
+                    from,
+                    request.RequestUri.Port,
+                    type ?? request.RequestUri.Segments[^1].Split(':')[0],
+                    string.Join(' ', request.Headers.Where(header => header.Key.StartsWith("X-Raft-", StringComparison.Ordinal))
+                        .SelectMany(header => header.Value)));
                 if (roll < network.Loss || link.IsCancellationRequested)
                 {
                     response.Dispose();
@@ -364,7 +384,14 @@ internal sealed class FaultyNetwork(int seed)
             return ThrowIfLost(read);
         }
 
-        public override void Write(byte[] buffer, int offset, int count) => _inner.Write(buffer, offset, count);
+        public override void Write(byte[] buffer, int offset, int count)
+        {
+            _inner.Write(buffer, offset, count);
+            if (_network.OnDelivered is not null)
+            {
+                _network.Deliver(_from, _to, "a frame", Convert.ToHexString(buffer, offset, count));
+            }
+        }
 
         public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
             _inner.WriteAsync(buffer, cancellationToken);

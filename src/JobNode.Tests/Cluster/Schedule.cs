@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using JobNode.Api;
+using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Runtime;
 
@@ -15,6 +16,7 @@ internal enum Fault
     LateDelivery,
     RestartDuringJoin,
     ForeignCluster,
+    Resize,
 }
 
 /// <summary>A cluster under load, and a sequence of faults derived from a seed.</summary>
@@ -22,7 +24,8 @@ internal sealed class Schedule : IAsyncDisposable
 {
     private const int Clients = 6;
 
-    private static readonly Fault[] s_faults = [Fault.PowerFailure, Fault.PowerFailure, .. Enum.GetValues<Fault>()];
+    private static readonly Fault[] s_faults =
+        [Fault.PowerFailure, Fault.PowerFailure, .. Enum.GetValues<Fault>().Except([Fault.Resize])];
 
     private readonly Random _random;
     private readonly Fault? _only;
@@ -39,7 +42,7 @@ internal sealed class Schedule : IAsyncDisposable
     public Schedule(int seed, Fault? only)
     {
         (_random, _only) = (new Random(seed), only);
-        int nodes = seed % 8 == 0 ? 5 : 3;
+        int nodes = seed % 8 == 0 || only == Fault.Resize ? 5 : 3;
         _cluster = new ClusterUnderTest(
             nodes,
             seed,
@@ -66,8 +69,11 @@ internal sealed class Schedule : IAsyncDisposable
         for (int left = _random.Next(1, 4); left > 0; left--)
         {
             await Task.Delay(_random.Next(100, 800));
-            Injected.Add(_only ?? s_faults[_random.Next(s_faults.Length)]);
+
+            // Three voters cannot change their number while one is down, so five always do, in their last round.
+            Injected.Add(_only ?? (_cluster.Count == 5 && left == 1 ? Fault.Resize : s_faults[_random.Next(s_faults.Length)]));
             await InjectAsync(Injected[^1]);
+            _cluster.AssertOneListPerVersion();
         }
 
         await _end.CancelAsync();
@@ -116,6 +122,7 @@ internal sealed class Schedule : IAsyncDisposable
             Fault.LimitedBandwidth => LimitBandwidthAsync(LeaderOrAnyNode),
             Fault.LateDelivery => DelayRequestsAsync(),
             Fault.RestartDuringJoin => RestartDuringJoinAsync(AnyNode),
+            Fault.Resize => ResizeAsync(LeaderOrAnyNode),
             _ => ReplaceByForeignClusterAsync(LeaderOrAnyNode),
         });
         _cluster.Network.Heal();
@@ -233,6 +240,34 @@ internal sealed class Schedule : IAsyncDisposable
         await UntilAllVoteAsync();
     }
 
+    /// <summary>While one voter is down, another leaves, and those entries are compacted. The first then needs a snapshot, and it
+    /// or the leader loses power meanwhile.</summary>
+    private async Task ResizeAsync(int down)
+    {
+        await UntilAllVoteAsync();
+        await _cluster.StopAsync(down);
+        int leader = await _cluster.WaitForLeaderAsync();
+        int leaving = _cluster.Running.First(node => node != leader);
+        Log.Note($"lets node {leaving} leave");
+        _cluster.Get<NodeLifetime>(leaving).IsLeaving = true;
+        await _cluster.Get<LeadershipTransfer>(leaving).StandByAsync();
+        await ClusterUnderTest.UntilAsync(
+            () => _cluster.Running.All(node => node == leaving || _cluster.Get<VoterSet>(node).Count == 4),
+            "four voters are left");
+        await _cluster.StopAsync(leaving);
+        foreach (string id in await _cluster.CompactAsync())
+        {
+            _accepted.Add(id);
+        }
+
+        await _cluster.StartAsync(down);
+        await Task.Delay(_random.Next(1 << _random.Next(10)));
+        await RestartAsync(IsHeads() ? down : await _cluster.WaitForLeaderAsync());
+        await _cluster.UntilOneConfigurationAsync([.. _cluster.Running]);
+        _cluster.Wipe(leaving);
+        await _cluster.StartAsync(leaving);
+    }
+
     /// <summary>While a node is down, another cluster runs at its address. Neither may accept the other's jobs or
     /// commands.</summary>
     private async Task ReplaceByForeignClusterAsync(int node)
@@ -255,16 +290,7 @@ internal sealed class Schedule : IAsyncDisposable
         await _cluster.StartAsync(node);
     }
 
-    /// <summary>Also compares voter names, because a new node has the same address as the one that it replaces.</summary>
-    private async Task UntilAllVoteAsync()
-    {
-        await _cluster.UntilVotersAsync([.. _cluster.Running]);
-        await ClusterUnderTest.UntilAsync(
-            () => Task.FromResult(_cluster.Running.All(node =>
-                _cluster.Get<VoterSet>(node).IsVoter
-                && _cluster.Get<VoterSet>(node).Names.Order().SequenceEqual(_cluster.Get<VoterSet>(0).Names.Order()))),
-            () => $"all nodes vote\n{_cluster.Describe()}");
-    }
+    private Task UntilAllVoteAsync() => _cluster.UntilOneConfigurationAsync([.. _cluster.Running]);
 
     private async Task EnqueueAsync(int client)
     {

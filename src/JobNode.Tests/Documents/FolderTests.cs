@@ -33,10 +33,10 @@ public sealed partial class FolderTests
                 .Select(line => line[4..]).Intersect(Folders));
     }
 
-    /// <summary>The three files in Storage only implement or read DotNext's log entries.</summary>
+    /// <summary>The files in Storage only implement, read or encode DotNext's log entries.</summary>
     [Fact]
     public void DotNext_is_used_from_one_folder() => Assert.Equal(
-        ["Storage/JournalEntry.cs", "Storage/Legacy/LegacyLog.cs", "Storage/SnapshotFile.cs"],
+        ["Storage/JournalEntry.cs", "Storage/Legacy/LegacyLog.cs", "Storage/SnapshotFile.cs", "Storage/VoterConfiguration.cs"],
         Folders.SelectMany(FilesIn)
             .Where(file => !file.StartsWith("Raft/DotNext/", StringComparison.Ordinal))
             .Where(file => Read(file).Contains("using DotNext.Net"))

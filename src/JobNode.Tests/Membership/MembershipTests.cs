@@ -2,7 +2,6 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api;
 using JobNode.Forwarding;
 using JobNode.Membership;
-using JobNode.Membership.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -68,10 +67,8 @@ public sealed class MembershipTests
         Assert.Equal("worker", (await cluster.StatusAsync(worker)).Node.Role);
     }
 
-    [Theory]
-    [InlineData("0.6")]
-    [InlineData("0.7")]
-    public async Task A_node_that_is_about_to_become_a_voter_already_votes_for_the_others(string leaderVersion)
+    [Fact]
+    public async Task A_node_that_is_about_to_become_a_voter_already_votes_for_the_others()
     {
         await using ClusterUnderTest cluster = FirstAndJoiners(4);
         await cluster.StartAsync();
@@ -84,17 +81,13 @@ public sealed class MembershipTests
             "the node has heard of all voters");
         Assert.Empty(cluster.Get<IRaftCluster>(worker).Members);
 
-        if (leaderVersion == "0.6")
+        var request = new AdmitRequest
         {
-            string name = cluster.Get<DataDirectory>(worker).VoterName!.Authority;
-            await LegacyAdmission.SendAsync(
-                cluster.Get<ClusterMonitor>(leader), name, log.ClusterId, TimeProvider.System, default);
-        }
-        else
-        {
-            Assert.Null(await cluster.Get<ClusterJoiner>(worker).AdmitAsync(
-                log.ClusterId, voters.Uris.Select(voter => voter.ToString()), default));
-        }
+            ClusterId = log.ClusterId,
+            Voters = { voters.Configuration.Uris.Select(voter => voter.ToString()) },
+            Version = voters.Configuration.Version,
+        };
+        Assert.Null(await cluster.Get<ClusterJoiner>(worker).AdmitAsync(request));
 
         // DotNext only votes for candidates that it knows.
         await ClusterUnderTest.UntilAsync(
@@ -201,6 +194,22 @@ public sealed class MembershipTests
             NodeAt(name), i >= voters - unreachable && i < voters ? TimeSpan.FromHours(1) : TimeSpan.Zero))];
         string[] voterNames = [.. names[..voters].Select(name => $"node-{name}")];
         Assert.Equal(changed, VoterReconciler.Plan(voterNames, [], known, "node-a", TimeSpan.FromMinutes(5))?.Node.Address);
+    }
+
+    [Theory]
+    [InlineData(true, "c")] // It lost power, and has returned at its address.
+    [InlineData(false, "e")] // It has closed its session, or has never opened one with this leader.
+    public void A_voter_that_has_just_returned_without_its_disk_does_not_count_as_a_fifth_node(bool isConnected, string address)
+    {
+        Member wiped = NodeAt("e");
+        (wiped.Address, wiped.AwaitsAdmission) = (address, true);
+        NodeInfo[] nodes =
+        [
+            new(NodeAt("a"), TimeSpan.Zero), new(NodeAt("b"), TimeSpan.Zero), new(NodeAt("d"), TimeSpan.Zero),
+            new(NodeAt("c"), TimeSpan.FromSeconds(2), isConnected), new(wiped, TimeSpan.Zero),
+        ];
+
+        Assert.Null(VoterReconciler.Plan(["node-a", "node-b", "node-c"], [], nodes, "node-a", TimeSpan.FromMinutes(5)));
     }
 
     [Fact]

@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Forwarding;
+using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -96,7 +97,7 @@ public sealed class LeadershipTests : IDisposable
         await cluster.AssertConvergedAsync();
 
         await Assert.ThrowsAsync<LeaderLostException>(
-            () => cluster.Get<RaftNode>((leader + 1) % 3).RemoveVoterAsync(cluster.Get<VoterSet>(leader).Self, default));
+            () => cluster.Get<VoterReconciler>((leader + 1) % 3).RemoveAsync(cluster.Get<VoterSet>(leader).Self, default));
     }
 
     [Fact]

@@ -219,7 +219,8 @@ public sealed class ScenarioTests : IDisposable
                 () => (log.Jobs.Snapshot?.Index ?? 0) >= inSnapshot, $"there is a snapshot up to entry {inSnapshot}");
             if (log.Log.FindConfiguration(log.Log.AppliedIndex) is { } change)
             {
-                log.Voters.Replace(change.Content.ToArray().Select(voter => _voters.Logs[voter].Folder.VoterName!));
+                log.Folder.WriteVoters(
+                    new(change.Index, change.Content.ToArray().Select(voter => _voters.Logs[voter].Folder.VoterName!)));
             }
         }
     }

@@ -22,7 +22,8 @@ internal sealed class VotersUnderTest(string directory, int entriesPerSnapshot) 
             await voters.AddAsync();
         }
 
-        voters.Logs.ForEach(log => log.Voters.Replace(voters.Logs.Select(voter => voter.Folder.VoterName!)));
+        var configuration = new VoterConfiguration(version: 0, voters.Logs.Select(voter => voter.Folder.VoterName!));
+        voters.Logs.ForEach(log => log.Folder.WriteVoters(configuration));
         return voters;
     }
 

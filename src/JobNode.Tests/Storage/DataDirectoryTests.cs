@@ -72,14 +72,15 @@ public sealed class DataDirectoryTests
     [Theory]
     [InlineData(0)]
     [InlineData(85)]
-    public async Task A_bootstrap_member_that_lost_power_while_writing_the_voters_is_still_a_voter(int bytes)
+    public async Task A_torn_working_copy_of_the_voters_from_an_older_version_is_deleted(int bytes)
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.UntilVotersAsync(0, 1, 2);
         string id = cluster.Get<DataDirectory>(2).NodeId;
         await cluster.StopAsync(2);
-        File.WriteAllBytes(Path.Combine(cluster.OptionsOf(2).DataDirectory, "voters.working"), new byte[bytes]);
+        string workingCopy = Path.Combine(cluster.OptionsOf(2).DataDirectory, "voters.working");
+        File.WriteAllBytes(workingCopy, new byte[bytes]);
 
         await cluster.StartAsync(2);
 
@@ -87,5 +88,6 @@ public sealed class DataDirectoryTests
         await cluster.AssertConvergedAsync();
         Assert.Equal(id, cluster.Get<DataDirectory>(2).NodeId);
         await cluster.UntilVotersAsync(0, 1, 2);
+        Assert.False(File.Exists(workingCopy));
     }
 }

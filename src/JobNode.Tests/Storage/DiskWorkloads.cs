@@ -1,11 +1,9 @@
-using System.Text;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using Google.Protobuf;
 using JobNode.Api.Status;
 using JobNode.Protocol;
-using JobNode.Raft.DotNext;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
 using JobNode.Tests.Cli;
@@ -202,7 +200,7 @@ internal static class DiskWorkloads
             directory.WriteLogMarker();
             Remember("log");
 
-            directory.WriteVoters(Encoding.UTF8.GetBytes($"the only voter is {VoterName.Of(directory.NodeId)}"));
+            directory.WriteVoters(new(version: 0, [VoterName.Of(directory.NodeId)]));
             Remember("voters");
 
             var history = new EventHistory(directory, TimeProvider.System, NullLogger<EventHistory>.Instance);
@@ -213,8 +211,6 @@ internal static class DiskWorkloads
                 Remember("logbook");
             }
 
-            // Simulate DotNext starting to overwrite its voter list.
-            File.WriteAllText(VoterStorage.CreateWorkingCopy(directory), "");
             return Task.CompletedTask;
 
             void Remember(string name) => _files[name] = File.ReadAllBytes(Path.Combine(directory.Root, name));
@@ -224,13 +220,11 @@ internal static class DiskWorkloads
         {
             using var directory = new DataDirectory(NodeIn(root));
             directory.ResolveVoterName(s_address);
-            directory.VerifyVoters();
+            directory.ReadVoters();
             Assert.All(_files, file => Assert.Equal(file.Value, File.ReadAllBytes(Path.Combine(directory.Root, file.Key))));
             if (_files.ContainsKey("voters"))
             {
-                Assert.Equal(
-                    $"the only voter is {VoterName.Of(directory.NodeId)}",
-                    File.ReadAllText(VoterStorage.CreateWorkingCopy(directory)));
+                Assert.Equal([VoterName.Of(directory.NodeId)], directory.Voters.Uris);
             }
 
             return Task.CompletedTask;
@@ -283,28 +277,49 @@ internal static class DiskWorkloads
         }
     }
 
-    /// <summary>No matter where recovery is interrupted, the directory keeps all jobs.</summary>
+    /// <summary>No matter where recovery is interrupted, the directory keeps all jobs, and the command can be repeated.</summary>
     private sealed class Recover : Archive
     {
         protected override bool KeepsJobs => true;
 
+        public override async Task CheckAsync(string root)
+        {
+            await base.CheckAsync(root);
+            string jobs = await DescribeAsync(root);
+            await ChangeAsync(NodeIn(root));
+            Assert.Equal(jobs, await DescribeAsync(root));
+        }
+
         protected override Task ChangeAsync(string node) => OfflineData.RecoverAsync(node, apply: true, default);
     }
 
+    /// <summary>A restore that was interrupted is either complete or can be repeated.</summary>
     private sealed class Restore : DiskWorkload
     {
+        private static readonly string s_backup = FormatTests.Sample("0.4.backup");
+
         private string? _jobs;
 
         public override string Acknowledged => _jobs ?? "nothing";
 
         public override async Task RunAsync(string root, SimulatedDisk disk)
         {
-            await OfflineData.RestoreAsync(FormatTests.Sample("0.4.backup"), NodeIn(root));
+            await OfflineData.RestoreAsync(s_backup, NodeIn(root));
             _jobs = await DescribeAsync(root);
         }
 
-        public override async Task CheckAsync(string root) =>
-            Assert.Equal(_jobs, _jobs is null ? null : await DescribeAsync(root));
+        public override async Task CheckAsync(string root)
+        {
+            string snapshots = Path.Combine(NodeIn(root), "snapshots");
+            if (_jobs is null && !(Directory.Exists(snapshots) && SnapshotFile.FindNewest(snapshots) is not null))
+            {
+                await OfflineData.RestoreAsync(s_backup, NodeIn(root));
+            }
+
+            string jobs = await DescribeAsync(root);
+            Assert.Equal(_jobs ?? jobs, jobs);
+            Assert.DoesNotMatch("^0 jobs", jobs);
+        }
     }
 
     /// <summary>The file holds either the old backup or the new one.</summary>

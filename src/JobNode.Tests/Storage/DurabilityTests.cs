@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using JobNode.Raft.DotNext;
+using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Raft;
@@ -76,12 +76,13 @@ public sealed partial class DurabilityTests
         await cluster.UntilVotersAsync([.. cluster.Running]);
         await cluster.EnqueueAsync(0);
         int leader = await cluster.WaitForLeaderAsync();
-        byte[] voters = await File.ReadAllBytesAsync(Path.Combine(cluster.OptionsOf(leader).DataDirectory, "voters.working"));
+        IReadOnlyList<string> voters = cluster.Get<VoterSet>(leader).Names;
 
         await cluster.CrashAsync([.. cluster.Running]);
 
-        await using LogUnderTest recovered = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataDirectory);
-        Assert.Equal(voters, await File.ReadAllBytesAsync(VoterStorage.CreateWorkingCopy(recovered.Folder)));
+        using var recovered = new DataDirectory(cluster.OptionsOf(leader).DataDirectory);
+        recovered.ReadVoters();
+        Assert.Equal(voters, recovered.Voters.Names);
     }
 
     [Fact]

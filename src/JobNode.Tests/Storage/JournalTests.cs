@@ -10,6 +10,21 @@ public sealed class JournalTests : IDisposable
     private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
 
     [Fact]
+    public async Task A_segment_that_holds_only_votes_does_not_block_compaction()
+    {
+        using var journal = new Journal(_directory, _ => { }, segmentBytes: 1);
+        for (int index = 1; index <= 9; index++)
+        {
+            var entry = new JournalEntry(index, term: index, isConfiguration: false, new byte[1]);
+            await journal.SyncAsync(journal.AddVote(entry.Term, default));
+            journal.Add(entry);
+            await journal.SyncAsync(entry.Offset);
+        }
+
+        Assert.Equal(6, journal.DeleteBefore(6));
+    }
+
+    [Fact]
     public async Task Synced_entries_are_replayed_across_overwrites_and_segments()
     {
         for (int seed = 0; seed < 20; seed++)

@@ -62,6 +62,9 @@ internal sealed partial class SimulatedDisk : IDisposable
     /// <summary>Selects syncs to turn into no-ops, as if the product omitted them.</summary>
     public Predicate<SyncRequest>? Skips { get; set; }
 
+    /// <summary>Called before each sync. May block, or fail the sync by throwing.</summary>
+    public Action<SyncRequest>? OnSync { get; init; }
+
     public bool HasPower => Volatile.Read(ref _syncsLeft) >= 0;
 
     /// <summary>The number of syncs waiting for <see cref="Release"/>.</summary>
@@ -184,6 +187,7 @@ internal sealed partial class SimulatedDisk : IDisposable
 
     private void Sync(SyncRequest request)
     {
+        OnSync?.Invoke(request);
         lock (_lock)
         {
             _hungSyncs++;

@@ -254,7 +254,7 @@ internal sealed record QueueStatus(
 /// <param name="Warnings">The problems that it reports.</param>
 /// <param name="Refusal">Why it and the other nodes reject each other's connections, or null.</param>
 /// <param name="Differs">Set if this voter's state has diverged, which must never happen: fromMost, or fromOthers if no majority
-/// agrees; otherwise null.</param>
+/// agrees; voters if its list of voters has; otherwise null.</param>
 /// <param name="Stalled">True if its commands do not commit or its disk writes hang.</param>
 internal sealed record MemberStatus(
     string Id,

@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Platform;
@@ -131,6 +132,10 @@ internal sealed partial class NodeHealth(
         Warnings = { Warnings },
         AuthFailures = { authFailures.Current },
         StateDigests = { voters.IsVoter ? jobs.RecentDigests() : [] },
+
+        // In this order, so that a change in between cannot make the configuration look stale.
+        AppliedIndex = voters.IsVoter ? log.AppliedIndex : 0,
+        Configuration = voters.IsVoter ? UnsafeByteOperations.UnsafeWrap(voters.Configuration.Bytes) : ByteString.Empty,
     };
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)

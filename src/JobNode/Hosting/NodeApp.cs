@@ -119,6 +119,13 @@ internal static class NodeApp
         return app;
     }
 
+    /// <summary>Reads the voters before any service starts: a voter without them would report that it has lost its log.</summary>
+    public static Task StartAsync(WebApplication app)
+    {
+        app.Services.GetRequiredService<VoterStorage>().Open();
+        return app.StartAsync(CancellationToken.None);
+    }
+
     /// <summary>Restricts the cluster port to this cluster's nodes, and the node-to-node routes to that port.</summary>
     private static void UsePortChecks(WebApplication app, int clusterPort)
     {

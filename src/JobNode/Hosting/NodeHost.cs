@@ -16,6 +16,10 @@ namespace JobNode.Hosting;
 /// <summary>Runs a node until shutdown, restarting it in process to recover from failures.</summary>
 internal static partial class NodeHost
 {
+    /// <summary>For <c>make chaos</c>: compacts the log so often that a voter needs a snapshot after seconds of downtime.
+    /// </summary>
+    private const string SmallLogVariable = "JOBNODE_TEST_SMALL_LOG";
+
     private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan MinLeaveTimeout = TimeSpan.FromSeconds(1);
@@ -27,6 +31,11 @@ internal static partial class NodeHost
         ResourceLimits.RequireEnough();
         using var directory = new DataDirectory(options.DataDirectory);
         Ports.RequireUsable(options);
+
+        if (Environment.GetEnvironmentVariable(SmallLogVariable) == "1")
+        {
+            options = options with { EntriesPerSnapshot = 200, JournalSegmentBytes = 16 << 10 };
+        }
 
         // Leave headroom: the last block of a segment may overshoot the segment size by a lot.
         long maxSegmentBytes = ResourceLimits.FileBytes / 4;
@@ -49,8 +58,7 @@ internal static partial class NodeHost
 
             try
             {
-                directory.VerifyVoters();
-                await app.StartAsync(CancellationToken.None);
+                await NodeApp.StartAsync(app);
             }
             catch (LogFailedException error) when (isAlone && error.InnerException is SyncFailedException)
             {

@@ -31,7 +31,7 @@ internal sealed class NodesService(
         joiner.HandleGreetAsync(request);
 
     public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context) =>
-        await joiner.AdmitAsync(request.ClusterId, request.Voters, context.CancellationToken) is { } reason
+        await joiner.AdmitAsync(request) is { } reason
             ? throw new RpcException(new Status(StatusCode.FailedPrecondition, reason))
             : new AdmitReply();
 

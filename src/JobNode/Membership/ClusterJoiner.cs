@@ -18,6 +18,7 @@ namespace JobNode.Membership;
 internal sealed partial class ClusterJoiner(
     VoterSet voters,
     VoterStorage voterStorage,
+    FollowerEndpoint follower,
     RaftLog log,
     ReplicatedJobs jobs,
     LeaderDiscovery discovery,
@@ -67,26 +68,28 @@ internal sealed partial class ClusterJoiner(
     /// grants no votes to unknown candidates. If the leader steps down right after the promotion, the others may need this node's
     /// vote for a quorum.
     /// </summary>
-    /// <returns>The reason for rejecting the admission, or null on success.</returns>
-    public async Task<string?> AdmitAsync(string clusterId, IEnumerable<string> others, CancellationToken token)
+    /// <returns>Null if this node now accepts the leader's raft messages; otherwise the reason why it does not.</returns>
+    public async Task<string?> AdmitAsync(AdmitRequest request)
     {
         if (!log.IsOpen || IsRestored)
         {
             return log.IsOpen ? "it is about to bootstrap its own cluster" : "it is still reading its data";
         }
 
-        if (identity.IsForeign(clusterId))
+        try
         {
-            return "it belongs to another cluster";
+            log.RequireOpen();
+            if (voters.IsEmpty && !identity.IsForeign(request.ClusterId))
+            {
+                await SeedAsync(request.ClusterId, new(request.Version, request.Voters.Select(name => new Uri(name))));
+            }
+        }
+        catch (LogFailedException error)
+        {
+            return $"its log has failed: {error.Message}";
         }
 
-        if (voters.IsEmpty)
-        {
-            log.SetClusterId(clusterId);
-            await voterStorage.SeedAsync(others.Select(name => new Uri(name)), token);
-        }
-
-        return null;
+        return follower.Accepts(voters.Self, request.ClusterId) ? null : "it belongs to another cluster";
     }
 
     /// <summary>Handles a leader's notice that this voter was removed: archives the log, and restarts as a new node. Up to
@@ -160,9 +163,16 @@ internal sealed partial class ClusterJoiner(
             return;
         }
 
+        if (voters.IsEmpty && jobs.Snapshot is { Term: > 0 })
+        {
+            // The bootstrap members may long have been replaced, and the entries that say so are compacted.
+            lifetime.Restart("the list of voters is missing, so the data will be copied from the other nodes", archiveLog: true);
+            return;
+        }
+
         if (IsRestored)
         {
-            await BootstrapAsync([directory.NodeId], token);
+            await BootstrapAsync([directory.NodeId]);
         }
 
         if (voters.IsVoter)
@@ -171,7 +181,7 @@ internal sealed partial class ClusterJoiner(
         }
         else if (directory.BootstrapIds.Contains(directory.NodeId))
         {
-            await BootstrapAsync(directory.BootstrapIds, token);
+            await BootstrapAsync(directory.BootstrapIds);
         }
         else
         {
@@ -267,7 +277,7 @@ internal sealed partial class ClusterJoiner(
             if (replies.FirstOrDefault(reply => reply?.BootstrapIds.Contains(directory.NodeId) == true) is { } member)
             {
                 NegotiateProtocol(member.BootstrapIds, replies);
-                await BootstrapAsync(member.BootstrapIds, token);
+                await BootstrapAsync(member.BootstrapIds);
                 return;
             }
 
@@ -284,7 +294,7 @@ internal sealed partial class ClusterJoiner(
 
                 if (reply.BootstrapIds.Contains(directory.NodeId))
                 {
-                    await BootstrapAsync(reply.BootstrapIds, token);
+                    await BootstrapAsync(reply.BootstrapIds);
                 }
 
                 return;
@@ -295,7 +305,7 @@ internal sealed partial class ClusterJoiner(
             {
                 IReadOnlyList<string> ids = bootstrap.IdsOf(replies);
                 NegotiateProtocol(ids, replies);
-                await BootstrapAsync(ids, token);
+                await BootstrapAsync(ids);
                 return;
             }
         }
@@ -317,14 +327,21 @@ internal sealed partial class ClusterJoiner(
     }
 
     /// <summary>Bootstraps a cluster from these node IDs. The first one becomes the cluster ID.</summary>
-    private async Task BootstrapAsync(IReadOnlyList<string> ids, CancellationToken token)
+    private async Task BootstrapAsync(IReadOnlyList<string> ids)
     {
         // The setter calls fsync, which must not block a thread-pool thread.
         await DedicatedThread.RunAsync(() => directory.BootstrapIds = ids);
-        log.SetClusterId(ids[0]);
-        await voterStorage.SeedAsync(ids.Select(VoterName.Of), token);
+        await SeedAsync(ids[0], new(version: 0, ids.Select(VoterName.Of)));
         NotReadyReason = null;
         LogFormed(logger, string.Join(", ", VoterAddresses));
+    }
+
+    /// <summary>Gives an empty node its cluster ID and then its first configuration, with which it starts to accept raft
+    /// messages. Either step can be repeated.</summary>
+    private async Task SeedAsync(string clusterId, VoterConfiguration configuration)
+    {
+        await DedicatedThread.RunAsync(() => log.SetClusterId(clusterId));
+        await voterStorage.SaveAsync(configuration);
     }
 
     private Task<GreetReply?[]> GreetAsync(string[] others, CancellationToken token) =>

@@ -19,6 +19,7 @@ internal sealed partial class ClusterMonitor(
     RaftNode raft,
     RaftLog log,
     VoterSet voters,
+    VoterStorage voterStorage,
     ReplicatedJobs jobs,
     LeaderClient leader,
     LeaderDiscovery discovery,
@@ -59,7 +60,7 @@ internal sealed partial class ClusterMonitor(
 
     /// <summary>On the leader, all nodes, including unreachable ones; otherwise empty.</summary>
     public IReadOnlyCollection<NodeInfo> Nodes =>
-        [.. _tracker?.Sessions.Select(session => new NodeInfo(session.Member, session.SinceHeartbeat)) ?? []];
+        [.. _tracker?.Sessions.Select(node => new NodeInfo(node.Member, node.SinceHeartbeat, node.IsConnected)) ?? []];
 
     public void ReportOn(IWorkload workload) => _workload = workload;
 
@@ -75,7 +76,8 @@ internal sealed partial class ClusterMonitor(
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"The leader rejects this node: {reason}"));
         }
 
-        // A deposed leader must not reject a voter that was promoted by its successor.
+        // Neither a stale leader nor a deposed one may reject a voter whose promotion it has missed.
+        await voterStorage.RepairAsync(node.Configuration.Memory);
         if (node.IsVoter && !await raft.ReadBarrierAsync(token))
         {
             throw NotLeader();
@@ -83,9 +85,6 @@ internal sealed partial class ClusterMonitor(
 
         return node.IsVoter && !voters.Contains(VoterName.Of(node)) ? null : _tracker?.Connect(node) ?? throw NotLeader();
     }
-
-    /// <summary>On the leader: sends a message to a node, if it is connected.</summary>
-    public void Send(string name, FromLeader message) => _tracker?.Find(name)?.Send(message);
 
     /// <summary>On the leader: forgets a node that will not come back, unless it is connected.</summary>
     public void Forget(string name) => _tracker?.Forget(name);

@@ -1,13 +1,19 @@
 using Google.Protobuf;
 using JobNode.Protocol;
+using JobNode.Storage;
 
 namespace JobNode.Membership;
 
-/// <summary>Detects state divergence between voters, which only a bug, faulty hardware or a modified file can cause.</summary>
+/// <summary>Detects voters whose state or configuration has diverged, which only a bug, faulty hardware or a modified file
+/// can cause.</summary>
 internal static class DigestCheck
 {
+    /// <summary>The <see cref="Member.Divergence"/> of a voter whose configuration differs.</summary>
+    public const string Voters = "voters";
+
     /// <summary>Compares the state digests of the reachable voters at the log index that the largest number of them have reported
-    /// (the latest, on a tie). Sets <see cref="Member.Divergence"/> and clears the digests.</summary>
+    /// (the latest, on a tie). Also compares their configurations. Sets <see cref="Member.Divergence"/> and clears what it has
+    /// compared.</summary>
     public static void Compare(IReadOnlyCollection<Member> members)
     {
         (KeyValuePair<long, ByteString> State, Member Voter)[] latest = members
@@ -17,9 +23,12 @@ internal static class DigestCheck
             .MaxBy(sample => (sample.Count(), sample.Key))?.ToArray() ?? [];
         IGrouping<ByteString, Member>[] groups =
             [.. latest.GroupBy(sample => sample.State.Value, sample => sample.Voter).OrderByDescending(voters => voters.Count())];
+        Member[] stale = FindStale([.. members.Where(
+            member => member is { IsVoter: true, IsUnreachable: false, Configuration.IsEmpty: false })]);
         foreach (Member member in members)
         {
-            member.Divergence = "";
+            member.Divergence = stale.Contains(member, ReferenceEqualityComparer.Instance) ? Voters : "";
+            member.Configuration = ByteString.Empty;
             member.StateDigests.Clear();
         }
 
@@ -31,5 +40,20 @@ internal static class DigestCheck
                 voter.Divergence = hasMajority ? "fromMost" : "fromOthers";
             }
         }
+    }
+
+    /// <summary>Returns the voters that have missed another one's configuration, or that have other voters than the leader for
+    /// the same version.</summary>
+    private static Member[] FindStale(Member[] voters)
+    {
+        (Member Voter, VoterConfiguration Has)[] all =
+            [.. voters.Select(voter => (voter, VoterConfiguration.Parse(voter.Configuration.Memory)))];
+        return
+        [
+            .. all.Where(one => all.Any(other => one.Has.HasMissed(other.Has, one.Voter.AppliedIndex)
+                    || (other.Voter.IsLeader && one.Has.Version == other.Has.Version
+                        && !one.Has.Names.SequenceEqual(other.Has.Names))))
+                .Select(one => one.Voter),
+        ];
     }
 }

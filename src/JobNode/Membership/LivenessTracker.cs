@@ -40,7 +40,7 @@ internal sealed class LivenessTracker(
     /// <summary>Seeds the table with the voters, from the previous leader's last report if there is one.</summary>
     public void ExpectVoters(Report? last)
     {
-        foreach (Uri voter in voters.Uris)
+        foreach (Uri voter in voters.Configuration.Uris)
         {
             string name = voter.Authority;
             Member member = last?.Members.FirstOrDefault(member => VoterName.Of(member) == name)

@@ -3,8 +3,9 @@ using JobNode.Storage;
 
 namespace JobNode.Membership;
 
-/// <summary>What the leader knows about a node: its last heartbeat, and how long ago that was.</summary>
-internal sealed record NodeInfo(Member Member, TimeSpan SinceHeartbeat)
+/// <summary>What the leader knows about a node: its last heartbeat, how long ago that was, and whether its session is
+/// open.</summary>
+internal sealed record NodeInfo(Member Member, TimeSpan SinceHeartbeat, bool IsConnected = true)
 {
     /// <summary>Whether the node has missed several heartbeats.</summary>
     public bool IsUnreachable => SinceHeartbeat > TimeSpan.FromSeconds(3);
@@ -14,5 +15,5 @@ internal sealed record NodeInfo(Member Member, TimeSpan SinceHeartbeat)
         Member.DiskLow || Member.IsStalled || Member.WriteSeconds > Journal.SlowWriteLatency.TotalSeconds;
 
     public bool IsEligibleVoter =>
-        !IsUnreachable && Member is { ComputeOnly: false, IsLeaving: false, Draining: false, DiskLow: false };
+        IsConnected && !IsUnreachable && Member is { ComputeOnly: false, IsLeaving: false, Draining: false, DiskLow: false };
 }

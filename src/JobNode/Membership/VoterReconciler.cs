@@ -1,6 +1,6 @@
+using System.Collections.Immutable;
 using Grpc.Core;
 using JobNode.Forwarding;
-using JobNode.Membership.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -14,7 +14,8 @@ namespace JobNode.Membership;
 /// <summary>
 /// Runs on the leader and maintains three voters, or five if there are enough nodes. It removes voters that are leaving, have
 /// lost their log or have been unreachable for too long, and promotes workers. Membership changes one node at a time: each change
-/// commits before the next one starts.
+/// commits before the next one starts. No other code changes the voters: DotNext rejects concurrent changes, and after an
+/// abandoned one, it would derive the next from an outdated configuration.
 /// </summary>
 internal sealed partial class VoterReconciler(
     RaftNode raft,
@@ -35,37 +36,67 @@ internal sealed partial class VoterReconciler(
     private static readonly TimeSpan ReconcileInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan AdmissionTimeout = TimeSpan.FromSeconds(20);
 
-    /// <summary>IDs of the nodes that have acknowledged their admission. Their last heartbeat may predate it.</summary>
-    private readonly HashSet<string> _admitted = [];
+    /// <summary>How long a change may take to come into effect before that is reported.</summary>
+    private static readonly TimeSpan ChangeTimeout = TimeSpan.FromSeconds(10);
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
     /// <summary>Failed promotions since the last successful one, by node ID.</summary>
     private readonly Dictionary<string, int> _failures = [];
 
+    /// <summary>The names of the voters that callers of <see cref="RemoveAsync"/> are waiting for, once per caller.</summary>
+    private ImmutableList<string> _unwanted = [];
+
     public async Task RunAsync(CancellationToken leading)
     {
+        _failures.Clear();
         while (true)
         {
             await Task.Delay(ReconcileInterval, time, leading);
+            await WaitForPreviousChangeAsync(leading);
             await ReconcileAsync(leading);
             await GreetIfVoterUnreachableAsync();
         }
     }
 
-    /// <summary>Returns the next membership change, or null if none is needed. <paramref name="bootstrapIds"/> includes newly
-    /// admitted nodes: like bootstrap members, they may report an empty log without having lost one.</summary>
+    /// <summary>Has a node removed from the voters, if it is one, and waits until that is committed.</summary>
+    /// <returns>False if that takes too long. The removal may have begun.</returns>
+    /// <exception cref="LeaderLostException">The removal must be requested from the next leader.</exception>
+    public async Task<bool> RemoveAsync(string name, CancellationToken token)
+    {
+        CancellationToken leading = raft.LeadershipToken;
+        ImmutableInterlocked.Update(ref _unwanted, names => names.Add(name));
+        try
+        {
+            await WaitUntilAsync(() => !voters.Contains(name) || leading.IsCancellationRequested, token);
+            bool isRemoved = !voters.Contains(name);
+            return isRemoved || !leading.IsCancellationRequested ? isRemoved : throw new LeaderLostException(mayBeLogged: true);
+        }
+        finally
+        {
+            ImmutableInterlocked.Update(ref _unwanted, names => names.Remove(name));
+        }
+    }
+
+    /// <summary>Returns the next membership change, or null if none is needed. The members in <paramref name="bootstrapIds"/> may
+    /// report an empty log without having lost one.</summary>
     internal static Change? Plan(
         IReadOnlyCollection<string> voters,
         IReadOnlyCollection<string> bootstrapIds,
         IReadOnlyCollection<NodeInfo> nodes,
         string self,
         TimeSpan replaceAfter,
-        IReadOnlyDictionary<string, int>? failures = null)
+        IReadOnlyDictionary<string, int>? failures = null,
+        IReadOnlyCollection<string>? unwanted = null)
     {
         NodeInfo? Find(string name) => nodes.FirstOrDefault(node => VoterName.Of(node.Member) == name);
 
         Member[] known = [.. voters.Select(Find).OfType<NodeInfo>().Select(voter => voter.Member)];
         NodeInfo[] eligible = [.. nodes.Where(node => node.IsEligibleVoter && LogProtocol.MayJoin(node.Member, known))];
-        int target = eligible.Length >= RaftSettings.MaxVoters ? RaftSettings.MaxVoters : RaftSettings.BootstrapVoters;
+
+        // A machine that returns without its disk is a new node, and for a few seconds the old one still looks alive.
+        int target = Math.Max(
+            RaftSettings.BootstrapVoters, RaftSettings.VotersFor(eligible.DistinctBy(node => node.Member.Address).Count()));
         NodeInfo? candidate = eligible
             .Where(node => !voters.Contains(VoterName.Of(node.Member)))
             .OrderBy(node => (failures?.GetValueOrDefault(node.Member.Id) ?? 0) / AttemptsPerTurn)
@@ -96,6 +127,7 @@ internal sealed partial class VoterReconciler(
                     && (other.Member.Address == node.Member.Address || node.Member.Address == voter))
                 : node.Member.AwaitsAdmission && !bootstrapIds.Contains(node.Member.Id);
             string? reason = isReplaced ? "it came back without its log"
+                : unwanted?.Contains(voter) == true ? "an operator asked for it"
                 : node is { IsUnreachable: false, Member.IsLeaving: true } ? "it is leaving"
                 : node.Member.Draining && isScalingDown ? "it has shut down, and the cluster is safer without it"
                 : node.SinceHeartbeat > replaceAfter && (candidate is not null || isSaferWithoutDead)
@@ -111,11 +143,38 @@ internal sealed partial class VoterReconciler(
     }
 
     private Change? Plan() => Plan(
-        voters.Names, [.. directory.BootstrapIds, .. _admitted], monitor.Nodes, voters.Self, options.ReplaceAfter, _failures);
+        voters.Names, [.. directory.BootstrapIds], monitor.Nodes, voters.Self, options.ReplaceAfter, _failures, _unwanted);
+
+    /// <summary>Waits until the last configuration entry is applied, and DotNext has adopted it.</summary>
+    private async Task WaitForPreviousChangeAsync(CancellationToken leading)
+    {
+        while (!await WaitUntilAsync(() => !log.IsChangingVoters, leading))
+        {
+            LogNotCommitted(logger);
+        }
+
+        // DotNext adopts it in a background loop that ends on any error. Only a restart gives it a new one.
+        if (!await WaitUntilAsync(() => raft.HasAdoptedVoters, leading))
+        {
+            throw new TimeoutException("raft has not adopted the list of voters");
+        }
+    }
+
+    /// <returns>False after <see cref="ChangeTimeout"/>.</returns>
+    private async Task<bool> WaitUntilAsync(Func<bool> isDone, CancellationToken token)
+    {
+        // Counts polls rather than time, which also passes while the process is suspended.
+        for (double polls = ChangeTimeout / PollInterval; polls > 0 && !isDone(); polls--)
+        {
+            await Task.Delay(PollInterval, time, token);
+        }
+
+        return isDone();
+    }
 
     private async Task ReconcileAsync(CancellationToken leading)
     {
-        if (Plan() is not { } change || raft.IsChangingVoters)
+        if (Plan() is not { } change)
         {
             return;
         }
@@ -150,8 +209,14 @@ internal sealed partial class VoterReconciler(
     {
         // Count the attempt as failed up front, so that exceptions are covered too.
         _failures[node.Id] = _failures.GetValueOrDefault(node.Id) + 1;
+        if (node.AwaitsAdmission)
+        {
+            // The promotion waits for a heartbeat that confirms this: a voter that reports an empty log is taken for wiped.
+            await AdmitAsync(node, leading);
+            return;
+        }
+
         voters.Learner = VoterName.Of(node);
-        await AdmitAsync(node, leading);
 
         // DotNext considers a node caught up only if it has an entry of this leader's term.
         await proposer.ProposeAsync([], leading);
@@ -196,26 +261,15 @@ internal sealed partial class VoterReconciler(
     /// <summary>Admits an empty node to raft, so that it can catch up.</summary>
     private async Task AdmitAsync(Member node, CancellationToken token)
     {
-        if (!node.AwaitsAdmission)
-        {
-            return;
-        }
-
+        VoterConfiguration configuration = voters.Configuration;
         var request = new AdmitRequest
         {
             ClusterId = log.ClusterId,
-            Voters = { voters.Uris.Select(voter => voter.ToString()) },
+            Voters = { configuration.Uris.Select(voter => voter.ToString()) },
+            Version = configuration.Version,
         };
         using var timeout = new TimeoutTokenSource(AdmissionTimeout, time, token);
-        try
-        {
-            await network.ClientOf(node.Address).AdmitAsync(request, cancellationToken: timeout.Token);
-            _admitted.Add(node.Id);
-        }
-        catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
-        {
-            await LegacyAdmission.SendAsync(monitor, VoterName.Of(node), log.ClusterId, time, timeout.Token);
-        }
+        await network.ClientOf(node.Address).AdmitAsync(request, cancellationToken: timeout.Token);
     }
 
     [LoggerMessage(1, LogLevel.Information, "Removing voter {Address}, because {Reason}", EventName = "LogRemoval")]
@@ -228,6 +282,11 @@ internal sealed partial class VoterReconciler(
     [LoggerMessage(3, LogLevel.Warning, "Changing the membership of {Address} failed: {Why}; retrying",
         EventName = "LogNotChanged")]
     private static partial void LogNotChanged(ILogger logger, string address, string why);
+
+    [LoggerMessage(4, LogLevel.Warning,
+        "The last membership change is not committed yet, so no other can start. 'jobnode status' shows which voters are behind",
+        EventName = "LogNotCommitted")]
+    private static partial void LogNotCommitted(ILogger logger);
 
     /// <summary>A removal if it has a reason; otherwise a promotion.</summary>
     internal sealed record Change(Member Node, string? RemovalReason);

@@ -11,4 +11,7 @@ internal static class ClusterHeaders
 
     /// <summary>On raft messages: the name of the intended voter, since another node may have taken over its address.</summary>
     public const string To = "X-Jobnode-To";
+
+    /// <summary>On raft messages and their replies: the sender's configuration, in Base64.</summary>
+    public const string Voters = "X-Jobnode-Voters";
 }

@@ -39,7 +39,7 @@ internal sealed class LogApplier(
                     Invariant.That(entry.Index == jobs.AppliedIndex + 1, "entries are applied once each, in log order");
                     if (entry.IsConfiguration && voters is not null)
                     {
-                        await voters.ApplyAsync(entry);
+                        await voters.SaveAsync(VoterConfiguration.FromEntry(entry.Index, entry.Content));
                     }
 
                     jobs.Apply(entry);

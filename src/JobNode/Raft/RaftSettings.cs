@@ -18,4 +18,7 @@ internal static class RaftSettings
     /// <summary>The number of voters once enough nodes are eligible, which tolerates two failures. Smaller clusters have up to
     /// three.</summary>
     public const int MaxVoters = 5;
+
+    /// <summary>The number of voters that a cluster should have if this many nodes are eligible.</summary>
+    public static int VotersFor(int eligible) => eligible >= MaxVoters ? MaxVoters : Math.Min(eligible, BootstrapVoters);
 }

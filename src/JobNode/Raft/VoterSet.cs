@@ -2,20 +2,17 @@ using JobNode.Storage;
 
 namespace JobNode.Raft;
 
-/// <summary>The voters according to the last configuration that this node has applied, by <see cref="VoterName"/>. The set is
-/// empty on a node that takes no part in raft.</summary>
+/// <summary>A view of the configuration on this node's disk: the voters, by <see cref="VoterName"/>. The set is empty on a node
+/// that takes no part in raft.</summary>
 internal sealed class VoterSet(DataDirectory directory)
 {
-    private volatile Configuration _current = new([], []);
-
     /// <summary>This node's name, whether or not it is a voter.</summary>
     public string Self => field ??= directory.VoterName!.Authority;
 
-    /// <summary>Sorted. A list that was returned never changes.</summary>
-    public IReadOnlyList<string> Names => _current.Names;
+    public VoterConfiguration Configuration => directory.Voters;
 
-    /// <summary>The same names as the URIs that raft uses.</summary>
-    public IReadOnlyList<Uri> Uris => _current.Uris;
+    /// <summary>Sorted. A list that was returned never changes.</summary>
+    public IReadOnlyList<string> Names => Configuration.Names;
 
     public int Count => Names.Count;
 
@@ -33,18 +30,10 @@ internal sealed class VoterSet(DataDirectory directory)
     /// <summary>On the leader: the node that is catching up to become a voter, or null.</summary>
     public string? Learner { get; set; }
 
-    public bool Contains(string name) => _current.Names.Contains(name);
+    public bool Contains(string name) => Names.Contains(name);
 
     /// <param name="feature">A constant of <see cref="LogProtocol"/>.</param>
     public bool Supports(uint feature) => Protocol >= feature;
 
-    public void Replace(IEnumerable<Uri> voters)
-    {
-        Uri[] uris = [.. voters.OrderBy(voter => voter.Authority, StringComparer.Ordinal)];
-        _current = new([.. uris.Select(voter => voter.Authority)], uris);
-    }
-
     public void SetProtocol(uint protocol) => Protocol = protocol;
-
-    private sealed record Configuration(string[] Names, Uri[] Uris);
 }

@@ -20,6 +20,7 @@ internal sealed class DataDirectory : IDisposable
     private const int ChecksumBytes = 4 + sizeof(ulong);
 
     private readonly FileStream _lock;
+    private volatile VoterConfiguration _voters = VoterConfiguration.None;
 
     /// <exception cref="IOException">The directory is locked by another process, or is inaccessible.</exception>
     public DataDirectory(string path, bool allowLegacy = false)
@@ -54,7 +55,7 @@ internal sealed class DataDirectory : IDisposable
         try
         {
             FileOwner.RequireUsable(path);
-            LegacyVoters.DeleteIfTorn(SavedVoters);
+            LegacyVoters.DeleteLeftovers(SavedVoters);
             FinishArchive();
             NodeId = ReadOrCreateId();
         }
@@ -83,8 +84,11 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>The file with the cluster's event history.</summary>
     public string EventHistory => PathOf("logbook");
 
-    /// <summary>The file with the voter list, in DotNext's format.</summary>
+    /// <summary>The file with <see cref="Voters"/>.</summary>
     public string SavedVoters => PathOf("voters");
+
+    /// <summary>The raft configuration, as last read or written. It changes only once a write is durable.</summary>
+    public VoterConfiguration Voters => _voters;
 
     /// <summary>The IDs of the cluster's bootstrap members, including this node.</summary>
     public IReadOnlyList<string> BootstrapIds
@@ -139,6 +143,7 @@ internal sealed class DataDirectory : IDisposable
             DurableFile.CreateDirectory(PathOf(PendingArchive));
         }
 
+        _voters = VoterConfiguration.None;
         string archive = FinishArchive();
         NodeId = ReadOrCreateId();
         return archive;
@@ -182,22 +187,27 @@ internal sealed class DataDirectory : IDisposable
         }
     }
 
-    /// <summary>Returns the voter list in DotNext's format, or null if this node has none.</summary>
-    public byte[]? ReadVoters() =>
-        File.Exists(SavedVoters) ? VotersWithChecksum?[..^ChecksumBytes] ?? ReadBytes(SavedVoters) : null;
-
-    /// <summary>Saves the voter list with a trailing checksum, which DotNext ignores.</summary>
-    public void WriteVoters(byte[] list) =>
-        DurableFile.Write(SavedVoters, stream => stream.Write([.. list, .. ChecksumMarker, .. XxHash3.Hash(list)]));
-
-    /// <exception cref="IntegrityException">The voter list is corrupt.</exception>
-    public void VerifyVoters()
+    /// <summary>Reads <see cref="Voters"/>. Each run of a node starts with this, since a failed write may have replaced the file.
+    /// </summary>
+    /// <exception cref="IntegrityException">The file is corrupt.</exception>
+    /// <exception cref="InvalidDataException">The file has no checksum, and is unreadable.</exception>
+    public void ReadVoters()
     {
         if (VotersWithChecksum is { } list
             && !list.AsSpan(^sizeof(ulong)..).SequenceEqual(XxHash3.Hash(list[..^ChecksumBytes])))
         {
             throw new IntegrityException($"{SavedVoters} has a checksum mismatch");
         }
+
+        _voters = File.Exists(SavedVoters) ? VoterConfiguration.Parse(ReadBytes(SavedVoters)) : VoterConfiguration.None;
+    }
+
+    /// <summary>Replaces <see cref="Voters"/>. The file ends with a checksum, which older versions ignore.</summary>
+    public void WriteVoters(VoterConfiguration voters)
+    {
+        DurableFile.Write(
+            SavedVoters, stream => stream.Write([.. voters.Bytes.Span, .. ChecksumMarker, .. XxHash3.Hash(voters.Bytes.Span)]));
+        _voters = voters;
     }
 
     public void Dispose() => _lock.Dispose();

@@ -64,7 +64,8 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
     /// <returns>The first remaining index.</returns>
     public long DeleteBefore(long index)
     {
-        while (_segments.Count > MinSegments && _segments[1].FirstIndex <= index)
+        // A segment may hold only votes, and then says nothing about where its predecessor ends.
+        while (_segments.Count > MinSegments && _segments.Skip(1).Any(later => later.FirstIndex <= index))
         {
             _segments[0].Delete();
             _segments.RemoveAt(0);

@@ -38,9 +38,7 @@ internal static class OfflineData
     /// <summary>Creates the data directory of a new single-node cluster from a backup, or a directory's newest.</summary>
     public static async Task<string> RestoreAsync(string backupFile, string directory)
     {
-        // A freshly formatted file system contains lost+found.
-        if (Directory.Exists(directory)
-            && Directory.EnumerateFileSystemEntries(directory).Any(path => Path.GetFileName(path) != "lost+found"))
+        if (Directory.Exists(directory) && !Directory.EnumerateFileSystemEntries(directory).All(HoldsNoData))
         {
             throw new IOException($"{directory} is not empty. Choose a new directory, so that nothing is overwritten.");
         }
@@ -103,6 +101,15 @@ internal static class OfflineData
         return $"{directory} is now a cluster of one, with {jobs}. Start this node as usual, and the others with empty data "
             + $"directories. The old log is in {archive}.";
     }
+
+    /// <summary>Recognizes what a freshly formatted file system contains, and what an interrupted restore leaves.</summary>
+    private static bool HoldsNoData(string path) => Path.GetFileName(path) switch
+    {
+        "lost+found" or "lock" or "node-id" or "node-id.new" => true,
+        "snapshots" => Directory.Exists(path)
+            && Directory.EnumerateFileSystemEntries(path).All(file => file.EndsWith(".new", StringComparison.Ordinal)),
+        _ => false,
+    };
 
     /// <summary>Reads a backup of any version, optionally gzip-compressed.</summary>
     private static async Task<JobTables> ReadBackupAsync(Stream file)

@@ -5,7 +5,6 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Membership;
-using JobNode.Membership.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;
@@ -164,7 +163,6 @@ internal sealed partial class WorkerService(
                 return;
             }
 
-            await LegacyAdmission.ApplyAsync(message, joiner, monitor, token);
             pool.Acknowledge(message.Acked);
             pool.Drop(message.Dropped);
             pool.SetShares(message.FunctionShares);

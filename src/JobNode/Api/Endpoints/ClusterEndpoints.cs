@@ -6,7 +6,6 @@ using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -106,12 +105,13 @@ internal static class ClusterEndpoints
     }
 
     private static async Task<IResult> RemoveAsync(
-        HttpContext http, string id, RaftNode raft, ClusterMonitor monitor, EventLog log)
+        HttpContext http, string id, VoterReconciler reconciler, ClusterMonitor monitor, EventLog log)
     {
         NodeInfo? node = monitor.Nodes.FirstOrDefault(node => node.Member.Id == id || node.Member.Address == id);
         if (node is null)
         {
-            return Problems.MemberUnknown(id);
+            // The previous leader may have removed it, and failed before it could say so.
+            return WriteProgress.Of(http).MayHaveEffect ? Ok($"{id} is no longer a member.") : Problems.MemberUnknown(id);
         }
 
         if (!node.IsUnreachable)
@@ -120,7 +120,13 @@ internal static class ClusterEndpoints
                 $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress}'.");
         }
 
-        await raft.RemoveVoterAsync(VoterName.Of(node.Member), http.RequestAborted);
+        if (!await reconciler.RemoveAsync(VoterName.Of(node.Member), http.RequestAborted))
+        {
+            return Problems.MembershipRefused(
+                $"{node.Member.Address} is still a voter, because a membership change is waiting for voters that are behind. "
+                + "Try again when 'jobnode status' shows that they have caught up.");
+        }
+
         monitor.Forget(VoterName.Of(node.Member));
         log.Add(http, $"removed {node.Member.Address}", node.Member.Id);
         return Ok($"{node.Member.Address} is no longer a member.");

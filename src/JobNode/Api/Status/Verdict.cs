@@ -1,3 +1,5 @@
+using JobNode.Membership;
+using JobNode.Raft;
 using JobNode.Settings;
 
 namespace JobNode.Api.Status;
@@ -144,6 +146,11 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             yield return divergence;
         }
 
+        if (DescribeMissingVoters(status.Nodes) is { } missing)
+        {
+            yield return missing;
+        }
+
         foreach (IGrouping<string, string> nodes in status.Nodes
             .SelectMany(node => GetWarnings(node, status).Select(warning => (Warning: warning, Name: NameOf(node))))
             .GroupBy(found => found.Warning, found => found.Name))
@@ -159,6 +166,16 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         }
     }
 
+    /// <summary>Returns null unless the cluster has too few voters for the nodes that could be one.</summary>
+    private static string? DescribeMissingVoters(IReadOnlyList<MemberStatus> nodes)
+    {
+        int voters = nodes.Count(node => node.Role != "worker");
+        int wanted = RaftSettings.VotersFor(nodes.Count(node => node is { Alive: true, ComputeOnly: false, Draining: false }));
+        return voters >= wanted ? null
+            : $"The cluster has {HumanFormat.Count(voters, "voter")}, and should have {wanted}. A node becomes a voter once it "
+                + "has copied the jobs. If this lasts, the leader's log says why.";
+    }
+
     /// <summary>Names the voters whose state has diverged and the one to repair first, or returns null if none has.</summary>
     private static string? DescribeDivergence(MemberStatus[] voters)
     {
@@ -168,18 +185,20 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return null;
         }
 
-        bool hasMajority = diverged[0].Differs == "fromMost";
-        string problem = $"The data of {string.Join(" and ", diverged.Select(NameOf))} differs"
-            + (hasMajority ? " from that of most voters." : ", and it is not clear which is right.");
+        bool isClear = diverged.All(voter => voter.Differs != "fromOthers");
+        string names = string.Join(" and ", diverged.Select(NameOf));
+        string problem = !isClear ? $"The data of {names} differs, and it is not clear which is right."
+            : diverged.All(voter => voter.Differs == DigestCheck.Voters) ? $"The list of voters on {names} is not the cluster's."
+            : $"The data of {names} differs from that of most voters.";
         if (voters.Any(voter => !voter.Alive))
         {
             return $"{problem} First, start the voters that are down.";
         }
 
         // Repair one voter at a time to preserve quorum.
-        MemberStatus next = diverged.First(voter => hasMajority || voter.Role != "leader");
+        MemberStatus next = diverged.First(voter => isClear || voter.Role != "leader");
         return problem
-            + (hasMajority ? "" : " Clients have seen the leader's responses, so keep its data.")
+            + (isClear ? "" : " Clients have seen the leader's responses, so keep its data.")
             + $" On {NameOf(next)}, stop jobnode, move its data directory away, and start it again: it will resync from the "
             + "other voters.";
     }

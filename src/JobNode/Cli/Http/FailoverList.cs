@@ -12,6 +12,8 @@ internal sealed class FailoverList(Uri seed)
     /// <summary>The target of the next request.</summary>
     public Uri Current => _nodes[0];
 
+    public int Count => _nodes.Count;
+
     /// <summary>Adopts the nodes in a status. The node that reported it stays first.</summary>
     public void Update(Uri reporter, ClusterStatus status)
     {

@@ -15,6 +15,11 @@ internal static class MemberVerbs
     /// <summary>A drain takes at most 10 seconds, so reaching this timeout means that the node is stuck.</summary>
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromMinutes(1);
 
+    /// <summary>How long the other nodes may take to elect a leader and remove a voter that has left.</summary>
+    private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(5);
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+
     public static Verb CreateMembers()
     {
         var verb = new Verb(
@@ -60,15 +65,13 @@ internal static class MemberVerbs
         return verb.WithApiAction(async (parsed, client, cancellation) =>
         {
             bool isLeaving = parsed.GetValue(leave);
-            NodeStatus node = (await client.GetStatusAsync(cancellation)).Status.Node;
+            ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+            NodeStatus node = status.Node;
             await client.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
             await WaitUntilStoppedAsync(client, cancellation);
-            if (isLeaving && (await client.GetStatusAsync(cancellation)).Status.Nodes.Any(
-                other => other.Id == node.Id && other.Role != "worker"))
+            if (isLeaving && node.Role != "worker" && status.Nodes.Any(other => other.Id != node.Id))
             {
-                throw new CliException(
-                    $"{node.ApiAddress} has stopped but is still a voter: run 'jobnode members remove {node.Id} --node "
-                    + $"{client.Node}'.");
+                await ConfirmLeftAsync(client, node, cancellation);
             }
 
             await parsed.Error.WriteLineAsync(Terminal.Format(parsed.Error, $"{node.ApiAddress} has stopped."));
@@ -118,7 +121,7 @@ internal static class MemberVerbs
             while (client.Time.GetElapsedTime(started) < DrainTimeout)
             {
                 await client.SendAsync(HttpMethod.Get, "/livez", cancellation);
-                await Task.Delay(TimeSpan.FromMilliseconds(200), client.Time, cancellation);
+                await Task.Delay(PollInterval, client.Time, cancellation);
             }
         }
         catch (CliException failure) when (failure.Code == ExitCode.Unreachable)
@@ -128,6 +131,35 @@ internal static class MemberVerbs
 
         throw new CliException(
             $"{client.Node} is still running after {DrainTimeout.TotalSeconds} s. Its log says what it is waiting for.");
+    }
+
+    /// <summary>Asks the other nodes, some of which may be down, until one no longer lists a stopped node as a voter.</summary>
+    private static async Task ConfirmLeftAsync(ApiClient client, NodeStatus node, CancellationToken cancellation)
+    {
+        string problem = "no other node answers, so it may still be a voter. Check with 'jobnode members' once they are back.";
+        long started = client.Time.GetTimestamp();
+        for (int asked = 0; asked < client.Nodes.Count || client.Time.GetElapsedTime(started) < LeaveTimeout; asked++)
+        {
+            try
+            {
+                IReadOnlyList<MemberStatus> nodes = (await client.GetStatusAsync(cancellation)).Status.Nodes;
+                if (nodes.Count > 0 && !nodes.Any(other => other.Address == node.Address && other.Role != "worker"))
+                {
+                    return;
+                }
+
+                problem = $"it is still a voter: run 'jobnode members remove {node.Id} --node {client.Node}'.";
+                client.FailOver();
+            }
+            catch (CliException failure) when (failure.Code == ExitCode.Unreachable)
+            {
+                // The client has moved on to the next node.
+            }
+
+            await Task.Delay(PollInterval, client.Time, cancellation);
+        }
+
+        throw new CliException($"{node.ApiAddress} has stopped, but {problem}");
     }
 
     private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)

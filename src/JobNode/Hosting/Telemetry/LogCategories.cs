@@ -5,6 +5,7 @@ using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
@@ -45,6 +46,7 @@ internal static class LogCategories
         [typeof(SchedulerService)] = "JobNode.Work.WorkDesk",
         [typeof(StatusView)] = "JobNode.Api.StatusView",
         [typeof(VoterReconciler)] = "JobNode.Cluster.MemberKeeper",
+        [typeof(VoterStorage)] = "JobNode.Cluster.MemberKeeper",
         [typeof(Watchdog)] = "JobNode.Cluster.Watchdog",
         [typeof(WorkerService)] = "JobNode.Work.Worker",
     }.ToFrozenDictionary();

@@ -1,10 +1,12 @@
 using System.Diagnostics;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Http;
+using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using DotNext.Net.Http;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;
+using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Raft.DotNext;
 
@@ -38,8 +40,8 @@ internal static class DotNextSetup
             raft.ColdStart = self.Peers.All(peer => peer == self.Cluster);
         });
         builder.Services
-            .UsePersistentConfigurationStorage(VoterStorage.CreateWorkingCopy(directory))
             .AddSingleton<VoterStorage>()
+            .AddSingleton<IClusterConfigurationStorage<UriEndPoint>>(provider => provider.GetRequiredService<VoterStorage>())
             .AddSingleton<IPersistentState, LogAdapter>()
             .AddSingleton<AdaptiveElectionTimeout>()
             .AddSingleton<RaftNode>();
@@ -51,6 +53,8 @@ internal static class DotNextSetup
         var follower = app.Services.GetRequiredService<FollowerEndpoint>();
         var stalls = app.Services.GetRequiredService<StallTracker>();
         var log = app.Services.GetRequiredService<RaftLog>();
+        var voters = app.Services.GetRequiredService<VoterSet>();
+        var storage = app.Services.GetRequiredService<VoterStorage>();
         app.UseWhen(http => http.Request.Path.StartsWithSegments(Path, StringComparison.Ordinal), raft =>
         {
             raft.Use((http, next) =>
@@ -75,6 +79,12 @@ internal static class DotNextSetup
 
                 RaisePreVoteTerm(headers, log.Term);
                 return next(http);
+            });
+            raft.Use(async (http, next) =>
+            {
+                await storage.RepairAsync(Convert.FromBase64String(http.Request.Headers[ClusterHeaders.Voters].ToString()));
+                http.Response.Headers[ClusterHeaders.Voters] = Convert.ToBase64String(voters.Configuration.Bytes.Span);
+                await next(http);
             });
             raft.Use(RaftRequestBody.UseAsync);
             raft.UseConsensusProtocolHandler();

@@ -21,8 +21,7 @@ internal sealed class LogAdapter(
     ReplicatedJobs jobs,
     RaftLog log,
     LogApplier applier,
-    VoterSet voters,
-    VoterStorage? voterStorage = null)
+    VoterSet voters)
     : WriteAheadLog(LegacyLog.OptionsFor(Path.Combine(directory.Root, "unused")), IStateMachine.CreateNoOp()), IPersistentState
 {
     /// <summary>Decides what the leader's messages carry.</summary>
@@ -36,7 +35,7 @@ internal sealed class LogAdapter(
 
     bool IAuditTrail.IsLogEntryLengthAlwaysPresented => true;
 
-    /// <summary>Loads the configuration, the snapshot and the journal, and applies the committed entries.</summary>
+    /// <summary>Loads the snapshot and the journal, and applies the committed entries.</summary>
     /// <exception cref="IntegrityException">The log is corrupt.</exception>
     /// <exception cref="InvalidDataException">The snapshot is corrupt.</exception>
     /// <exception cref="LogFailedException">The disk cannot be written.</exception>
@@ -44,8 +43,6 @@ internal sealed class LogAdapter(
     {
         try
         {
-            await (voterStorage?.OpenAsync(token) ?? Task.CompletedTask);
-
             // Loading can take a minute, and the API is already serving, so stay off the thread pool.
             await DedicatedThread.RunAsync(() => LegacyLog.ConvertAsync(directory, token)).Unwrap();
             await DedicatedThread.RunAsync(jobs.Load);

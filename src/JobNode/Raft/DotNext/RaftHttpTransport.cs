@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -14,6 +15,7 @@ namespace JobNode.Raft.DotNext;
 internal sealed class RaftHttpTransport(
     ClusterNetwork network,
     VoterSet voters,
+    VoterStorage storage,
     MessageProgressTimeout progressTimeout,
     AdaptiveElectionTimeout electionTimeout,
     TimeProvider time) : IHttpMessageHandlerFactory
@@ -42,11 +44,13 @@ internal sealed class RaftHttpTransport(
     }
 
     public HttpMessageHandler CreateHandler(string name) =>
-        new VoterHandler(network, progressTimeout, electionTimeout, _repliedAt, time);
+        new VoterHandler(network, voters, storage, progressTimeout, electionTimeout, _repliedAt, time);
 
     /// <summary>DotNext creates one for each voter.</summary>
     private sealed class VoterHandler(
         ClusterNetwork network,
+        VoterSet voters,
+        VoterStorage storage,
         MessageProgressTimeout progressTimeout,
         AdaptiveElectionTimeout electionTimeout,
         ConcurrentDictionary<string, long> repliedAt,
@@ -73,6 +77,8 @@ internal sealed class RaftHttpTransport(
 
             string voter = request.RequestUri!.Authority;
             network.AddressToVoter(request, voter, request.RequestUri.PathAndQuery);
+            request.Headers.TryAddWithoutValidation(
+                ClusterHeaders.Voters, Convert.ToBase64String(voters.Configuration.Bytes.Span));
             long bytes = request.Content?.Headers.ContentLength ?? 0;
             HttpResponseMessage response;
             if (type == RaftHeaders.InstallSnapshot || bytes > TransferProgress.SmallMessageBytes)
@@ -85,6 +91,14 @@ internal sealed class RaftHttpTransport(
                 long timeoutMs = isVote ? NextVoteTimeoutMs() : 2 * electionTimeout.MaxMs;
                 using var timeout = new TimeoutTokenSource(TimeSpan.FromMilliseconds(timeoutMs), time, cancellationToken);
                 response = await base.SendAsync(request, timeout.Token);
+            }
+
+            // A stale node must not count this reply: with too few voters, it could complete a false quorum.
+            if (response.Headers.TryGetValues(ClusterHeaders.Voters, out IEnumerable<string>? configuration)
+                && await storage.RepairAsync(Convert.FromBase64String(configuration.First())))
+            {
+                response.Dispose();
+                throw new HttpRequestException("this node's list of voters was stale");
             }
 
             if (response.IsSuccessStatusCode)

@@ -11,7 +11,7 @@ namespace JobNode.Raft.DotNext;
 /// <remarks>
 /// Works around: DotNext runs cancellation callbacks under its lock (<see cref="LeadershipToken"/>), spins in its read barrier
 /// (<see cref="ReadBarrierAsync"/>), keeps reporting a leader that has lost its quorum or is on standby (<see cref="HasQuorum"/>,
-/// <see cref="EnterStandbyAsync"/>), and adopts a configuration some time after it is applied (<see cref="IsChangingVoters"/>).
+/// <see cref="EnterStandbyAsync"/>), and adopts a configuration some time after it is applied (<see cref="HasAdoptedVoters"/>).
 /// </remarks>
 internal sealed class RaftNode
 {
@@ -66,9 +66,8 @@ internal sealed class RaftNode
     /// snapshot.</summary>
     public bool HasQuorum => !LeadershipToken.IsCancellationRequested && _transport.HasQuorumContact;
 
-    /// <summary>Whether a configuration entry is pending, or is applied but not yet adopted by DotNext.</summary>
-    public bool IsChangingVoters =>
-        _log.IsChangingVoters || !Members.Select(MemberNames.NameOf).ToHashSet().SetEquals(_voters.Names);
+    /// <summary>Whether DotNext's members are the voters of the current configuration.</summary>
+    public bool HasAdoptedVoters => Members.Select(MemberNames.NameOf).ToHashSet().SetEquals(_voters.Names);
 
     /// <summary>Whether any node has replied with a higher term. DotNext ignores that in a learner's reply.</summary>
     public bool IsTermBehind => _rounds.HighestTerm > _log.Term;
@@ -154,20 +153,12 @@ internal sealed class RaftNode
     /// <returns>False if it has not caught up.</returns>
     public Task<bool> AddVoterAsync(Uri name, CancellationToken token) => _cluster.AddMemberAsync(name, token);
 
-    /// <summary>Does nothing if there is no such voter.</summary>
-    /// <exception cref="LeaderLostException">The removal must be retried on the next leader.</exception>
+    /// <summary>Commits the removal of a voter. Does nothing if there is no such voter.</summary>
     public async Task RemoveVoterAsync(string name, CancellationToken token)
     {
-        try
+        if (_voters.Configuration.Uris.FirstOrDefault(voter => voter.Authority == name) is { } uri)
         {
-            if (_voters.Uris.FirstOrDefault(voter => voter.Authority == name) is { } uri)
-            {
-                await _cluster.RemoveMemberAsync(uri, token);
-            }
-        }
-        catch (NotLeaderException error)
-        {
-            throw new LeaderLostException(mayBeLogged: true, error);
+            await _cluster.RemoveMemberAsync(uri, token);
         }
     }
 

@@ -1,3 +1,5 @@
+using DotNext.IO;
+using DotNext.Net;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using JobNode.Runtime;
 using JobNode.Storage;
@@ -6,68 +8,138 @@ using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>Mirrors DotNext's cluster configuration into <see cref="VoterSet"/>, and makes it durable.</summary>
+/// <summary>The only writer of this node's configuration (<see cref="DataDirectory.Voters"/>), and DotNext's storage for it.
+/// </summary>
 /// <remarks>
-/// Works around: DotNext ignores failed syncs, and overwrites its file in place if the temp directory is on another file system.
-/// So it only gets a working copy, which a crash may destroy.
+/// <para>Works around: DotNext's own storage ignores failed syncs, and a save that is interrupted cannot be repeated: it counts
+/// as done, although its handlers have not run.</para>
+/// <para>Invariant: the configuration is committed, and at least as new as the last configuration entry that the state includes.
+/// It is saved before that entry counts as applied, and before the snapshot that it arrives with. If the save fails, so does the
+/// log, which then takes neither.</para>
 /// </remarks>
-internal sealed class VoterStorage(
-    IClusterConfigurationStorage<UriEndPoint> storage, DataDirectory directory, VoterSet voters, AddressBook addresses)
+internal sealed partial class VoterStorage(
+    DataDirectory directory, VoterSet voters, RaftLog log, AddressBook addresses, ILogger<VoterStorage> logger)
+    : IClusterConfigurationStorage<UriEndPoint>
 {
-    /// <summary>Restores the working copy from the durable one. Call this before DotNext opens it.</summary>
-    /// <returns>Its path.</returns>
-    public static string CreateWorkingCopy(DataDirectory directory)
+    /// <summary>Held during a save, so that DotNext learns of configurations in their order.</summary>
+    private readonly SemaphoreSlim _saving = new(1);
+    private bool _isDisposed;
+
+    /// <summary>DotNext's handler only queues the configuration. It updates its members a little later.</summary>
+    public event Func<IClusterConfiguration<UriEndPoint>, CancellationToken, ValueTask>? ConfigurationChanged;
+
+    /// <inheritdoc cref="DataDirectory.ReadVoters"/>
+    public void Open()
     {
-        string path = WorkingCopyOf(directory);
-        if (directory.ReadVoters() is not { } saved)
-        {
-            File.Delete(path);
-        }
-        else if (!File.Exists(path) || !File.ReadAllBytes(path).SequenceEqual(saved))
-        {
-            // Skipped if possible, so that a node can start on a full disk.
-            File.WriteAllBytes(path, saved);
-        }
-
-        return path;
-    }
-
-    /// <summary>Loads the configuration, and follows its changes from then on.</summary>
-    public async Task OpenAsync(CancellationToken token)
-    {
-        // On a cold start, DotNext has already written the configuration of a sole voter.
-        if (File.Exists(WorkingCopyOf(directory)) && directory.ReadVoters() is null)
-        {
-            await PersistAsync();
-        }
-
-        storage.ConfigurationChanged += async (configuration, _) =>
-        {
-            await PersistAsync();
-            Publish(configuration);
-        };
-        Publish(await storage.LoadConfigurationAsync(token));
-    }
-
-    /// <summary>Applies a committed configuration entry.</summary>
-    public async Task ApplyAsync(JournalEntry entry) => await storage.SaveConfigurationAsync(entry, entry.Index);
-
-    /// <summary>Sets the voters of a node that has no configuration in its log yet.</summary>
-    public async Task SeedAsync(IEnumerable<Uri> names, CancellationToken token)
-    {
-        IClusterConfiguration<UriEndPoint> empty = await storage.LoadConfigurationAsync(token);
-        await storage.SaveConfigurationAsync(
-            names.Aggregate(empty, (list, name) => list.Add(new UriEndPoint(name))), configurationVersion: 0, token);
-    }
-
-    private static string WorkingCopyOf(DataDirectory directory) => Path.Combine(directory.Root, "voters.working");
-
-    private Task PersistAsync() =>
-        DedicatedThread.RunAsync(() => directory.WriteVoters(File.ReadAllBytes(WorkingCopyOf(directory))));
-
-    private void Publish(IClusterConfiguration<UriEndPoint> configuration)
-    {
-        voters.Replace(configuration.Members.Select(member => member.Uri));
+        directory.ReadVoters();
         addresses.LearnVoters(voters.Names);
+    }
+
+    /// <summary>Makes a committed configuration durable, and then current. Cannot be canceled.</summary>
+    /// <returns>False if this node already has that version or a newer one.</returns>
+    /// <exception cref="LogFailedException">The write failed, or the node has stopped.</exception>
+    public async Task<bool> SaveAsync(VoterConfiguration configuration)
+    {
+        await _saving.WaitAsync();
+        try
+        {
+            ObjectDisposedException.ThrowIf(_isDisposed, this);
+            if (configuration.Version <= voters.Configuration.Version)
+            {
+                return false;
+            }
+
+            await DedicatedThread.RunAsync(() => directory.WriteVoters(configuration));
+            addresses.LearnVoters(configuration.Names);
+            await (ConfigurationChanged?.Invoke(new Adapter(configuration), CancellationToken.None) ?? default);
+            return true;
+        }
+        catch (Exception error)
+        {
+            throw log.Fail(error);
+        }
+        finally
+        {
+            _saving.Release();
+        }
+    }
+
+    /// <summary>
+    /// Takes another voter's configuration if this node has missed it. Versions up to 0.16 could install a snapshot without its
+    /// configuration, and such a node counts quorums among too few voters. A configuration that does not name this node is
+    /// ignored, because old clusters have no ID that would tell it from that of another cluster.
+    /// </summary>
+    /// <param name="encoded">See <see cref="VoterConfiguration.Bytes"/>. Empty from versions up to 0.16.</param>
+    /// <returns>Whether this node was stale.</returns>
+    public async ValueTask<bool> RepairAsync(ReadOnlyMemory<byte> encoded)
+    {
+        VoterConfiguration own = voters.Configuration;
+        if (encoded.IsEmpty || encoded.Span.SequenceEqual(own.Bytes.Span))
+        {
+            return false;
+        }
+
+        VoterConfiguration other = VoterConfiguration.Parse(encoded);
+        if (!own.HasMissed(other, log.AppliedIndex) || !other.Names.Contains(voters.Self))
+        {
+            return false;
+        }
+
+        if (await SaveAsync(other))
+        {
+            LogRepaired(logger, other.Version, string.Join(", ", other.Names.Select(addresses.AddressOf)));
+        }
+
+        return true;
+    }
+
+    /// <summary>Waits for a save in progress: once the node has stopped, its directory may become that of a new one.</summary>
+    public void Dispose()
+    {
+        _saving.Wait();
+        _isDisposed = true;
+        _saving.Release();
+    }
+
+    /// <summary>DotNext calls this for a cold start and for a snapshot. The token only cancels receiving the bytes.</summary>
+    async ValueTask<bool> IClusterConfigurationStorage.SaveConfigurationAsync<TConfiguration>(
+        TConfiguration configuration, long configurationVersion, CancellationToken token) =>
+        await SaveAsync(VoterConfiguration.FromEntry(configurationVersion, await configuration.ToByteArrayAsync(token: token)));
+
+    ValueTask<(IDataTransferObject Configuration, long Version)> IClusterConfigurationStorage.LoadConfigurationAsync(
+        CancellationToken token)
+    {
+        VoterConfiguration configuration = voters.Configuration;
+        return new((new Adapter(configuration), configuration.Version));
+    }
+
+    ValueTask<IClusterConfiguration<UriEndPoint>> IClusterConfigurationStorage<UriEndPoint>.LoadConfigurationAsync(
+        CancellationToken token) => new(new Adapter(voters.Configuration));
+
+    [LoggerMessage(1, LogLevel.Warning,
+        "This voter had missed the membership change at log index {Index}, and has now applied it. The voters are {Voters}",
+        EventName = "LogRepaired")]
+    private static partial void LogRepaired(ILogger logger, long index, string voters);
+
+    /// <summary>The voters in the form that DotNext reads, changes and sends. It keeps the version separately.</summary>
+    private sealed class Adapter(VoterConfiguration configuration) : IClusterConfiguration<UriEndPoint>
+    {
+        public IReadOnlySet<UriEndPoint> Members { get; } =
+            new HashSet<UriEndPoint>(configuration.Uris.Select(uri => new UriEndPoint(uri)), UriEndPoint.Comparer);
+
+        public bool IsReusable => true;
+
+        public long? Length => configuration.EntryContent.Length;
+
+        public IClusterConfiguration<UriEndPoint> Add(UriEndPoint address) =>
+            Members.Contains(address) ? this : With(configuration.Uris.Append(address.Uri));
+
+        public IClusterConfiguration<UriEndPoint> Remove(UriEndPoint address) =>
+            Members.Contains(address) ? With(configuration.Uris.Where(uri => uri != address.Uri)) : this;
+
+        public ValueTask WriteToAsync<TWriter>(TWriter writer, CancellationToken token)
+            where TWriter : IAsyncBinaryWriter => writer.Invoke(configuration.EntryContent, token);
+
+        private Adapter With(IEnumerable<Uri> uris) => new(new VoterConfiguration(configuration.Version, uris));
     }
 }

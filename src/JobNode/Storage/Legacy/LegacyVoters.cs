@@ -1,4 +1,4 @@
-// Needed for data directories of version 0.9 and earlier.
+// Needed for data directories of version 0.16 and earlier.
 using System.Text;
 using System.Text.RegularExpressions;
 
@@ -7,11 +7,12 @@ namespace JobNode.Storage.Legacy;
 internal static partial class LegacyVoters
 {
     /// <summary>
-    /// The first voter list used to be written in place. If a power failure left it empty or zeroed, this node had not become a
-    /// voter yet.
+    /// Deletes DotNext's working copy of the voter list, and a list that is torn. Up to version 0.9, the first list was written
+    /// in place; if a power failure left it empty or zeroed, this node had not become a voter yet.
     /// </summary>
-    public static void DeleteIfTorn(string list)
+    public static void DeleteLeftovers(string list)
     {
+        File.Delete(list + ".working");
         if (File.Exists(list) && !File.ReadAllBytes(list).AsSpan().ContainsAnyExcept((byte)0))
         {
             File.Delete(list);

@@ -1,0 +1,100 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using JobNode.Membership;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Storage;
+
+namespace JobNode.Tests.Cluster;
+
+/// <summary>Checks the configurations of a cluster's voters, and prepares changes of them.</summary>
+internal static class Configurations
+{
+    private const int EntriesPerSnapshot = 20;
+
+    /// <summary>The voters that each cluster has had, by cluster ID and version.</summary>
+    private static readonly ConditionalWeakTable<ClusterUnderTest, ConcurrentDictionary<(string, long), string>> s_seen = [];
+
+    /// <summary>Makes the nodes compact their logs every few entries. Call this before they start.</summary>
+    public static void UseSmallLogs(this ClusterUnderTest cluster)
+    {
+        for (int node = 0; node < cluster.Count; node++)
+        {
+            cluster.Change(
+                node, options => options with { EntriesPerSnapshot = EntriesPerSnapshot, JournalSegmentBytes = 1_000 });
+        }
+    }
+
+    /// <summary>Enqueues jobs until every running voter has compacted all entries so far.</summary>
+    /// <returns>Their IDs.</returns>
+    public static async Task<List<string>> CompactAsync(this ClusterUnderTest cluster)
+    {
+        RaftLog[] logs = [.. cluster.Running.Where(node => cluster.Get<VoterSet>(node).IsVoter).Select(cluster.Get<RaftLog>)];
+        long last = logs.Max(log => log.LastIndex);
+        List<string> ids = [];
+        while (logs.Any(log => log.LastIndex < last || log.FindTerm(last) is not null))
+        {
+            Assert.True(ids.Count < 100 * EntriesPerSnapshot, $"the logs are compacted\n{cluster.Describe()}");
+            ids.Add(await cluster.EnqueueAsync(cluster.Running.First(), body: $"{last} {ids.Count}"));
+        }
+
+        return ids;
+    }
+
+    /// <summary>Stops a node, and waits until a leader counts it as unreachable.</summary>
+    public static async Task StopUntilMissedAsync(this ClusterUnderTest cluster, int node)
+    {
+        await cluster.StopAsync(node);
+        string address = $"{cluster.OptionsOf(node).ClusterListen}";
+        await cluster.SkipUntilAsync(
+            () => Task.FromResult(NodesOf(cluster).Any(known => known.IsUnreachable && known.Member.Address == address)),
+            () => $"node {node} is unreachable\n{cluster.Describe()}");
+    }
+
+    /// <summary>Fails if two voters have had different lists for one version, or if one has missed another's.</summary>
+    public static void AssertOneListPerVersion(this ClusterUnderTest cluster)
+    {
+        View[] views = [.. ViewsOf(cluster).Where(view => view.IsVoter)];
+        foreach (View view in views)
+        {
+            string names = string.Join(' ', view.Configuration.Names);
+            Assert.Equal(s_seen.GetOrCreateValue(cluster).GetOrAdd((view.ClusterId, view.Configuration.Version), names), names);
+            Assert.False(
+                views.Any(other => other.ClusterId == view.ClusterId
+                    && view.Configuration.HasMissed(other.Configuration, view.AppliedIndex)),
+                $"node {view.Node} has missed a configuration\n{cluster.Describe()}");
+        }
+    }
+
+    /// <summary>Waits until exactly these nodes vote, under one configuration that DotNext has adopted.</summary>
+    public static Task UntilOneConfigurationAsync(this ClusterUnderTest cluster, params int[] voters) =>
+        ClusterUnderTest.UntilAsync(
+            () =>
+            {
+                cluster.AssertOneListPerVersion();
+                View[] views = [.. ViewsOf(cluster).Where(view => voters.Contains(view.Node))];
+                return Task.FromResult(views.Length == voters.Length
+                    && views.All(view => view.IsVoter && view.IsSettled && view.Configuration.Names.Count == voters.Length)
+                    && views.DistinctBy(view => (view.ClusterId, view.Configuration.Version)).Count() == 1
+                    && NodesOf(cluster).Count > 0);
+            },
+            () => $"nodes {string.Join(", ", voters)} vote, and have a leader\n{cluster.Describe()}");
+
+    /// <summary>What the leader knows of the nodes; empty while there is none.</summary>
+    private static List<NodeInfo> NodesOf(ClusterUnderTest cluster) =>
+        [.. cluster.Inspect(node => cluster.Get<ClusterMonitor>(node).Nodes).SelectMany(nodes => nodes)];
+
+    private static List<View> ViewsOf(ClusterUnderTest cluster) => cluster.Inspect(node =>
+    {
+        (RaftLog log, VoterSet voters) = (cluster.Get<RaftLog>(node), cluster.Get<VoterSet>(node));
+
+        // The index is read first, so that a change in between cannot make the configuration look stale.
+        (long applied, VoterConfiguration configuration) = (log.AppliedIndex, voters.Configuration);
+        bool isSettled = log.Failure is null && !log.IsChangingVoters && cluster.Get<RaftNode>(node).HasAdoptedVoters;
+        bool isVoter = log.IsOpen && configuration.Names.Contains(voters.Self);
+        return new View(node, log.ClusterId, applied, configuration, isVoter, isSettled);
+    });
+
+    private sealed record View(
+        int Node, string ClusterId, long AppliedIndex, VoterConfiguration Configuration, bool IsVoter, bool IsSettled);
+}

@@ -1,0 +1,52 @@
+using System.Net;
+using JobNode.Raft;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Membership;
+
+public sealed class RemovalTests
+{
+    [Fact]
+    public async Task Concurrent_removals_of_two_voters_all_succeed_and_neither_undoes_the_other()
+    {
+        await using var cluster = new ClusterUnderTest(5);
+        await cluster.StartAsync();
+        await cluster.UntilOneConfigurationAsync(0, 1, 2, 3, 4);
+        await cluster.StopUntilMissedAsync(3);
+        await cluster.StopUntilMissedAsync(4);
+
+        HttpStatusCode[] codes = await Task.WhenAll(((int[])[3, 4, 3, 4]).Select(node => RemoveAsync(cluster, node)));
+
+        // A request that arrives after the removal finds no such member.
+        Assert.All(codes, code => Assert.Contains(code, (HttpStatusCode[])[HttpStatusCode.OK, HttpStatusCode.NotFound]));
+        await cluster.UntilOneConfigurationAsync(0, 1, 2);
+    }
+
+    [Fact]
+    public async Task The_status_reports_a_missing_voter_while_the_admission_of_its_successor_is_stuck()
+    {
+        await using var cluster = new ClusterUnderTest(4);
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));
+        await cluster.UntilOneConfigurationAsync(0, 1, 2);
+        await cluster.StopUntilMissedAsync(2);
+        await cluster.StartAsync(3);
+        cluster.DiskOf(3).Hang();
+
+        Assert.Equal(HttpStatusCode.OK, await RemoveAsync(cluster, 2));
+
+        await ClusterUnderTest.UntilAsync(
+            async () => await cluster.StatusAsync(0) is { Verdict: { Health: "concern" } verdict }
+                && verdict.Findings.Any(finding => finding.Contains("has 2 voters, and should have 3", StringComparison.Ordinal)),
+            () => $"the status misses a voter\n{cluster.Describe()}");
+        Assert.True(cluster.Get<VoterSet>(3).IsEmpty);
+        cluster.DiskOf(3).Release();
+        await cluster.UntilOneConfigurationAsync(0, 1, 3);
+    }
+
+    private static async Task<HttpStatusCode> RemoveAsync(ClusterUnderTest cluster, int node)
+    {
+        using HttpResponseMessage response =
+            await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{cluster.OptionsOf(node).ClusterListen}"));
+        return response.StatusCode;
+    }
+}
