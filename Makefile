@@ -23,11 +23,11 @@ export MSBUILDDISABLENODEREUSE := 1
 SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 docs/http.md *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
-.PHONY: help run test test-tools promise reference chaos upgrade journeys siege bench publish kernels deb dist ec2 kubernetes \
-	alerts lint clean install uninstall windows linux native
+.PHONY: help run test test-tools promise reference chaos interruptions upgrade journeys siege bench publish kernels deb dist ec2 \
+	kubernetes alerts lint clean install uninstall windows linux native
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
 
 run: publish ## start one node on port 5000 (PORT=, CLUSTER_PORT=, DATA=)
 	@bash scripts/run.sh "$(PORT)" "$(CLUSTER_PORT)" "$(DATA)"
@@ -58,6 +58,10 @@ reference: ## regenerate docs/reference.md from the program
 chaos: linux publish ## inject node, disk and network faults into a loaded cluster (TIME=10m, SEED=, NODES=3, VOTERS=, FAULTS=all)
 	@bash scripts/install-tools.sh ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" FAULTS="$(FAULTS)" bash scripts/chaos.sh "$(or $(TIME),10m)"
+	@[ -n "$(FAULTS)" ] || $(MAKE) --no-print-directory interruptions
+
+interruptions: ## inject faults at every step of every membership change; 'make chaos' ends with this unless FAULTS is set
+	@HANG_AFTER=1h STEPS=all bash scripts/test.sh "$(or $(FILTER),InterruptionTests)" "console;verbosity=detailed"
 
 upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
 	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
