@@ -27,6 +27,8 @@ namespace JobNode.Tests.Cluster;
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
+    private const string DisposedMember = "DotNext.Net.Cluster.Consensus.Raft.Http.RaftClusterMember";
+
     private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
@@ -106,6 +108,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         return results;
     }
 
+    /// <summary>Whether a node has stopped by itself, with an entry in <see cref="Failures"/>.</summary>
+    public bool HasFailed(int node) => NodeAt(node).HasFailed;
+
     public int NodeWithPort(int clusterPort) => Array.FindIndex(_options, options => options.ClusterListen.Port == clusterPort);
 
     public NodeOptions OptionsOf(int node) => _options[node];
@@ -132,18 +137,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Log.Note($"starts node {node} at {_options[node].Listen}, cluster port {_options[node].ClusterListen.Port}");
         var directory = new DataDirectory(_options[node].DataDirectory);
         var disk = new SimulatedDisk(directory.Root) { OnSync = sync => OnSync?.Invoke(node, sync) };
-        WebApplication app = NodeApp.Create(
-            _options[node], directory, Kernel, Clock, Network.HooksFor(_options[node].ClusterListen.Port));
-        app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node));
-        app.Lifetime.ApplicationStopping.Register(() =>
-        {
-            if (_nodes[node]?.App == app && disk.HasPower)
-            {
-                Failures.Enqueue(NodeHost.FindFailure(app.Services));
-            }
-        });
-        _nodes[node] = new Node(app, directory, disk);
-        await NodeApp.StartAsync(app);
+        Node started = _nodes[node] = new Node(CreateApp(node, directory), directory, disk);
+        await NodeApp.StartAsync(started.App);
     }
 
     public async Task StopAsync(int node)
@@ -300,6 +295,45 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Directory.Delete(_root, recursive: true);
     }
 
+    private WebApplication CreateApp(int node, DataDirectory directory)
+    {
+        WebApplication app = NodeApp.Create(
+            _options[node], directory, Kernel, Clock, Network.HooksFor(_options[node].ClusterListen.Port));
+        app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node));
+        app.Lifetime.ApplicationStopping.Register(() =>
+        {
+            if (_nodes[node] is not { Disk.HasPower: true } running || running.App != app)
+            {
+                return;
+            }
+
+            // DotNext gives up for good if it asks a voter for a pre-vote just as that voter is removed. NodeHost then restarts
+            // the node, as after any failure, but this is the only one that tests must expect.
+            Exception? failure = NodeHost.FindFailure(app.Services);
+            if (failure?.GetBaseException() is ObjectDisposedException { ObjectName: DisposedMember })
+            {
+                _ = Task.Run(() => RestartAsync(node, running));
+            }
+            else
+            {
+                Failures.Enqueue(failure);
+                running.HasFailed = true;
+            }
+        });
+        return app;
+    }
+
+    /// <summary>Replaces a node's application, unless the test stops the node first. It counts as running throughout.</summary>
+    private async Task RestartAsync(int node, Node failed)
+    {
+        Log.Note($"restarts node {node}, whose raft has stopped");
+        await failed.App.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Node next = failed with { App = CreateApp(node, failed.Data) };
+        bool isRunning = ReferenceEquals(Interlocked.CompareExchange(ref _nodes[node], next, failed), failed);
+        await (isRunning ? failed : next).App.DisposeAsync();
+        await (isRunning ? NodeApp.StartAsync(next.App) : Task.CompletedTask);
+    }
+
     private Node NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");
 
     private static Task UntilAsync(Func<bool> condition, Func<string> expectation) =>
@@ -426,6 +460,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     private sealed record Node(WebApplication App, DataDirectory Data, SimulatedDisk Disk)
     {
+        public bool HasFailed { get; set; }
+
         public async Task StopAsync()
         {
             Disk.Release();

@@ -1,7 +1,6 @@
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
-using Microsoft.Extensions.Hosting;
 
 namespace JobNode.Tests.Cluster;
 
@@ -54,7 +53,7 @@ internal sealed class Supervisor(ClusterUnderTest cluster)
                 await StartAsync(node);
             }
             else if (_hasStartFailed[node] || lifetime.WillRestart || cluster.Get<RaftLog>(node).Failure is not null
-                || cluster.Get<IHostApplicationLifetime>(node).ApplicationStopping.IsCancellationRequested)
+                || cluster.HasFailed(node))
             {
                 await cluster.StopAsync(node);
                 await StartAsync(node);
