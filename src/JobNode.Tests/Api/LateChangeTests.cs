@@ -43,27 +43,27 @@ public sealed class LateChangeTests
     }
 
     [Fact]
-    public async Task A_forwarded_duplicate_is_fenced_even_without_a_key()
+    public async Task A_forwarded_duplicate_is_ticketd_even_without_a_key()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await CallAsync(cluster, 0, "PUT /enqueue?iterations=9&batch=b");
-        string fence = FenceOf(await ForwardPauseAsync("none"));
+        string ticket = TicketOf(await ForwardPauseAsync("none"));
 
         await CallAsync(cluster, 0, "POST /jobs/pause?batch=b");
         await CallAsync(cluster, 0, "POST /jobs/resume?batch=b");
-        string current = FenceOf(await ForwardPauseAsync(fence));
+        string current = TicketOf(await ForwardPauseAsync(ticket));
 
         Assert.False(cluster.JobsOf(0).Read(tables => tables.LegacyRules.UsesPauses));
         Assert.Equal(1, (await ForwardPauseAsync(current)).Read(ApiJson.Default.ChangedJobs).Jobs);
 
-        static string FenceOf(HttpResponseMessage response)
+        static string TicketOf(HttpResponseMessage response)
         {
             Assert.Equal(HttpStatusCode.PreconditionFailed, response.StatusCode);
-            return response.Headers.GetValues(ChangeSequencer.FenceHeader).Single();
+            return response.Headers.GetValues(ChangeSequencer.TicketHeader).Single();
         }
 
-        async Task<HttpResponseMessage> ForwardPauseAsync(string fence)
+        async Task<HttpResponseMessage> ForwardPauseAsync(string ticket)
         {
             ClusterNetwork network = cluster.Get<ClusterNetwork>(0);
             var uri = new Uri(network.UriOf(cluster.Get<NodeAddress>(0).Cluster), $"{LeaderProxy.Prefix}/jobs/pause?batch=b");
@@ -71,7 +71,7 @@ public sealed class LateChangeTests
             {
                 Version = HttpVersion.Version20,
                 VersionPolicy = HttpVersionPolicy.RequestVersionExact,
-                Headers = { { ChangeSequencer.FenceHeader, fence } },
+                Headers = { { ChangeSequencer.TicketHeader, ticket } },
             };
             return await network.Http.SendAsync(request);
         }

@@ -46,7 +46,7 @@ internal static class ApiServices
             .AddSingleton<ProtocolGate>()
             .AddSingleton<LegacyFields>()
             .AddSingleton<Enqueuer>()
-            .AddSingleton<ChangeFence>()
+            .AddSingleton<ChangeTickets>()
             .AddSingleton<ChangeSequencer>()
             .AddSingleton<BulkScheduler>()
             .AddSingleton<DryRuns>()

@@ -16,7 +16,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     public JobId Id { get; } = new(job.Id);
 
     /// <summary>
-    /// The ID that workers see. A restart assigns a new one, which fences off late reports about the discarded chain.
+    /// The ID that workers see. A restart assigns a new one, so late reports about the discarded chain are ignored.
     /// </summary>
     public JobId ChainId { get; private set; } = new(job.Id);
 

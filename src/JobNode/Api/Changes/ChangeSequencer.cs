@@ -13,15 +13,15 @@ namespace JobNode.Api.Changes;
 /// Orders, on the leader, the requests whose delayed duplicate could undo a later request or affect newer jobs: pause, resume,
 /// reprioritize, cancel by selection, and release from quarantine. They append only to this leader's log.
 /// <list type="bullet">
-/// <item>A forwarded request must pass the <see cref="ChangeFence"/>. It gets its ticket with a rejected first attempt.</item>
+/// <item>A forwarded request needs one of the <see cref="ChangeTickets"/>, which it gets with a rejected first attempt.</item>
 /// <item>Each client's requests run one after another. Those of different clients run side by side.</item>
 /// <item>A completed request's Idempotency-Key is recorded in the log as an empty pull, which makes duplicates no-ops.</item>
 /// </list>
 /// </summary>
-internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs, ChangeFence fence)
+internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs, ChangeTickets tickets)
 {
-    /// <summary>Carries the ticket.</summary>
-    public const string FenceHeader = "Jobnode-Fence";
+    /// <summary>Carries the ticket. Its name must stay, for the other nodes during an upgrade.</summary>
+    public const string TicketHeader = "Jobnode-Fence";
 
     private readonly ClientMutex _clients = new();
 
@@ -38,11 +38,11 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         string? keyText = http.Request.Headers[JobEndpoints.KeyHeader];
         UInt128 key = Query.ParseKey(keyText, $"change by {caller.Name}\0{request}");
         http.ThrowIfDisconnected();
-        string? ticket = caller.IsForwarded ? http.Request.Headers[FenceHeader] : default;
-        if (!fence.TryAdmit(
+        string? ticket = caller.IsForwarded ? http.Request.Headers[TicketHeader] : default;
+        if (!tickets.TryAdmit(
             ticket, raft.Term, () => _clients.EnterAsync(caller.Name, http.RequestAborted), out Task<IDisposable> admission))
         {
-            http.Response.Headers[FenceHeader] = fence.Issue(raft.Term);
+            http.Response.Headers[TicketHeader] = tickets.Issue(raft.Term);
             return Results.StatusCode(StatusCodes.Status412PreconditionFailed);
         }
 

@@ -25,8 +25,8 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     /// <summary>Status returned for a forwarded request if this node is not the leader.</summary>
     private const int NotLeader = StatusCodes.Status421MisdirectedRequest;
 
-    /// <summary>A ticket that is too slow is revoked (<see cref="ChangeFence"/>).</summary>
-    private const int MaxFencedAttempts = 10;
+    /// <summary>A ticket that is too slow is revoked (<see cref="ChangeTickets"/>).</summary>
+    private const int MaxTickets = 10;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
 
@@ -147,10 +147,10 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         try
         {
             string ticket = "none";
-            for (int attempt = 0; attempt < MaxFencedAttempts; attempt++)
+            for (int attempt = 0; attempt < MaxTickets; attempt++)
             {
                 using HttpResponseMessage response = await SendAsync(http, leader, ticket, progress, token);
-                if (!response.Headers.TryGetValues(ChangeSequencer.FenceHeader, out IEnumerable<string>? tickets))
+                if (!response.Headers.TryGetValues(ChangeSequencer.TicketHeader, out IEnumerable<string>? tickets))
                 {
                     return await RelayAsync(http, response, token);
                 }
@@ -189,7 +189,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(Caller.Of(http).Name));
         request.Headers.TryAddWithoutValidation(
             JobEndpoints.KeyHeader, Uri.EscapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString()));
-        request.Headers.TryAddWithoutValidation(ChangeSequencer.FenceHeader, ticket);
+        request.Headers.TryAddWithoutValidation(ChangeSequencer.TicketHeader, ticket);
         if (progress is null)
         {
             return await leader.Http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, token);

@@ -6,7 +6,7 @@ namespace JobNode.Api.Changes;
 /// their places, so concurrent ones do not compete. A ticket that holds up the line is revoked.
 /// </summary>
 /// <remarks>Invariant: once a change is admitted, every earlier ticket is used or revoked. No timing affects that.</remarks>
-internal sealed class ChangeFence : IDisposable
+internal sealed class ChangeTickets : IDisposable
 {
     /// <summary>How long a ticket may hold up later changes. Its holder needs one round trip.</summary>
     public static readonly TimeSpan Grace = TimeSpan.FromSeconds(1);
@@ -24,7 +24,7 @@ internal sealed class ChangeFence : IDisposable
     /// <summary>The places whose change has not arrived.</summary>
     private readonly Dictionary<string, Place> _byTicket = [];
 
-    public ChangeFence(TimeProvider time)
+    public ChangeTickets(TimeProvider time)
     {
         _time = time;
         _timer = time.CreateTimer(_ => Advance(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;
 
-public sealed class ChangeFenceTests
+public sealed class ChangeTicketsTests
 {
     [Theory]
     [InlineData(1, false)]
@@ -12,7 +12,7 @@ public sealed class ChangeFenceTests
     public void Changes_are_admitted_in_the_order_of_their_tickets_and_only_a_slow_one_is_refused(int seed, bool hasDelays)
     {
         var time = new FakeTimeProvider();
-        using var fence = new ChangeFence(time);
+        using var changeTickets = new ChangeTickets(time);
         var random = new Random(seed);
         var onTheirWay = new List<(int Place, string Ticket)>();
         var admitted = new List<int>();
@@ -25,7 +25,7 @@ public sealed class ChangeFenceTests
             }
             else
             {
-                onTheirWay.Insert(random.Next(onTheirWay.Count + 1), (place, fence.Issue(term: 1)));
+                onTheirWay.Insert(random.Next(onTheirWay.Count + 1), (place, changeTickets.Issue(term: 1)));
             }
 
             for (; onTheirWay.Count > 0 && random.Next(2) == 0; onTheirWay.RemoveAt(0))
@@ -34,17 +34,17 @@ public sealed class ChangeFenceTests
                 Assert.False(TrySend(-1, onTheirWay[0].Ticket, term: 1));
             }
 
-            time.Advance(hasDelays ? ChangeFence.Grace / 10 : TimeSpan.Zero);
+            time.Advance(hasDelays ? ChangeTickets.Grace / 10 : TimeSpan.Zero);
         }
 
-        Assert.False(TrySend(-1, fence.Issue(term: 1), term: 2));
-        time.Advance(ChangeFence.Grace);
+        Assert.False(TrySend(-1, changeTickets.Issue(term: 1), term: 2));
+        time.Advance(ChangeTickets.Grace);
         Assert.Equal(admitted.Order(), admitted);
         Assert.Equal((accepted, hasDelays), (admitted.Count, refused > 0));
 
         void Send(int place, string? ticket) => _ = TrySend(place, ticket, term: 1) ? accepted++ : refused++;
 
-        bool TrySend(int place, string? ticket, long term) => fence.TryAdmit(ticket, term, () => Admit(place), out _);
+        bool TrySend(int place, string? ticket, long term) => changeTickets.TryAdmit(ticket, term, () => Admit(place), out _);
 
         Task<int> Admit(int place)
         {
