@@ -22,12 +22,12 @@ public sealed class ClusterHasherTests : IDisposable
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         var chain = new TestChain(hash, pieces: 250, step: 3);
-        await File.WriteAllLinesAsync(_file, chain.Checkpoints);
+        await File.WriteAllLinesAsync(_file, chain.Points);
         string other = (await RunAsync(cluster, $"enqueue {_file} --iterations 1")).Output.Trim();
         for (int run = 0; run < 2; run++)
         {
             CliRun verified = await RunAsync(cluster, $"verify {_file} --step 3 --cluster");
-            Assert.EndsWith($"750 times to {chain.Checkpoints[0]} gives {chain.Checkpoints[^1]}.\n", verified.Output);
+            Assert.EndsWith($"750 times to {chain.Points[0]} gives {chain.Points[^1]}.\n", verified.Output);
             Assert.Equal(250, (await ReadBatchAsync(cluster))?.Total);
         }
 
@@ -45,8 +45,8 @@ public sealed class ClusterHasherTests : IDisposable
         chain.FlipBit(5);
         chain.FlipBit(8);
         string proof = $"{_file}.proof";
-        IEnumerable<string> lines = chain.Checkpoints.Index().Skip(1).Select(point => $"{point.Index} {point.Item}");
-        await File.WriteAllLinesAsync(proof, ["jobnode-proof 1 sha256", .. lines, $"1000 {chain.Checkpoints[0]}"]);
+        IEnumerable<string> lines = chain.Points.Index().Skip(1).Select(point => $"{point.Index} {point.Item}");
+        await File.WriteAllLinesAsync(proof, ["jobnode-proof 1 sha256", .. lines, $"1000 {chain.Points[0]}"]);
         CliRun run = await RunAsync(cluster, $"verify {chain.SaveSeed(_file)} --iterations 1000 --proof-file {proof} --cluster");
         File.Delete(proof);
 
@@ -55,7 +55,7 @@ public sealed class ClusterHasherTests : IDisposable
             "WRONG: line 6 of the proof: wrong digest, or the one before it.\n"
             + "The first wrong piece is 4 of 9, from iteration 4 to 5.\n",
             run.Output);
-        Assert.EndsWith($"{chain.Checkpoints[4]} {chain.Checkpoints[5]} | jobnode verify - --step 1\n", run.Output);
+        Assert.EndsWith($"{chain.Points[4]} {chain.Points[5]} | jobnode verify - --step 1\n", run.Output);
         Assert.True(await ReadBatchAsync(cluster) is { Pending: 0, Completed: 0, Pulled: 8, Cancelled: 1 });
     }
 
@@ -65,7 +65,7 @@ public sealed class ClusterHasherTests : IDisposable
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await File.WriteAllLinesAsync(_file, new TestChain("sha256", pieces: 5, step: 7).Checkpoints);
+        await File.WriteAllLinesAsync(_file, new TestChain("sha256", pieces: 5, step: 7).Points);
         string verify = $"verify {_file} --step 7 --cluster";
         Task UntilPendingAsync() => ClusterUnderTest.UntilAsync(
             async () => await ReadBatchAsync(cluster) is { Pending: 5 }, () => "five pending pieces");
@@ -97,7 +97,7 @@ public sealed class ClusterHasherTests : IDisposable
     {
         await using FakeNode node = await FakeNode.StartAsync(
             http => http.Request.Path == "/jobs" ? FakeNode.ProblemOf("node-outdated", 501) : null);
-        await File.WriteAllLinesAsync(_file, new TestChain("sha256", pieces: 2, step: 2).Checkpoints);
+        await File.WriteAllLinesAsync(_file, new TestChain("sha256", pieces: 2, step: 2).Points);
         CliRun run = await node.RunAsync($"verify {_file} --step 2 --cluster");
         Assert.Equal((1, ""), (run.Code, run.Output));
         Assert.EndsWith("jobnode: Title: Detail.\n", run.Errors);

@@ -17,7 +17,7 @@ public sealed class LockVerbTests : IDisposable
 
     private string Locked => $"{_directory}/lock.json";
 
-    private string Checkpoint => $"{Locked}.place";
+    private string Progress => $"{Locked}.place";
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
@@ -64,7 +64,7 @@ public sealed class LockVerbTests : IDisposable
     }
 
     [Fact]
-    public async Task Lock_resumes_from_its_checkpoint()
+    public async Task Lock_resumes_from_its_progress_file()
     {
         // A lock that takes years, with one iteration left in each chain.
         const ulong Years = 1_000_000_000_000_000;
@@ -74,39 +74,41 @@ public sealed class LockVerbTests : IDisposable
             piece = piece with { Done = Years - 1 };
         }
 
-        await File.WriteAllTextAsync(Checkpoint, $"{builder}");
+        await File.WriteAllTextAsync(Progress, $"{builder}");
         await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
-        CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt --for 100000000s --twice --checkpoint {Checkpoint}");
+        CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt --for 100000000s --twice --progress-file {Progress}");
         Assert.Equal(0, run.Code);
         TimeLock made = TimeLock.Parse(run.Output);
         Assert.Equal((2, SeedOf(1)), (made.Chains, made.FirstStart));
         Assert.True(made.IsValidEnd(2, HashFunction.Sha512.Hash(SeedOf(2).Bytes)));
-        Assert.False(File.Exists(Checkpoint));
+        Assert.False(File.Exists(Progress));
     }
 
     [Theory]
-    [InlineData("--checkpoint FILE", null, "")]
-    [InlineData("", "JOBNODE_CHECKPOINT", "")]
-    [InlineData("--place FILE", null, "jobnode: --place is deprecated: use --checkpoint.\n")]
-    [InlineData("--checkpoint FILE --place other", null, "jobnode: --place is deprecated: use --checkpoint.\n")]
-    [InlineData("", "JOBNODE_PLACE", "jobnode: JOBNODE_PLACE is deprecated: use JOBNODE_CHECKPOINT.\n")]
-    public async Task The_checkpoint_flag_works_under_its_old_name_with_a_warning(string flags, string? variable, string warning)
+    [InlineData("--progress-file FILE", null, "")]
+    [InlineData("", "JOBNODE_PROGRESS_FILE", "")]
+    [InlineData("--checkpoint FILE", null, "jobnode: --checkpoint is deprecated: use --progress-file.\n")]
+    [InlineData("", "JOBNODE_CHECKPOINT", "jobnode: JOBNODE_CHECKPOINT is deprecated: use JOBNODE_PROGRESS_FILE.\n")]
+    [InlineData("--place FILE", null, "jobnode: --place is deprecated: use --progress-file.\n")]
+    [InlineData("--progress-file FILE --place other", null, "jobnode: --place is deprecated: use --progress-file.\n")]
+    [InlineData("", "JOBNODE_PLACE", "jobnode: JOBNODE_PLACE is deprecated: use JOBNODE_PROGRESS_FILE.\n")]
+    public async Task The_progress_flag_works_under_its_old_names_with_a_warning(string flags, string? variable, string warning)
     {
-        // The error about the corrupt checkpoint shows which file was read.
-        await File.WriteAllTextAsync(Checkpoint, "corrupt");
+        // The error about the corrupt progress shows which file was read.
+        await File.WriteAllTextAsync(Progress, "corrupt");
         await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
         CliRun run = await CliRun.OfAsync(
-            $"lock {_directory}/key.txt --for 1s {flags.Replace("FILE", Checkpoint, StringComparison.Ordinal)}",
-            variable is null ? [] : [(variable, Checkpoint)]);
+            $"lock {_directory}/key.txt --for 1s {flags.Replace("FILE", Progress, StringComparison.Ordinal)}",
+            variable is null ? [] : [(variable, Progress)]);
         Assert.Equal(1, run.Code);
-        Assert.StartsWith($"{warning}jobnode: {Checkpoint} is corrupt", run.Errors, StringComparison.Ordinal);
+        Assert.StartsWith($"{warning}jobnode: {Progress} is corrupt", run.Errors, StringComparison.Ordinal);
         Assert.Equal(variable is not null, run.Errors.Contains($"The variable {variable}", StringComparison.Ordinal));
     }
 
     [Theory]
     [InlineData("--place")]
     [InlineData("--place", "")]
-    public async Task The_old_checkpoint_flag_still_requires_a_path(params string[] flag)
+    public async Task The_old_progress_flag_still_requires_a_path(params string[] flag)
     {
         await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
         CliRun run = await CliRun.OfAsync(["lock", $"{_directory}/key.txt", "--for", "1s", .. flag]);
@@ -118,19 +120,19 @@ public sealed class LockVerbTests : IDisposable
     [InlineData("--for 5d", "")]
     [InlineData("--for 9d --twice", "")]
     [InlineData("--for 9d", "7")]
-    public async Task A_foreign_or_corrupt_checkpoint_is_rejected(string flags, string corruption)
+    public async Task A_foreign_or_corrupt_progress_file_is_rejected(string flags, string corruption)
     {
         var builder = new LockBuilder([SeedOf(1)], 9 * 86_400 * 20_000_000UL, copies: 1);
-        await File.WriteAllTextAsync(Checkpoint, $"{builder}{corruption}");
+        await File.WriteAllTextAsync(Progress, $"{builder}{corruption}");
         await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
-        CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt {flags} --checkpoint {Checkpoint}");
+        CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt {flags} --progress-file {Progress}");
         Assert.Equal((1, ""), (run.Code, run.Output));
         Assert.Contains("Move it away to start over", run.Errors, StringComparison.Ordinal);
-        Assert.Equal($"{builder}{corruption}", await File.ReadAllTextAsync(Checkpoint));
+        Assert.Equal($"{builder}{corruption}", await File.ReadAllTextAsync(Progress));
     }
 
     [Fact]
-    public async Task Unlock_prints_only_the_secret_and_leaves_no_checkpoint()
+    public async Task Unlock_prints_only_the_secret_and_leaves_no_progress_file()
     {
         File.Copy(Vectors.PathOf("locks/good.json"), Locked);
         CliRun run = await CliRun.OfAsync($"unlock {Locked}");
@@ -151,20 +153,20 @@ public sealed class LockVerbTests : IDisposable
     }
 
     [Fact]
-    public async Task Unlock_resumes_from_its_checkpoint()
+    public async Task Unlock_resumes_from_its_progress_file()
     {
         // This lock would take years, but only five iterations are left.
         const ulong Years = 1_000_000_000_000_000;
         ChainPiece rest = TimeLock.CreatePiece(SeedOf(0), Years - 5, Years);
         TimeLock locked = TimeLock.Create("secret"u8, [SeedOf(1)], [Vectors.Compute(rest)], Years);
         await File.WriteAllTextAsync(Locked, locked.ToJson());
-        await File.WriteAllTextAsync(Checkpoint, $"{new UnlockState(locked) { Remaining = rest }}");
+        await File.WriteAllTextAsync(Progress, $"{new UnlockState(locked) { Remaining = rest }}");
         CliRun run = await CliRun.OfAsync($"unlock {Locked}");
         Assert.Equal((0, "secret"), (run.Code, run.Output));
     }
 
     [Fact]
-    public async Task Unlock_recomputes_a_wrong_chain_and_keeps_its_checkpoint_private()
+    public async Task Unlock_recomputes_a_wrong_chain_and_keeps_its_progress_file_private()
     {
         Needs.Unix();
         File.Copy(Vectors.PathOf("locks/forged-next.json"), Locked);
@@ -172,28 +174,28 @@ public sealed class LockVerbTests : IDisposable
         Assert.Equal((1, ""), (run.Code, run.Output));
         Assert.Contains("recomputing it", run.Errors, StringComparison.Ordinal);
         Assert.Contains("chain 4 of 6 has a wrong end on every core", run.Errors, StringComparison.Ordinal);
-        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Checkpoint));
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Progress));
     }
 
     [Fact]
-    public async Task Unlock_refuses_to_start_if_it_cannot_save_its_checkpoint()
+    public async Task Unlock_refuses_to_start_if_it_cannot_save_its_progress_file()
     {
         File.Copy(Vectors.PathOf("locks/good.json"), Locked);
-        Directory.CreateDirectory($"{Checkpoint}.new");
+        Directory.CreateDirectory($"{Progress}.new");
         CliRun run = await CliRun.OfAsync($"unlock {Locked}");
         Assert.Equal((1, ""), (run.Code, run.Output));
         Assert.Contains("Copy the lock to a writable directory", run.Errors, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task Unlock_does_not_overwrite_the_checkpoint_of_another_lock()
+    public async Task Unlock_does_not_overwrite_the_progress_file_of_another_lock()
     {
         File.Copy(Vectors.PathOf("locks/good.json"), Locked);
-        await File.WriteAllTextAsync(Checkpoint, "the work of months");
+        await File.WriteAllTextAsync(Progress, "the work of months");
         CliRun run = await CliRun.OfAsync($"unlock {Locked}");
         Assert.Equal(1, run.Code);
         Assert.Contains("Move it away", run.Errors, StringComparison.Ordinal);
-        Assert.Equal("the work of months", await File.ReadAllTextAsync(Checkpoint));
+        Assert.Equal("the work of months", await File.ReadAllTextAsync(Progress));
     }
 
     private static Digest512 SeedOf(int chain) => BurnIn.SeedOf(chain, TimeLock.ChainFunction);

@@ -13,17 +13,17 @@ internal sealed class TestChain
     {
         (_hash, _step) = (hash, step);
         _seed = Iterate(hash, Guid.NewGuid().ToByteArray(), 1);
-        Checkpoints = [Convert.ToHexStringLower(_seed)];
-        while (Checkpoints.Count <= pieces)
+        Points = [Convert.ToHexStringLower(_seed)];
+        while (Points.Count <= pieces)
         {
-            Checkpoints.Add(Convert.ToHexStringLower(Iterate(hash, Convert.FromHexString(Checkpoints[^1]), step)));
+            Points.Add(Convert.ToHexStringLower(Iterate(hash, Convert.FromHexString(Points[^1]), step)));
         }
     }
 
     /// <summary>The seed, and the end of each piece.</summary>
-    public List<string> Checkpoints { get; }
+    public List<string> Points { get; }
 
-    public int Iterations => (Checkpoints.Count - 1) * _step;
+    public int Iterations => (Points.Count - 1) * _step;
 
     public static byte[] Iterate(string hash, byte[] data, int iterations)
     {
@@ -38,9 +38,9 @@ internal sealed class TestChain
     /// <summary>Corrupts the end of a piece, counted from 1.</summary>
     public void FlipBit(int piece)
     {
-        byte[] digest = Convert.FromHexString(Checkpoints[piece]);
+        byte[] digest = Convert.FromHexString(Points[piece]);
         digest[^1] ^= 1;
-        Checkpoints[piece] = Convert.ToHexStringLower(digest);
+        Points[piece] = Convert.ToHexStringLower(digest);
     }
 
     public string SaveSeed(string path)
@@ -50,5 +50,5 @@ internal sealed class TestChain
     }
 
     public string ToProof() => $"jobnode-proof 1 {_hash}\n1 {Convert.ToHexStringLower(Iterate(_hash, _seed, 1))}\n"
-        + string.Concat(Checkpoints.Index().Skip(1).Select(point => $"{point.Index * _step} {point.Item}\n"));
+        + string.Concat(Points.Index().Skip(1).Select(point => $"{point.Index * _step} {point.Item}\n"));
 }

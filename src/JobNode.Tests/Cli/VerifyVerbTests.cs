@@ -87,9 +87,9 @@ public sealed class VerifyVerbTests : IDisposable
         string verify = $"verify {chain.SaveSeed(_file)} --iterations {chain.Iterations} --proof-file {_file}.proof";
         await File.WriteAllTextAsync($"{_file}.proof", chain.ToProof());
         CliRun run = await CliRun.OfAsync(verify);
-        Assert.Equal($"Right: SHA-256 applied 4000 times to {_file} gives {chain.Checkpoints[^1]}.\n", run.Output);
+        Assert.Equal($"Right: SHA-256 applied 4000 times to {_file} gives {chain.Points[^1]}.\n", run.Output);
         AssertNoVerdict("line 1 of the proof: not a proof of SHA-512", await CliRun.OfAsync($"{verify} --hash sha512"));
-        run = await CliRun.OfAsync($"verify {_file} --iterations 100 --result {chain.Checkpoints[1]}");
+        run = await CliRun.OfAsync($"verify {_file} --iterations 100 --result {chain.Points[1]}");
         Assert.StartsWith("Right: SHA-256", run.Output);
 
         chain.FlipBit(30);
@@ -107,17 +107,17 @@ public sealed class VerifyVerbTests : IDisposable
     public async Task A_published_list_is_checked_against_the_expected_length_and_result(string hash, string encoding)
     {
         var chain = new TestChain(hash, pieces: 4, step: 32);
-        string text = string.Join("\r\n", chain.Checkpoints).ToUpperInvariant();
+        string text = string.Join("\r\n", chain.Points).ToUpperInvariant();
         await File.WriteAllTextAsync(_file, text, Encoding.GetEncoding(encoding));
         string verify = $"verify {_file} --step 2^5";
         CliRun run = await CliRun.OfAsync(verify);
         Assert.Equal(0, run.Code);
-        Assert.EndsWith($" applied 128 times to {chain.Checkpoints[0]} gives {chain.Checkpoints[4]}.\n", run.Output);
-        Assert.Equal(run, await CliRun.OfAsync($"{verify} --iterations 2**7 --result {chain.Checkpoints[4]} --hash {hash}"));
+        Assert.EndsWith($" applied 128 times to {chain.Points[0]} gives {chain.Points[4]}.\n", run.Output);
+        Assert.Equal(run, await CliRun.OfAsync($"{verify} --iterations 2**7 --result {chain.Points[4]} --hash {hash}"));
 
         AssertNoVerdict("line 5 of the list: proves 128 iterations, not 256", await CliRun.OfAsync($"{verify} --iterations 2^8"));
         AssertNoVerdict(
-            "line 5 of the list: not the expected result", await CliRun.OfAsync($"{verify} --result {chain.Checkpoints[3]}"));
+            "line 5 of the list: not the expected result", await CliRun.OfAsync($"{verify} --result {chain.Points[3]}"));
         AssertNoVerdict(
             "line 1 of the list: a digest of",
             await CliRun.OfAsync($"{verify} --hash {HashFunction.All.First(other => other.Name != hash)}"));
@@ -134,7 +134,7 @@ public sealed class VerifyVerbTests : IDisposable
     [Fact]
     public async Task A_correct_list_that_is_misread_gets_no_verdict()
     {
-        List<string> digests = new TestChain("sha512", pieces: 4, step: 7).Checkpoints;
+        List<string> digests = new TestChain("sha512", pieces: 4, step: 7).Points;
         async Task<CliRun> VerifyAsync(IEnumerable<string> lines)
         {
             await File.WriteAllLinesAsync(_file, lines);
@@ -150,7 +150,7 @@ public sealed class VerifyVerbTests : IDisposable
         CliRun run = await VerifyAsync(["A heading", .. digests[..4], "", $"See also {digests[4]}"]);
         Assert.Equal(
             (0, $"Right: SHA-512 applied 21 times to {digests[0]} gives {digests[3]}.\n"
-                + "Used lines 2-5 as 4 checkpoints, and skipped the other lines. The digest in line 7 was not checked.\n"),
+                + "Used lines 2-5 as 4 points, and skipped the other lines. The digest in line 7 was not checked.\n"),
             (run.Code, run.Output));
     }
 
@@ -173,9 +173,9 @@ public sealed class VerifyVerbTests : IDisposable
     {
         // Each piece would take years, but the first is finished, and five iterations are left of the second.
         const ulong Years = 1_000_000_000_000_000;
-        List<string> digests = new TestChain("sha512", pieces: 2, step: 5).Checkpoints;
+        List<string> digests = new TestChain("sha512", pieces: 2, step: 5).Points;
         await File.WriteAllLinesAsync(_file, digests);
-        var check = new ChainCheck(new CheckpointList(string.Join('\n', digests), Years).Proof);
+        var check = new ChainCheck(new DigestList(string.Join('\n', digests), Years).Proof);
         check.Pieces[0] = check.Pieces[0] with { Done = Years, Digest = check.Pieces[1].Digest };
         check.Pieces[1] = check.Pieces[1] with { Done = (2 * Years) - 5 };
         string progress = $"{_file}.progress";

@@ -94,7 +94,7 @@ public sealed class TimeLockTests
     }
 
     [Fact]
-    public void Unlocking_resumes_from_a_checkpoint()
+    public void Unlocking_resumes_from_saved_progress()
     {
         TimeLock locked = TimeLock.Parse(Good);
         var state = new UnlockState(locked);
@@ -108,17 +108,17 @@ public sealed class TimeLockTests
     }
 
     [Fact]
-    public void A_corrupt_checkpoint_or_one_from_another_lock_is_rejected()
+    public void Corrupt_progress_or_that_of_another_lock_is_rejected()
     {
         TimeLock locked = TimeLock.Parse(Good);
-        string checkpoint = $"{new UnlockState(locked)}";
-        Assert.Null(UnlockState.Parse(checkpoint, TimeLock.Parse(Vectors.Read("locks/forged-next.json"))));
-        Assert.Null(UnlockState.Parse(checkpoint[..^9], locked));
+        string saved = $"{new UnlockState(locked)}";
+        Assert.Null(UnlockState.Parse(saved, TimeLock.Parse(Vectors.Read("locks/forged-next.json"))));
+        Assert.Null(UnlockState.Parse(saved[..^9], locked));
         Assert.Null(UnlockState.Parse("", locked));
     }
 
     [Fact]
-    public void A_corrupt_start_in_the_checkpoint_is_not_blamed_on_the_lock_alone()
+    public void A_corrupt_start_in_the_saved_progress_is_not_blamed_on_the_lock_alone()
     {
         TimeLock locked = TimeLock.Parse(Good);
         UnlockState Resume(int chain) => UnlockState.Parse($"{locked.Sum} {chain} {Ends[3]} 0 {Ends[3]}", locked)!;

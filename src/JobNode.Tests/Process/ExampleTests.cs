@@ -40,7 +40,7 @@ public sealed class ExampleTests
             return await RunAsync("examples/verify.py", data, "50", proof);
         }
 
-        Assert.Equal($"{chain.Checkpoints[^1]}\n", (await VerifyAsync(chain.ToProof())).Output);
+        Assert.Equal($"{chain.Points[^1]}\n", (await VerifyAsync(chain.ToProof())).Output);
         Assert.Contains("SHA-512 or SHA-256", (await VerifyAsync("jobnode-proof 1 md5\n")).Errors);
         chain.FlipBit(3);
         Assert.Contains("line 5 of the proof: wrong digest", (await VerifyAsync(chain.ToProof())).Errors);

@@ -11,7 +11,7 @@ public sealed class UserFileTests : IDisposable
 
     [Theory]
     [InlineData("verify FILE --iterations 1 --result SUM", "Right: ")]
-    [InlineData("verify FILE --step 5", "no checkpoints found")]
+    [InlineData("verify FILE --step 5", "no digests found")]
     [InlineData("restore FILE --data-dir FILE.data", "cannot be restored")]
     public async Task A_file_that_another_program_has_locked_is_read(string command, string expected)
     {

@@ -80,7 +80,7 @@ internal static class JobEndpoints
         routes.MapGet("/jobs/{id}/proof", GetProof).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadProof")
             .WithSummary("Get the proof of a result")
-            .WithDescription("For jobs enqueued with proof=true: one line per checkpoint, with its position and digest.")
+            .WithDescription("For jobs enqueued with proof=true: one line per point, with its position and digest.")
             .Produces<string>(contentType: "text/plain");
     }
 

@@ -71,7 +71,7 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
             (job, text, _) => job.Batch = Query.ParseBatch(text)),
         new("idempotencyKey", FieldType.Text, Places.Anywhere, "Makes retries safe: send the same key with each attempt.",
             ParseKey) { Header = JobEndpoints.KeyHeader },
-        new("proof", FieldType.Boolean, Places.Anywhere, "Keep checkpoints, so that anyone can verify the result.",
+        new("proof", FieldType.Boolean, Places.Anywhere, "Keep points along the chain, so that anyone can verify the result.",
             (job, text, _) => job.HasProof = Query.ParseProof(text)),
         new("hash", FieldType.Text, Places.Anywhere, $"The function: {HashSetting.Choices}.",
             (job, text, _) => job.Hash = Query.ParseHash(text).Kind),

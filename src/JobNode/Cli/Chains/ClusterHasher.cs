@@ -15,7 +15,7 @@ using Spectre.Console;
 
 namespace JobNode.Cli.Chains;
 
-/// <summary>Computes a chain's pieces on the cluster, as one batch of ordinary jobs whose bodies are the checkpoints.</summary>
+/// <summary>Computes a chain's pieces on the cluster, as one batch of ordinary jobs whose bodies are the points.</summary>
 /// <remarks>
 /// The batch name and the idempotency keys follow from the client and the pieces, so a repeated command finds the same jobs.
 /// Results are read by ID, which works whoever has pulled them. They are also pulled as they complete, only to keep them away

@@ -58,7 +58,7 @@ internal sealed partial class ListLine
     /// <summary>The one-based line number in the file.</summary>
     public int Number { get; }
 
-    /// <summary>Null unless the line could be a checkpoint: it has exactly one digest, and is not a comment.</summary>
+    /// <summary>Null unless the line could be a point: it has exactly one digest, and is not a comment.</summary>
     public HashFunction? Function { get; }
 
     public Digest512 Digest { get; }
@@ -88,7 +88,7 @@ internal sealed partial class ListLine
         ? Int128.Parse(count.Value, CultureInfo.InvariantCulture)
         : null;
 
-    /// <summary>What all checkpoints of a list have in common.</summary>
+    /// <summary>What all points of a list have in common.</summary>
     public (HashFunction? Function, string Words, bool IsNumbered) Layout => (Function, Words, LabelNumbers > 0);
 
     /// <summary>Whether the label says that this is the chain's input, and nothing else.</summary>
@@ -106,7 +106,7 @@ internal sealed partial class ListLine
     /// <summary>Whether this is a digest and a file name, as sha256sum prints them.</summary>
     public bool IsFileChecksum => FileChecksumRegex().IsMatch(_text);
 
-    /// <summary>Omits blank lines and comments, but not a comment with a digest, which may hide a checkpoint.</summary>
+    /// <summary>Omits blank lines and comments, but not a comment with a digest, which may hide a point.</summary>
     public static ListLine[] Split(string text) =>
     [
         .. ColorCodeRegex().Replace(text, "").ReplaceLineEndings("\n").Split('\n', StringSplitOptions.TrimEntries).Index()
@@ -114,7 +114,7 @@ internal sealed partial class ListLine
             .Select((line, index) => new ListLine(index, line.Index + 1, line.Item)),
     ];
 
-    /// <summary>Says why a line with a hex word is not a checkpoint of this function, or of any.</summary>
+    /// <summary>Says why a line with a hex word is not a point of this function, or of any.</summary>
     public string DescribeDefect(HashFunction? expected) => _hexWords switch
     {
         [var word] when !word.Value.All(char.IsAsciiHexDigit) =>

@@ -6,16 +6,16 @@ namespace JobNode.Cli.Chains;
 /// </summary>
 internal static class ListNumbers
 {
-    /// <param name="checkpoints">The lines that were chosen.</param>
+    /// <param name="points">The lines that were chosen.</param>
     /// <param name="row">Only lines that are labelled like this one count.</param>
     /// <param name="step">The step that the verifier expects.</param>
     /// <returns>Whether a column confirms the step.</returns>
     /// <exception cref="Hashing.Chains.ProofException">A column contradicts the step or the order of the lines.</exception>
-    public static bool Check(ListLine[] checkpoints, ListLine row, ulong step)
+    public static bool Check(ListLine[] points, ListLine row, ulong step)
     {
         bool Counts(ListLine line) => line.Words == row.Words && line.Numbers.Length > 0;
         (ListLine From, ListLine To)[] pairs =
-            [.. checkpoints.Zip(checkpoints.Skip(1)).Where(pair => Counts(pair.First) && Counts(pair.Second))];
+            [.. points.Zip(points.Skip(1)).Where(pair => Counts(pair.First) && Counts(pair.Second))];
         if (pairs.Length == 0)
         {
             return false;
@@ -35,12 +35,12 @@ internal static class ListNumbers
         {
             if (rises[0] < 0 && i == 0)
             {
-                throw CheckpointList.Reject(second, "the numbers fall", "Reverse the list, so that it starts with the input.");
+                throw DigestList.Reject(second, "the numbers fall", "Reverse the list, so that it starts with the input.");
             }
 
             if (rises[0] > 1 && (first.Numbers[i] == 0 || first.Numbers[i] == rises[0]))
             {
-                throw CheckpointList.Reject(
+                throw DigestList.Reject(
                     second, $"the numbers rise by {rises[0]}, but the step is {step}", $"Did you mean --step {rises[0]}?");
             }
         }
@@ -50,7 +50,7 @@ internal static class ListNumbers
         if (isCounter && Array.FindIndex(columns[0], rise => !IsExpected(rise)) is >= 0 and int gap)
         {
             (ListLine from, ListLine to) = pairs[gap];
-            throw CheckpointList.Reject(
+            throw DigestList.Reject(
                 to,
                 $"number {to.Numbers[0]} follows {from.Numbers[0]}, but the numbers must rise by 1 or by the step",
                 "Check --step, and that no lines are missing or out of order.");

@@ -21,10 +21,10 @@ internal static class LocalCheck
     public static async Task<int?> RunAsync(
         ParseResult parsed, VerifyOptions options, KernelCatalog kernel, ChainCheck check, CancellationToken cancellation)
     {
-        CheckpointFile checkpoint;
+        ProgressFile progressFile;
         try
         {
-            checkpoint = Resume(parsed, options.ProgressFile, check);
+            progressFile = Resume(parsed, options.ProgressFile, check);
         }
         catch (Exception error) when (error is IOException or CliException)
         {
@@ -44,7 +44,7 @@ internal static class LocalCheck
         void Report(ProgressTask bar)
         {
             hasher.UpdateProgress(bar, options.File, resumed + hasher.Iterations);
-            checkpoint.SaveIfDue(() => $"{check}");
+            progressFile.SaveIfDue(() => $"{check}");
             if (!hasAnnounced && check.WrongPiece is { } wrong && hasher.EstimateSeconds(check.Pieces[..wrong]) > VerdictSeconds)
             {
                 parsed.WriteNotice(VerifyReport.OfEarlyPiece(check.Proof, wrong));
@@ -56,35 +56,35 @@ internal static class LocalCheck
         {
             int? firstWrong = await parsed.WithProgressAsync(
                 options.File, check.Total, bar => hasher.CheckAsync(check, () => Report(bar), cancellation), showEta: false);
-            checkpoint.Delete();
+            progressFile.Delete();
             return firstWrong;
         }
         catch (OperationCanceledException)
         {
-            throw checkpoint.SaveOnInterrupt($"{check}", check.Progress);
+            throw progressFile.SaveOnInterrupt($"{check}", check.Progress);
         }
     }
 
-    private static CheckpointFile Resume(ParseResult parsed, string? path, ChainCheck check)
+    private static ProgressFile Resume(ParseResult parsed, string? path, ChainCheck check)
     {
         // Not beside the list, where its publisher could supply one that says that all pieces are right.
-        CheckpointFile checkpoint = path is null ? CheckpointFile.OfUser($"verify-{check.Id}", parsed) : new(path, parsed);
-        if (checkpoint.Read() is { } saved)
+        ProgressFile progressFile = path is null ? ProgressFile.OfUser($"verify-{check.Id}", parsed) : new(path, parsed);
+        if (progressFile.Read() is { } saved)
         {
             if (!check.TryResume(saved))
             {
                 throw new CliException(
-                    $"{checkpoint.FilePath} is corrupt, or belongs to another check. Move it away to start over.");
+                    $"{progressFile.FilePath} is corrupt, or belongs to another check. Move it away to start over.");
             }
 
-            parsed.WriteNotice($"resuming at {HumanFormat.Percent(check.Progress)}, from {checkpoint.FilePath}.");
+            parsed.WriteNotice($"resuming at {HumanFormat.Percent(check.Progress)}, from {progressFile.FilePath}.");
         }
 
         if (path is not null)
         {
-            checkpoint.SaveInitial($"{check}", "Choose another --progress-file.");
+            progressFile.SaveInitial($"{check}", "Choose another --progress-file.");
         }
 
-        return checkpoint;
+        return progressFile;
     }
 }

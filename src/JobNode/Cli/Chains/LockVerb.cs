@@ -18,8 +18,8 @@ internal static class LockVerb
     /// <summary>A miscalculation while unlocking costs one chain, so at most 1% of the work is repeated.</summary>
     private const int MinChains = 100;
 
-    /// <summary>Suggest --checkpoint for work that takes longer than this.</summary>
-    private const double CheckpointHintSeconds = 600;
+    /// <summary>Suggest --progress-file for work that takes longer than this.</summary>
+    private const double ResumeHintSeconds = 600;
 
     public static Verb Create()
     {
@@ -36,21 +36,21 @@ internal static class LockVerb
         Option<TimeSpan?> duration = verb.Define(
             Flags.Duration("--for", "Minimum time to open the lock, at 20 million iterations per second.", needsUnit: true)
             .Required());
-        Option<string?> checkpoint = verb.Define(Flags.Path(
-            "--checkpoint", "FILE", "Save progress here, and resume from it. Anyone who can read this file can open the lock."));
+        Option<string?> progressFile = verb.Define(Flags.Path(
+            "--progress-file", "FILE", "Save progress here, and resume from it. Anyone who can read it can open the lock."));
         Option<bool> twice = verb.Define(
             Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."));
         return verb.WithAction((parsed, cancellation) => RunAsync(
             parsed,
             parsed.GetPath(file),
             parsed.GetRequiredValue(duration)!.Value,
-            parsed.GetValue(checkpoint),
+            parsed.GetValue(progressFile),
             copies: parsed.GetValue(twice) ? 2 : 1,
             cancellation));
     }
 
     private static async Task RunAsync(
-        ParseResult parsed, string file, TimeSpan duration, string? checkpointPath, int copies, CancellationToken cancellation)
+        ParseResult parsed, string file, TimeSpan duration, string? progressPath, int copies, CancellationToken cancellation)
     {
         if (duration < TimeSpan.FromSeconds(1))
         {
@@ -64,13 +64,13 @@ internal static class LockVerb
 
         byte[] secret = await ReadSecretAsync(file, cancellation);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
-        CheckpointFile? checkpoint = checkpointPath is null ? null : new CheckpointFile(checkpointPath, parsed);
-        LockBuilder state = checkpoint?.Read() is { } saved
+        ProgressFile? progressFile = progressPath is null ? null : new ProgressFile(progressPath, parsed);
+        LockBuilder state = progressFile?.Read() is { } saved
             ? TryResume(saved, duration, copies) ?? throw new CliException(
-                $"{checkpointPath} is corrupt, or belongs to a lock with a different --for or --twice. Move it away to start "
+                $"{progressPath} is corrupt, or belongs to a lock with a different --for or --twice. Move it away to start "
                 + "over.")
             : CreateState(duration, copies, hasher.TotalLanes);
-        checkpoint?.SaveInitial($"{state}", "Choose another --checkpoint.");
+        progressFile?.SaveInitial($"{state}", "Choose another --progress-file.");
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
         parsed.WriteNotice(
@@ -78,13 +78,13 @@ internal static class LockVerb
             + $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
             + $"{HumanFormat.Duration(totalIterations / copies / hasher.ChainIterationsPerSecond)} on this machine, and "
             + "less on a faster core."
-            + (checkpoint is null && seconds > CheckpointHintSeconds ? " Use --checkpoint to make this resumable." : ""));
-        Digest512[] ends = await ComputeAsync(state, copies, hasher, checkpoint, parsed, cancellation);
+            + (progressFile is null && seconds > ResumeHintSeconds ? " Use --progress-file to make this resumable." : ""));
+        Digest512[] ends = await ComputeAsync(state, copies, hasher, progressFile, parsed, cancellation);
         string json = TimeLock.Create(secret, state.Starts, ends, state.Iterations).ToJson();
         try
         {
             parsed.WriteOrThrow(Encoding.ASCII.GetBytes(json + "\n"));
-            checkpoint?.Delete();
+            progressFile?.Delete();
         }
         catch (IOException error)
         {
@@ -99,7 +99,7 @@ internal static class LockVerb
         LockBuilder state,
         int copies,
         LocalHasher hasher,
-        CheckpointFile? checkpoint,
+        ProgressFile? progressFile,
         ParseResult parsed,
         CancellationToken cancellation)
     {
@@ -117,7 +117,7 @@ internal static class LockVerb
                         () =>
                         {
                             hasher.UpdateProgress(progress, Label, state.Done);
-                            checkpoint?.SaveIfDue(() => $"{state}");
+                            progressFile?.SaveIfDue(() => $"{state}");
                         },
                         cancellation);
                     Digest512[] ends = await RunAsync(state.Pieces);
@@ -126,9 +126,9 @@ internal static class LockVerb
                 },
                 showEta: false);
         }
-        catch (OperationCanceledException) when (checkpoint is not null)
+        catch (OperationCanceledException) when (progressFile is not null)
         {
-            throw checkpoint.SaveOnInterrupt($"{state}", state.Done / totalIterations);
+            throw progressFile.SaveOnInterrupt($"{state}", state.Done / totalIterations);
         }
     }
 
@@ -160,7 +160,7 @@ internal static class LockVerb
         return new LockBuilder(starts, IterationsPerChain(duration, count), copies);
     }
 
-    /// <summary>Returns null if the checkpoint is corrupt or was made with different parameters.</summary>
+    /// <summary>Returns null if the progress is corrupt or was saved with different parameters.</summary>
     private static LockBuilder? TryResume(string saved, TimeSpan duration, int copies) =>
         LockBuilder.Parse(saved) is { } state
         && state.Pieces.Length == copies * state.Starts.Length

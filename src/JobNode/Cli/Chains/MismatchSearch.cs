@@ -29,7 +29,7 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
 
     /// <summary>Tries other readings of a list whose first piece differs: in reverse, unwrapped, and with other steps.</summary>
     /// <param name="list">The list as it was read.</param>
-    /// <param name="isStepCertain">Whether anything but --step says how far apart the checkpoints are.</param>
+    /// <param name="isStepCertain">Whether anything but --step says how far apart the points are.</param>
     /// <param name="cancellation">Stops the search.</param>
     /// <exception cref="ProofException">The first piece is right in one of these readings.</exception>
     public async Task RejectMisreadingsAsync(ChainProof list, bool isStepCertain, CancellationToken cancellation)
@@ -51,7 +51,7 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
             {
                 await stop.CancelAsync();
                 (string reason, string advice) = describe(length);
-                throw new ProofException(points[1].Number, reason, advice, CheckpointList.Noun);
+                throw new ProofException(points[1].Number, reason, advice, DigestList.Noun);
             }
         }
 

@@ -8,7 +8,7 @@ using Spectre.Console;
 
 namespace JobNode.Cli.Chains;
 
-/// <summary><c>jobnode unlock</c>: computes a lock's chains sequentially, checkpointing to FILE.place.</summary>
+/// <summary><c>jobnode unlock</c>: computes a lock's chains sequentially, saving its progress to FILE.place.</summary>
 internal static class UnlockVerb
 {
     /// <summary>About 3,000 years, which keeps the ETA below <see cref="DateTime.MaxValue"/>.</summary>
@@ -27,14 +27,14 @@ internal static class UnlockVerb
 
     private static async Task RunAsync(ParseResult parsed, string path, CancellationToken cancellation)
     {
-        var checkpoint = new CheckpointFile($"{path}.place", parsed);
+        var progressFile = new ProgressFile($"{path}.place", parsed);
         var timeLock = TimeLock.Parse(
             await Task.Run(() => TextFile.Read(path, FileLimit.Lock), cancellation).WaitAsync(cancellation));
-        UnlockState state = checkpoint.Read() is not { } saved
+        UnlockState state = progressFile.Read() is not { } saved
             ? new UnlockState(timeLock)
             : UnlockState.Parse(saved, timeLock) ?? throw new CliException(
                 $"{path}.place is corrupt, or belongs to another lock. Move it away to open {path} from the beginning.");
-        checkpoint.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
+        progressFile.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
 
         parsed.WarnIfShellCorrupts(StandardStream.Output);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
@@ -49,10 +49,10 @@ internal static class UnlockVerb
         }
         catch (OperationCanceledException)
         {
-            throw checkpoint.SaveOnInterrupt($"{state}", state.Progress);
+            throw progressFile.SaveOnInterrupt($"{state}", state.Progress);
         }
 
-        checkpoint.Delete();
+        progressFile.Delete();
 
         async Task<byte[]> OpenAsync(ProgressTask progress)
         {
@@ -65,7 +65,7 @@ internal static class UnlockVerb
                     {
                         state.Remaining = copies[0];
                         hasher.UpdateProgress(progress, path, state.Progress * progress.MaxValue);
-                        checkpoint.SaveIfDue(() => $"{state}");
+                        progressFile.SaveIfDue(() => $"{state}");
                     },
                     cancellation);
                 if (state.CompleteChain(ends) is { } secret)

@@ -67,8 +67,8 @@ internal static class VerifyReport
         + "Compare both with what was announced.";
 
     /// <summary>Says which lines were used. Null if none but blank ones and comments were skipped.</summary>
-    public static string? OfLines(CheckpointList list) => !list.HasSkippedLines ? null
-        : $"Used {NameLines(list.UsedRanges)} as {list.Proof.Points.Count} checkpoints, and skipped the other lines."
+    public static string? OfLines(DigestList list) => !list.HasSkippedLines ? null
+        : $"Used {NameLines(list.UsedRanges)} as {list.Proof.Points.Count} points, and skipped the other lines."
         + list.UnusedDigests switch
         {
             [] => "",

@@ -27,7 +27,7 @@ internal sealed record VerifyOptions(
     string? Isa);
 
 /// <summary>
-/// <c>jobnode verify</c>: checks a result. With a proof or a list of checkpoints, the pieces are checked in parallel, on all
+/// <c>jobnode verify</c>: checks a result. With a proof or a list of digests, the pieces are checked in parallel, on all
 /// local lanes or on the cluster; otherwise the whole chain is recomputed on a single lane.
 /// </summary>
 /// <remarks>
@@ -48,7 +48,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
             "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000",
             "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000 --json",
             "jobnode verify file.bin --iterations 1e9 --proof-file proof.txt   # offline",
-            "jobnode verify beacon.txt --step 2^32 --cluster     # a list of checkpoints");
+            "jobnode verify beacon.txt --step 2^32 --cluster     # a list of digests");
         Argument<string> file = verb.Define(new Argument<string>("FILE")
         {
             Description = "The file that was sent, or with --step the list; - is standard input.",
@@ -58,7 +58,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         Option<string?> proofFile = verb.Define(
             Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: the job's proof, if any)."));
         Option<ulong?> step = verb.Define(
-            Flags.Iterations("--step", "Read FILE as a list of hex checkpoints, one per line, this many iterations apart, "
+            Flags.Iterations("--step", "Read FILE as a list of hex digests, one per line, this many iterations apart, "
             + "such as 2^32. The first is the input of the chain. Headings and prose are skipped."));
         Option<ulong?> iterations = verb.Define(Flags.Iterations("--iterations", "Without an ID: how many iterations to check."));
         Option<string?> result = verb.Define(
@@ -96,7 +96,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
     {
         if (options.Step is not null && (options.Id ?? options.ProofFile) is not null)
         {
-            throw new CliException(ExitCode.Usage, "with --step, FILE is the list of checkpoints: omit the ID and --proof-file.");
+            throw new CliException(ExitCode.Usage, "with --step, FILE is the list of digests: omit the ID and --proof-file.");
         }
 
         if (options is { UsesCluster: true, ProgressFile: not null })
@@ -109,7 +109,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
             throw new CliException(ExitCode.Usage, "FILE and --proof-file cannot both be standard input. Save one to a file.");
         }
 
-        FileLimit limit = options.Step is null ? FileLimit.Proof : FileLimit.Checkpoints;
+        FileLimit limit = options.Step is null ? FileLimit.Proof : FileLimit.DigestList;
         string? text = (options.Step is null ? options.ProofFile : options.File) is { } path
             ? await ReadInputAsync(() => Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation))
             : null;
@@ -125,7 +125,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         try
         {
             (VerifiedFile verified, string report) = text is null ? await RecomputeAsync(claim, function!, cancellation)
-                : options.Step is { } step ? await CheckListAsync(claim, new CheckpointList(text, step, function), cancellation)
+                : options.Step is { } step ? await CheckListAsync(claim, new DigestList(text, step, function), cancellation)
                 : await CheckProofAsync(claim, ChainProof.Parse(text, function), cancellation);
             await parsed.WriteAsync(report, verified, CliJson.Default.VerifiedFile);
             return verified.Equal ? 0 : ExitCode.Failed;
@@ -174,7 +174,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         {
             throw new CliException(
                 ExitCode.Usage,
-                "specify a job ID, or --iterations with --proof-file, --result or both, or --step for a list of checkpoints.");
+                "specify a job ID, or --iterations with --proof-file, --result or both, or --step for a list of digests.");
         }
 
         HashFunction? named = options.Function;
@@ -244,7 +244,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
     }
 
     private async Task<(VerifiedFile, string Report)> CheckListAsync(
-        VerifiedFile claim, CheckpointList list, CancellationToken cancellation)
+        VerifiedFile claim, DigestList list, CancellationToken cancellation)
     {
         ChainProof proof = list.Proof;
         claim = Complete(claim, proof) with { Lines = string.Join(',', list.UsedRanges) };

@@ -52,7 +52,7 @@ internal sealed record JobOptions
         Option<string?> batch = verb.Define(
             Flags.Text("--batch", "NAME", "Batch name for these jobs; other commands can select by it.").Alias("-b"));
         Option<bool> proof = verb.Define(
-            Flags.Switch("--proof", "Record checkpoints so that 'jobnode verify' can check the result in parallel."));
+            Flags.Switch("--proof", "Keep a proof, so that 'jobnode verify' can check the result in parallel."));
         Option<string?> key = verb.Define(Flags.IdempotencyKey("Idempotency key, for a single file."));
         Option<bool> again = verb.Define(Flags.Switch(
             "--again",

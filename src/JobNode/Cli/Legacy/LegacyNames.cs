@@ -20,7 +20,8 @@ internal static class LegacyNames
     private static readonly (string Verb, string Flag, string Replacement)[] Flags =
     [
         ("serve", "--workers", "--threads"),
-        ("lock", "--place", "--checkpoint"),
+        ("lock", "--checkpoint", "--progress-file"),
+        ("lock", "--place", "--progress-file"),
         ("serve", "--voters", "a cluster keeps three voters, or five if at least five nodes can vote"),
         ("serve", "--reap-after", "the cluster expires unreachable nodes itself and replaces voters after --replace-after"),
         ("serve", "--no-rebuild", "a node with corrupt data archives it and restores from its peers"),
@@ -81,14 +82,15 @@ internal static class LegacyNames
             return (null, null);
         }
 
-        if (LegacyFlagsOf(parsed).FirstOrDefault(flag => flag.Replacement == option.Name) is not { } old)
+        LegacyFlag[] old = [.. LegacyFlagsOf(parsed).Where(flag => flag.Replacement == option.Name)];
+        if (old.Select(flag => parsed.GetResult(flag)).FirstOrDefault(result => result is not null) is { Tokens: [var token] })
         {
-            return null;
+            return (token.Value is "" ? null : token.Value, null);
         }
 
-        string name = Variables.NameOf(old);
-        return parsed.GetResult(old) is { Tokens: [var token] } ? (token.Value is "" ? null : token.Value, null)
-            : variables.Find(Variables.NameOf(option)) is null ? (variables.Find(name), name)
+        return variables.Find(Variables.NameOf(option)) is null
+            && old.Select(flag => Variables.NameOf(flag)).FirstOrDefault(name => variables.Find(name) is not null) is { } found
+            ? (variables.Find(found), found)
             : null;
     }
 

@@ -6,7 +6,7 @@ using JobNode.Jobs;
 namespace JobNode.Hashing.Chains;
 
 /// <summary>
-/// Progress in verifying the pieces of a proof. Its serialized form is bound to every checkpoint, so it resumes no other check.
+/// Progress in verifying the pieces of a proof. Its serialized form is bound to every point, so it resumes no other check.
 /// </summary>
 internal sealed class ChainCheck(ChainProof proof)
 {
@@ -15,7 +15,7 @@ internal sealed class ChainCheck(ChainProof proof)
     /// <summary>What is left of each piece. The caller stores its progress here.</summary>
     public ChainPiece[] Pieces { get; } = [.. Enumerable.Range(0, proof.Points.Count - 1).Select(proof.GetPiece)];
 
-    /// <summary>A hash of the function and of all checkpoints with their positions.</summary>
+    /// <summary>A hash of the function and of all points with their positions.</summary>
     public string Id => field ??= ComputeId();
 
     /// <summary>The iterations of all pieces.</summary>

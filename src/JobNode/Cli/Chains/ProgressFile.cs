@@ -6,7 +6,7 @@ using JobNode.Storage;
 namespace JobNode.Cli.Chains;
 
 /// <summary>Persists the progress of a long computation so that it can resume. Readable only by its owner.</summary>
-internal sealed class CheckpointFile(string path, ParseResult parsed)
+internal sealed class ProgressFile(string path, ParseResult parsed)
 {
     private readonly long _startedAt = parsed.Time.GetTimestamp();
     private long _savedAt = parsed.Time.GetTimestamp();
@@ -18,18 +18,18 @@ internal sealed class CheckpointFile(string path, ParseResult parsed)
     public string FilePath => path;
 
     /// <summary>Returns a file in the user's own data directory, such as ~/.local/share/jobnode.</summary>
-    public static CheckpointFile OfUser(string name, ParseResult parsed)
+    public static ProgressFile OfUser(string name, ParseResult parsed)
     {
         string data = Environment.GetFolderPath(
             Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.DoNotVerify);
         string directory = Path.Join(data, "jobnode");
-        return new CheckpointFile(Path.Join(directory, name), parsed) { _directory = directory };
+        return new ProgressFile(Path.Join(directory, name), parsed) { _directory = directory };
     }
 
-    /// <summary>Returns null if no checkpoint exists yet.</summary>
+    /// <summary>Returns null if no progress is saved yet.</summary>
     public string? Read() => File.Exists(path) ? TextFile.Read(path, FileLimit.Progress) : null;
 
-    /// <summary>Writes the first checkpoint, so that an unwritable path fails before any work is done.</summary>
+    /// <summary>Saves at the start, so that an unwritable path fails before any work is done.</summary>
     public void SaveInitial(string state, string advice)
     {
         if (TrySave(state) is { } reason)
@@ -49,7 +49,7 @@ internal sealed class CheckpointFile(string path, ParseResult parsed)
         }
     }
 
-    /// <summary>Writes a final checkpoint and returns the error to report for the interruption.</summary>
+    /// <summary>Saves once more, and returns the error to report for the interruption.</summary>
     public CliException SaveOnInterrupt(string state, double progress) => new(
         ExitCode.Interrupted,
         $"stopped at {HumanFormat.Percent(progress)}. "

@@ -4,7 +4,7 @@ using JobNode.Hashing.Chains;
 
 namespace JobNode.Tests.Cli;
 
-public sealed class CheckpointListTests
+public sealed class DigestListTests
 {
     /// <summary>The first has only decimal digits, so it could pass for a line number.</summary>
     private static readonly string[] Digests = [new('1', 64), new('a', 64), new('B', 64), new('c', 64), new('d', 64)];
@@ -35,7 +35,7 @@ public sealed class CheckpointListTests
     [InlineData("Block hash: {3}\n0: {0}\n1: {1}\n2: {2}\n", "2-4", 1)]
     public void Lists_are_read_as_they_are_published(string layout, string lines, params int[] unusedDigests)
     {
-        var list = new CheckpointList(Fill(layout), 1UL << 32);
+        var list = new DigestList(Fill(layout), 1UL << 32);
         Assert.Same(HashFunction.Sha256, list.Proof.Function);
         Assert.Equal(
             Digests[..3].Select((digest, i) => ((ulong)i << 32, digest.ToLowerInvariant())),
@@ -45,11 +45,11 @@ public sealed class CheckpointListTests
     }
 
     [Theory]
-    [InlineData("", "the list: no checkpoints found")]
-    [InlineData("404: Not Found\n", "the list: no checkpoints found")]
+    [InlineData("", "the list: no digests found")]
+    [InlineData("404: Not Found\n", "the list: no digests found")]
     [InlineData("\n<!DOCTYPE html>\n<p>{0}</p>\n<p>{1}</p>\n", "the list: this is a web page")]
     [InlineData("jobnode-proof 1 sha256\n1 {0}\n6 {1}\n", "the list: this is a proof")]
-    [InlineData("{0}\n", "line 1 of the list: the only checkpoint found")]
+    [InlineData("{0}\n", "line 1 of the list: the only digest found")]
     [InlineData("{0}ab\n{1}ab\n", "line 1 of the list: 66 hex digits are not a digest of SHA-512 or SHA-256")]
     [InlineData("{0}\n\n{1}{2}\n", "line 3 of the list: 128 hex digits are not a digest of SHA-256")]
     [InlineData("{0}\n{1} {2}\n", "line 2 of the list: several hex values")]
@@ -61,15 +61,15 @@ public sealed class CheckpointListTests
     [InlineData("{0}\n{1}\n{1}\n", "line 3 of the list: the same digest as in line 2")]
     [InlineData("Result: {3}\n0: {0}\n1: {1}\n", "line 1 of the list: labelled as the result, but the list ends in another")]
     [InlineData("{0}\n{1}\n{2}\nFinal result: {1}\n", "line 4 of the list: labelled as the result")]
-    [InlineData("row,digest\n0,#VALUE!\n1,{1}\n2,{2}\n", "line 2 of the list: numbered like a checkpoint")]
-    [InlineData("0: {0}\n5: {1}\n10: not yet known\nThanks!", "line 3 of the list: numbered like a checkpoint")]
+    [InlineData("row,digest\n0,#VALUE!\n1,{1}\n2,{2}\n", "line 2 of the list: numbered like a point")]
+    [InlineData("0: {0}\n5: {1}\n10: not yet known\nThanks!", "line 3 of the list: numbered like a point")]
     [InlineData("1 {0}\n2 {1}\n...\n4 {2}\n", "line 4 of the list: number 4 follows 2")]
     [InlineData("2 {0}\n1 {1}\n0 {2}\n", "line 2 of the list: the numbers fall")]
     [InlineData("0 {0}\n8 {1}\n", "line 2 of the list: the numbers rise by 8, but the step is 5")]
     [InlineData("1,0,{0}\n2,8,{1}\n3,16,{2}\n", "line 2 of the list: the numbers rise by 8")]
     [InlineData("{0}\n{1}\n{2}\n", "the list: with this step, the chain exceeds", 1UL << 63)]
     public void A_malformed_list_is_rejected_before_any_work(string layout, string error, ulong step = 5) =>
-        Assert.StartsWith(error, Assert.Throws<ProofException>(() => new CheckpointList(Fill(layout), step)).Message);
+        Assert.StartsWith(error, Assert.Throws<ProofException>(() => new DigestList(Fill(layout), step)).Message);
 
     [Theory]
     [InlineData("{0}\n{1}\n\n# the end\n{2}\n", null)]
@@ -80,7 +80,7 @@ public sealed class CheckpointListTests
     [InlineData("{0}\n{1}\nErgebnis: {2}\n", "line 3 of the list: labelled unlike the others")]
     [InlineData("{0}  a.bin\n{1}  b.bin\n{2} *c.bin\n", "line 2 of the list: the checksum of a file")]
     public void A_piece_is_in_doubt_unless_its_ends_are_plainly_consecutive(string layout, string? doubt) =>
-        Assert.Equal(doubt, new CheckpointList(Fill(layout), 5).FindDoubt(1)?.Message[..(doubt?.Length ?? 0)]);
+        Assert.Equal(doubt, new DigestList(Fill(layout), 5).FindDoubt(1)?.Message[..(doubt?.Length ?? 0)]);
 
     private static string Fill(string layout) =>
         Digests.Index().Aggregate(layout, (text, digest) => text.Replace($"{{{digest.Index}}}", digest.Item));

@@ -6,18 +6,18 @@ using JobNode.Jobs.Sharing;
 namespace JobNode.Cli.Chains;
 
 /// <summary>
-/// Finds the checkpoints in a text as ceremonies publish it: a plain list, a table, or a log with prose around the digests. The
-/// first checkpoint is the input of the chain, and the last one its result.
+/// Finds the points in a text as ceremonies publish it: a plain list, a table, or a log with prose around the digests. The
+/// first point is the input of the chain, and the last one its result.
 /// </summary>
 /// <remarks>
 /// The rows of the list are the largest set of lines with one layout. A line before them that is labelled as the input, and one
 /// after them that is labelled as the result, extend the list. What looks like a damaged row is an error, never skipped.
 /// </remarks>
-internal sealed class CheckpointList
+internal sealed class DigestList
 {
     public const string Noun = "list";
 
-    private const string SkipAdvice = "If a line is not a checkpoint, remove it.";
+    private const string SkipAdvice = "If a line is not a point of the chain, remove it.";
 
     private readonly ListLine[] _lines;
     private readonly ListLine[] _used;
@@ -29,10 +29,10 @@ internal sealed class CheckpointList
     private readonly ListLine _row;
 
     /// <param name="text">The list.</param>
-    /// <param name="step">The number of iterations from each checkpoint to the next.</param>
+    /// <param name="step">The number of iterations from each point to the next.</param>
     /// <param name="expected">The function that the verifier expects; by default, it follows from the digests' length.</param>
     /// <exception cref="ProofException">The text is not a list, is damaged, or contradicts the arguments.</exception>
-    public CheckpointList(string text, ulong step, HashFunction? expected = null)
+    public DigestList(string text, ulong step, HashFunction? expected = null)
     {
         RejectOtherFormats(text.TrimStart());
         _lines = ListLine.Split(text);
@@ -61,17 +61,17 @@ internal sealed class CheckpointList
     /// <summary>Whether the list has iteration counts, and so confirms the step.</summary>
     public bool StatesStep { get; }
 
-    /// <summary>The lines of the checkpoints, such as "2-10" and "12". A range may include blank lines and comments.</summary>
+    /// <summary>The lines of the points, such as "2-10" and "12". A range may include blank lines and comments.</summary>
     public string[] UsedRanges => [.. SplitIntoRuns(_used).Select(
         run => run.Count == 1 ? $"{run[0].Number}" : $"{run[0].Number}-{run[^1].Number}")];
 
     /// <summary>Whether anything but blank lines and comments was skipped.</summary>
     public bool HasSkippedLines => _used.Length < _lines.Length;
 
-    /// <summary>The numbers of the skipped lines whose digest could be a checkpoint, and does not repeat one.</summary>
+    /// <summary>The numbers of the skipped lines whose digest could be a point, and does not repeat one.</summary>
     public int[] UnusedDigests => [.. FindOtherDigests(_used).Select(line => line.Number)];
 
-    /// <summary>Returns why the two ends of a piece may not be consecutive checkpoints, or null if they plainly are.</summary>
+    /// <summary>Returns why the two ends of a piece may not be consecutive points, or null if they plainly are.</summary>
     public ProofException? FindDoubt(int piece)
     {
         (ListLine from, ListLine to) = (_used[piece], _used[piece + 1]);
@@ -80,12 +80,12 @@ internal sealed class CheckpointList
         bool areNumbered = from.LabelNumbers > 0 && to.LabelNumbers > 0;
         if (_lines[(from.Index + 1)..to.Index].FirstOrDefault(line => !areNumbered || line.HasDigest) is { } skipped)
         {
-            return Reject(skipped, $"skipped, and {mismatch}", "Restore any missing checkpoints, and keep one chain per file.");
+            return Reject(skipped, $"skipped, and {mismatch}", "Restore any missing points, and keep one chain per file.");
         }
 
         if (from.IsFileChecksum && to.IsFileChecksum)
         {
-            return Reject(from, "the checksum of a file, not a checkpoint", "Specify the list of the chain's digests.");
+            return Reject(from, "the checksum of a file, not a point of a chain", "Specify the list of the chain's digests.");
         }
 
         // A label such as "beacon" may mean either end.
@@ -103,7 +103,7 @@ internal sealed class CheckpointList
         if (text.StartsWith('<') && (text.Contains("<html", StringComparison.OrdinalIgnoreCase)
             || text.StartsWith("<!DOCTYPE", StringComparison.OrdinalIgnoreCase)))
         {
-            throw Reject(null, "this is a web page", "Download the raw file, or copy the checkpoints into a text file.");
+            throw Reject(null, "this is a web page", "Download the raw file, or copy the digests into a text file.");
         }
 
         if (text.StartsWith(ChainProof.Signature, StringComparison.Ordinal))
@@ -137,7 +137,7 @@ internal sealed class CheckpointList
         {
             throw Array.Find(_lines, line => line is { HasHexWord: true, Function: null, IsProse: false }) is { } damaged
                 ? Reject(damaged, damaged.DescribeDefect(null), "Put one whole digest on each line.")
-                : Reject(null, "no checkpoints found", $"Specify a text with one hex digest of {HashFunction.Titles} per line.");
+                : Reject(null, "no digests found", $"Specify a text with one hex digest of {HashFunction.Titles} per line.");
         }
 
         // The prose around a list often quotes its input and result.
@@ -146,9 +146,9 @@ internal sealed class CheckpointList
         return [.. rows.Where(line => !quotable.Contains(line.Digest)).Concat(longest).OrderBy(line => line.Index)];
     }
 
-    private IEnumerable<ListLine> FindOtherDigests(ListLine[] checkpoints)
+    private IEnumerable<ListLine> FindOtherDigests(ListLine[] points)
     {
-        HashSet<Digest512> known = [.. checkpoints.Select(line => line.Digest)];
+        HashSet<Digest512> known = [.. points.Select(line => line.Digest)];
         return _lines.Where(line => line.Function == _row.Function && known.Add(line.Digest));
     }
 
@@ -196,7 +196,7 @@ internal sealed class CheckpointList
 
         if (_used.Length < 2)
         {
-            throw Reject(last, "the only checkpoint found", "A list needs at least two, on lines that look alike.");
+            throw Reject(last, "the only digest found", "A list needs at least two, on lines that look alike.");
         }
 
         foreach ((ListLine end, ListLine inner, int outward) in new[] { (_used[0], _used[1], -1), (last, _used[^2], 1) })
@@ -204,7 +204,7 @@ internal sealed class CheckpointList
             if (_lines.ElementAtOrDefault(end.Index + outward) is { Counter: { } counter } next && next.Digest != end.Digest
                 && counter == (2 * end.Counter) - inner.Counter)
             {
-                throw Reject(next, "numbered like a checkpoint, but unlike the others", Advice);
+                throw Reject(next, "numbered like a point of the chain, but unlike the others", Advice);
             }
         }
 
