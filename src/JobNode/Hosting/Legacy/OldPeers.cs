@@ -4,7 +4,6 @@ using Grpc.Core;
 using JobNode.Api.Endpoints;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -17,6 +16,9 @@ namespace JobNode.Hosting.Legacy;
 /// </summary>
 internal sealed class OldPeers(IServiceProvider node)
 {
+    /// <summary>Generous, since a busy peer must not pass for an absent one. A connection attempt gives up much sooner.</summary>
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(10);
+
     private readonly ClusterNetwork _network = node.GetRequiredService<ClusterNetwork>();
     private readonly AddressBook _addresses = node.GetRequiredService<AddressBook>();
     private readonly NodeAddress _self = node.GetRequiredService<NodeAddress>();
@@ -39,27 +41,39 @@ internal sealed class OldPeers(IServiceProvider node)
         }
 
         string[] voters = [.. _addresses.VoterAddresses.Where(address => address != _self.Cluster)];
-        string[] others = [.. voters.Union(_self.Peers).Where(address => address != _self.Cluster)];
-        Peer[] peers = await Task.WhenAll(others.Select(address => ProbeAsync(address, knowsVoters: voters.Length > 0)));
-
-        // Under a supported leader, the old node is the one that is refused.
-        if (Array.IndexOf(peers, Peer.Old) is >= 0 and int old && !peers.Contains(Peer.SupportedLeader))
+        using var timeout = new CancellationTokenSource(ProbeTimeout, node.GetRequiredService<TimeProvider>());
+        string? old = null;
+        await foreach (Task<(string, Peer)> probe in Task.WhenEach(voters.Union(_self.Peers)
+            .Where(address => address != _self.Cluster)
+            .Select(async address => (address, await ProbeAsync(address, knowsVoters: voters.Length > 0, timeout.Token)))))
         {
-            throw new IOException($"This node cannot run beside {others[old]}: {Upgrades.DescribeOld()}");
+            (string address, Peer peer) = await probe;
+            if (peer == Peer.SupportedLeader)
+            {
+                // That leader refuses any old node, so the other replies do not matter.
+                await timeout.CancelAsync();
+                return;
+            }
+
+            old ??= peer == Peer.Old ? address : null;
+        }
+
+        if (old is not null)
+        {
+            throw new IOException($"This node cannot run beside {old}: {Upgrades.DescribeOld()}");
         }
     }
 
-    private async Task<Peer> ProbeAsync(string address, bool knowsVoters)
+    private async Task<Peer> ProbeAsync(string address, bool knowsVoters, CancellationToken token)
     {
-        using TimeoutTokenSource timeout = _network.CreateCallTimeout(CancellationToken.None);
         try
         {
             GreetReply reply = await _network.ClientOf(address).GreetAsync(
-                new GreetRequest { Address = _self.Cluster, VoterName = _name.ToString() }, cancellationToken: timeout.Token);
+                new GreetRequest { Address = _self.Cluster, VoterName = _name.ToString() }, cancellationToken: token);
 
             // A node of another cluster may have taken over a voter's address.
             return knowsVoters && !_addresses.IsVoter(VoterName.Of(reply.VoterName, reply.Address)) ? Peer.Other
-                : reply.Protocol < LogProtocol.Oldest && await LacksSendersAsync(address, timeout.Token) ? Peer.Old
+                : reply.Protocol < LogProtocol.Oldest && await LacksSendersAsync(address, token) ? Peer.Old
                 : reply.Leader == reply.Address ? Peer.SupportedLeader
                 : Peer.Other;
         }
