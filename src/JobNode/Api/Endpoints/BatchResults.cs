@@ -60,7 +60,7 @@ internal static class BatchResults
         return new ListedResult(
             new JobId(job.Id).ToString(),
             name.Length > 0 ? name : null,
-            job.State.ToString().ToLowerInvariant(),
+            JobStates.Of(job.State),
             job.State is JobState.Completed or JobState.Pulled ? function.Format(job.Digest) : null,
             job.Iterations,
             function.Name);

@@ -122,7 +122,7 @@ internal static class JobEndpoints
         {
             Code.UnknownJob => Problems.JobUnknown(id),
             Code.AlreadyFinished => Problems.AlreadyFinished(id),
-            _ => new JsonResponse(new CancelledJob(job.ToString(), "cancelled", $"Job {id} was cancelled.")),
+            _ => new JsonResponse(new CancelledJob(job.ToString(), JobStates.Cancelled, $"Job {id} was cancelled.")),
         };
     }
 
@@ -254,7 +254,7 @@ internal static class JobEndpoints
     {
         (JobRecord job, JobLabel label, string? client) = labeled;
         ulong done = Math.Max(job.Done, running?.Done ?? 0);
-        string state = running is null ? job.State.ToString().ToLowerInvariant() : "running";
+        string state = running is null ? JobStates.Of(job.State) : JobStates.Running;
         var function = HashFunction.Of(job.Function);
 
         return new JobView(

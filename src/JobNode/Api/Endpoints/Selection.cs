@@ -15,9 +15,6 @@ internal sealed record Selection
     /// <summary>Fits into a request line of 8 KB.</summary>
     private const int MaxIds = 100;
 
-    private const string Running = "running";
-    private const string Paused = "paused";
-
     [FromQuery(Name = "state")]
     public string? State { get; init; }
 
@@ -73,10 +70,10 @@ internal sealed record Selection
         JobState jobState = state switch
         {
             null => JobState.None,
-            "pending" or Running or Paused => JobState.Pending,
-            "completed" => JobState.Completed,
-            "pulled" => JobState.Pulled,
-            "cancelled" => JobState.Cancelled,
+            JobStates.Pending or JobStates.Running or JobStates.Paused => JobState.Pending,
+            JobStates.Completed => JobState.Completed,
+            JobStates.Pulled => JobState.Pulled,
+            JobStates.Cancelled => JobState.Cancelled,
             _ => throw new ProblemException(
                 Problems.PageInvalid("\"state\" must be pending, running, paused, completed, pulled or cancelled.")),
         };
@@ -88,10 +85,10 @@ internal sealed record Selection
             string.IsNullOrEmpty(Search) ? null : new JobSearch(Search),
             Client is null ? null : jobs.Read(tables => tables.Clients.NumbersOf(Client)),
             isNewestFirst,
-            state == Paused,
+            state == JobStates.Paused,
             isOneList);
         JobId[]? ids = ParseIds();
-        if (state == Running)
+        if (state == JobStates.Running)
         {
             JobId[] running = await scheduler.QueryAsync(dispatcher => dispatcher.ListRunning(), token) ?? [];
             ids = ids is null ? running : [.. ids.Intersect(running)];

@@ -114,7 +114,7 @@ internal sealed class ClusterHasher
                 string path = $"/jobs?limit={ChunkJobs}&id={string.Join(',', sent)}";
                 JobPage page = await _retries.RunAsync(
                     () => _client.GetAsync(path, ApiJson.Default.JobPage, cancellation), cancellation);
-                HashSet<string> cancelled = [.. page.Jobs.Where(job => job.State == "cancelled").Select(job => job.Id)];
+                HashSet<string> cancelled = [.. page.Jobs.Where(job => job.State == JobStates.Cancelled).Select(job => job.Id)];
                 unsent = Array.FindAll(unsent, index => cancelled.Contains(ids[index]));
             }
         }

@@ -115,7 +115,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         {
             await run.SendAsync(bar, cancellation);
             if (options.Key is not null && run.Jobs is [{ Replayed: true, Id: var id }]
-                && await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation) is { State: "cancelled" })
+                && await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation) is { State: JobStates.Cancelled })
             {
                 run.Jobs[0] = null;
                 throw new CliException($"job {id} with this key was cancelled: send it with another --idempotency-key.");

@@ -51,8 +51,8 @@ internal sealed class JobPoller(
 
         return job.Done ?? throw job.Failure ?? new CliException(job.View! switch
         {
-            { State: "cancelled" } => $"job {job.Id} was cancelled.",
-            var view => $"job {job.Id} is not finished yet: it is {(view.Paused ? "paused" : view.State)}, at "
+            { State: JobStates.Cancelled } => $"job {job.Id} was cancelled.",
+            var view => $"job {job.Id} is not finished yet: it is {(view.Paused ? JobStates.Paused : view.State)}, at "
                 + $"{HumanFormat.Percent(view.Progress)}.",
         });
     }
@@ -173,7 +173,7 @@ internal sealed class JobPoller(
         bar.Show(
             _jobs.Length > 1 ? $"{settled} of {_jobs.Length} jobs completed{(isPaused ? ", paused" : "")}"
                 : isPaused ? "Paused"
-                : _jobs[0].View?.State == "running" ? "Running" : "Pending",
+                : _jobs[0].View?.State == JobStates.Running ? "Running" : "Pending",
             (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / _jobs.Length,
             fresh.Max(view => view.EtaSeconds));
         if (isPaused && !_hasReportedPause)
@@ -202,7 +202,7 @@ internal sealed class JobPoller(
         /// <summary>Set once the job has its result.</summary>
         public ListedResult? Done { get; set; }
 
-        public bool IsSettled => Done is not null || Failure is not null || View is { State: "cancelled" };
+        public bool IsSettled => Done is not null || Failure is not null || View is { State: JobStates.Cancelled };
 
         public void Update(JobView view, int round)
         {

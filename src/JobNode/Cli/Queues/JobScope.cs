@@ -31,7 +31,7 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
             bool hasJobs = false;
             await client.SendAsync(
                 HttpMethod.Get,
-                new JobSelection { State = "running", Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
+                new JobSelection { State = JobStates.Running, Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
                 cancellation,
                 ownJobs: true,
                 onHeaders: headers => hasJobs = headers.Contains(Ownership.AppliedHeader));

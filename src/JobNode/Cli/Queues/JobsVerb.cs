@@ -31,7 +31,7 @@ internal static class JobsVerb
             .WithIds()
             .WithState(
                 "Only jobs in this state; running and paused jobs count as pending.",
-                ["pending", "running", "paused", "completed", "pulled", "cancelled"])
+                JobStates.All)
             .WithBatch("Only jobs in this batch.")
             .WithClients("Only jobs", "The table on a terminal shows only your own by default, if you have any.")
             .WithSearch("Only jobs whose name contains this text.");
@@ -80,7 +80,7 @@ internal static class JobsVerb
         return table;
     }
 
-    private static string StateOf(JobView job) => job.Paused ? "paused" : job.State;
+    private static string StateOf(JobView job) => job.Paused ? JobStates.Paused : job.State;
 
     private static async Task DescribeAsync(
         ParseResult parsed, ApiClient client, string id, int index, CancellationToken cancellation)

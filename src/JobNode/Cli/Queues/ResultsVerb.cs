@@ -136,12 +136,12 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         string subject = job.Name is null ? $"job {job.Id}" : $"{job.Name} (job {job.Id})";
         if (job.Result is null)
         {
-            _pending += job.State == "cancelled" ? 0 : 1;
-            _missing.Add($"{subject} {(job.State == "cancelled" ? "was cancelled" : "is not finished yet")}.");
+            _pending += job.State == JobStates.Cancelled ? 0 : 1;
+            _missing.Add($"{subject} {(job.State == JobStates.Cancelled ? "was cancelled" : "is not finished yet")}.");
             return;
         }
 
-        if (job.State == "completed")
+        if (job.State == JobStates.Completed)
         {
             _unpulled.Add(job.Id);
         }

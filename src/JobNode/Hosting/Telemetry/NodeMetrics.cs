@@ -159,11 +159,11 @@ internal sealed class NodeMetrics : IDisposable
             QueueStatus queue = view.Describe().Queue;
             return ((Measurement<long>[])
             [
-                new(queue.Pending, Tag("state", "pending")),
-                new(queue.Running, Tag("state", "running")),
-                new(queue.Completed, Tag("state", "completed")),
-                new(queue.Pulled, Tag("state", "pulled")),
-                new(queue.Cancelled, Tag("state", "cancelled")),
+                new(queue.Pending, Tag("state", JobStates.Pending)),
+                new(queue.Running, Tag("state", JobStates.Running)),
+                new(queue.Completed, Tag("state", JobStates.Completed)),
+                new(queue.Pulled, Tag("state", JobStates.Pulled)),
+                new(queue.Cancelled, Tag("state", JobStates.Cancelled)),
             ])
             .Where(jobs => jobs.Value >= 0);
         });

@@ -1,0 +1,35 @@
+using JobNode.Protocol;
+
+namespace JobNode.Api;
+
+/// <summary>
+/// The states of a job in the API. They are strings rather than an enum, so that a client can read a state that is newer than
+/// itself.
+/// </summary>
+internal static class JobStates
+{
+    /// <summary>As a filter, it means all unfinished jobs.</summary>
+    public const string Pending = "pending";
+
+    /// <summary>Pending in the replicated state: only the leader knows what runs.</summary>
+    public const string Running = "running";
+
+    /// <summary>Only a filter and a label. A paused job is reported as pending, with a flag.</summary>
+    public const string Paused = "paused";
+    public const string Completed = "completed";
+    public const string Pulled = "pulled";
+    public const string Cancelled = "cancelled";
+
+    public static string[] Unfinished => [Pending, Running, Paused];
+
+    public static string[] All => [.. Unfinished, Completed, Pulled, Cancelled];
+
+    public static string Of(JobState state) => state switch
+    {
+        JobState.Pending => Pending,
+        JobState.Completed => Completed,
+        JobState.Pulled => Pulled,
+        JobState.Cancelled => Cancelled,
+        _ => throw new ArgumentOutOfRangeException(nameof(state)),
+    };
+}
