@@ -1,4 +1,3 @@
-using System.Net;
 using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Protocol;
@@ -60,16 +59,14 @@ public sealed class SlowLinkTests
         Assert.InRange(cluster.Network.BytesTo(port), 0, Entries * EntryBytes * 3 / 2);
     }
 
-    [Theory]
-    [InlineData(true, 1)]
-    [InlineData(false, 1_000_000)] // A voter that reports no progress is allowed one second per 10 KB.
-    public async Task A_transfer_times_out_only_when_it_stalls(bool reportsProgress, long bytes)
+    [Fact]
+    public async Task A_transfer_times_out_only_when_it_stalls()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         var time = new FakeTimeProvider();
         DateTimeOffset stall = time.GetUtcNow().AddSeconds(100);
-        using var voter = new Voter(() => reportsProgress ? $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}" : null);
+        using var voter = new Voter(() => $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}");
         using var network = new ClusterNetwork(() => voter, cluster.Get<NodeAddress>(0), cluster.Get<AddressBook>(0), time);
         var watcher = new MessageProgressTimeout(network, new AdaptiveElectionTimeout(), time);
 
@@ -77,7 +74,7 @@ public sealed class SlowLinkTests
         await Task.Run(async () =>
         {
             Task<bool> watch = watcher.WatchAsync(
-                cluster.Get<VoterSet>(0).Self, new TaskCompletionSource().Task, bytes, CancellationToken.None);
+                cluster.Get<VoterSet>(0).Self, new TaskCompletionSource().Task, CancellationToken.None);
             for (int second = 0; second < 1_000 && !watch.IsCompleted; second++)
             {
                 time.Advance(TimeSpan.FromSeconds(1));
@@ -99,11 +96,9 @@ public sealed class SlowLinkTests
         }
     }
 
-    private sealed class Voter(Func<string?> progress) : HttpMessageHandler
+    private sealed class Voter(Func<string> progress) : HttpMessageHandler
     {
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
-            Task.FromResult(progress() is { } steps
-                ? new HttpResponseMessage { Headers = { { TransferProgress.Header, steps } } }
-                : new HttpResponseMessage(HttpStatusCode.NotFound));
+            Task.FromResult(new HttpResponseMessage { Headers = { { TransferProgress.Header, progress() } } });
     }
 }

@@ -1,6 +1,5 @@
 using System.Threading.Channels;
 using Grpc.Core;
-using JobNode.Forwarding.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
 
@@ -17,25 +16,21 @@ internal static class CommandStreamServer
     /// <param name="proposeAsync">See <see cref="Proposer.ProposeAsync"/>.</param>
     /// <param name="proposals">The request stream.</param>
     /// <param name="replies">The response stream.</param>
-    /// <param name="time">Provides monotonic time.</param>
     /// <param name="ended">Cancel it to close the stream. It is also canceled when the stream closes.</param>
     public static async Task ServeAsync(
         Func<IReadOnlyList<Command>, CancellationToken, Task<IReadOnlyList<Outcome>>> proposeAsync,
         IAsyncStreamReader<Proposals> proposals,
         IAsyncStreamWriter<Outcomes> replies,
-        TimeProvider time,
         CancellationTokenSource ended)
     {
         // Synchronous continuations avoid waking a thread just to await the outcomes.
         var inFlight = Channel.CreateBounded<Task<IReadOnlyList<Outcome>>>(
             new BoundedChannelOptions(MaxMessagesInFlight) { AllowSynchronousContinuations = true });
-        var delays = new DelayEstimator(time);
         Task replying = ReplyAsync();
         try
         {
             await foreach (Proposals message in proposals.ReadAllAsync(ended.Token))
             {
-                delays.AddToPulls(message);
                 await inFlight.Writer.WriteAsync(
                     message.Commands.Count == 0 ? NoOutcomes : proposeAsync(message.Commands, ended.Token), ended.Token);
             }

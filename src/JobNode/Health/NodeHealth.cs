@@ -126,7 +126,6 @@ internal sealed partial class NodeHealth(
         IsStalled = stalls.CannotCommit || stalls.IsDiskHung,
         LogIndex = log.LastIndex,
         WriteSeconds = stalls.WriteLatency.TotalSeconds,
-        CountsCopies = true, // Without it, leaders up to 0.10 keep at most three voters.
         VoterName = directory.VoterName!.ToString(),
         Failure = lifetime.Failure ?? "",
         Warnings = { Warnings },

@@ -23,7 +23,6 @@ internal sealed class NodesService(
     LeadershipTransfer transfer,
     EventHistory history,
     ResultWaiters results,
-    TimeProvider time,
     IHostApplicationLifetime lifetime)
     : Nodes.NodesBase
 {
@@ -41,7 +40,7 @@ internal sealed class NodesService(
         ServerCallContext context)
     {
         using CancellationTokenSource linked = LinkToLeadership(context);
-        await CommandStreamServer.ServeAsync(proposer.ProposeAsync, requestStream, responseStream, time, linked);
+        await CommandStreamServer.ServeAsync(proposer.ProposeAsync, requestStream, responseStream, linked);
     }
 
     /// <summary>Serves a worker's stream until it disconnects or this node loses leadership.</summary>

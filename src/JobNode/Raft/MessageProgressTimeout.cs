@@ -10,27 +10,23 @@ namespace JobNode.Raft;
 /// timeout fits every link, and socket buffers hide the progress from the sender.</summary>
 internal sealed class MessageProgressTimeout(ClusterNetwork network, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
 {
-    /// <summary>The throughput expected of a voter that does not report its progress (version 0.9 or older).</summary>
-    private const long MinBytesPerSecond = 10_000;
-
     /// <summary>A slow disk can block the receiver for seconds.</summary>
     private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Waits for the reply to a message of this many bytes.</summary>
+    /// <summary>Waits for the reply to a message.</summary>
     /// <returns>False if the transfer has stalled, or the token is canceled.</returns>
-    public async Task<bool> WatchAsync(string voter, Task reply, long bytes, CancellationToken token)
+    public async Task<bool> WatchAsync(string voter, Task reply, CancellationToken token)
     {
         var timeout = TimeSpan.FromMilliseconds(Math.Max(StallTimeout.TotalMilliseconds, 2 * electionTimeout.MaxMs));
-        long startedAt = time.GetTimestamp();
-        long progressAt = startedAt;
+        long progressAt = time.GetTimestamp();
         string? last = null;
         while (true)
         {
             await reply.WaitAsync(PollInterval, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             string? steps = reply.IsCompleted ? null : await PollAsync(voter, reply, token);
-            if (steps is "" ? time.GetElapsedTime(startedAt).TotalSeconds < bytes / MinBytesPerSecond : (steps ?? last) != last)
+            if (steps is not null && steps != last)
             {
                 (progressAt, last) = (time.GetTimestamp(), steps);
             }
@@ -42,7 +38,7 @@ internal sealed class MessageProgressTimeout(ClusterNetwork network, AdaptiveEle
         }
     }
 
-    /// <returns>The voter's progress counter; null without a response, and empty if its version has no counter.</returns>
+    /// <returns>The voter's progress counter, or null if it did not report one.</returns>
     private async Task<string?> PollAsync(string voter, Task reply, CancellationToken token)
     {
         using var timeout = new TimeoutTokenSource(StallTimeout / 2, time, token);
@@ -62,9 +58,7 @@ internal sealed class MessageProgressTimeout(ClusterNetwork network, AdaptiveEle
             }
 
             using HttpResponseMessage response = await polling;
-            return response.Headers.TryGetValues(TransferProgress.Header, out IEnumerable<string>? steps) ? steps.First()
-                : response.StatusCode is HttpStatusCode.ServiceUnavailable or HttpStatusCode.Forbidden ? null
-                : "";
+            return response.Headers.TryGetValues(TransferProgress.Header, out IEnumerable<string>? steps) ? steps.First() : null;
         }
         catch (Exception error) when (error is OperationCanceledException || ClusterNetwork.IsTransportError(error))
         {

@@ -74,14 +74,7 @@ internal sealed class Proposer(
     private async Task<IReadOnlyList<Outcome>> ReadIdlePullsAsync(IReadOnlyList<Command> pulls, CancellationToken token)
     {
         // Only the check after the read barrier is linearizable: it sees every write acknowledged before the request.
-        long startedAt = time.GetTimestamp();
-        bool isLeader = await raft.ReadBarrierAsync(token);
-        for (int i = 0; i < pulls.Count; i++)
-        {
-            PullAge.AddDelay(pulls[i], time.GetElapsedTime(startedAt));
-        }
-
-        Outcome?[] idle = isLeader ? FindIdle(pulls) : new Outcome?[pulls.Count];
+        Outcome?[] idle = await raft.ReadBarrierAsync(token) ? FindIdle(pulls) : new Outcome?[pulls.Count];
         return idle.Contains(null) ? await WriteRestAsync(pulls, idle, token) : idle!;
     }
 

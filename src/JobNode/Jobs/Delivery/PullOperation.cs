@@ -1,4 +1,3 @@
-using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Delivery;
@@ -72,14 +71,7 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
         }
 
         next.MayForget = !(_isFenced && isLast && leaseMs == 0);
-        if (leaseMs == 0)
-        {
-            return new Command { Pull = next };
-        }
-
-        var lease = new Lease { Pull = next, DurationMs = leaseMs };
-        PullAge.Initialize(lease);
-        return new Command { Lease = lease };
+        return leaseMs == 0 ? new() { Pull = next } : new() { Lease = new Lease { Pull = next, DurationMs = leaseMs } };
     }
 
     /// <summary>Decides the next step from the outcome of the latest command.</summary>

@@ -37,7 +37,7 @@ internal readonly struct PullPreview(JobTables tables, long nowMs)
         }
 
         PullRecord? existing = tables.Deliveries.Pulls.ResolveKey(pull, nowMs);
-        if (existing is { } record && (record.Kind == PullKind.Ended || !PullAge.TryPassFence(command, record, nowMs)))
+        if (existing is { Kind: PullKind.Ended })
         {
             return new Outcome { IsOver = true };
         }

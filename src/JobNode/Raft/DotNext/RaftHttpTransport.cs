@@ -83,7 +83,7 @@ internal sealed class RaftHttpTransport(
             HttpResponseMessage response;
             if (type == RaftHeaders.InstallSnapshot || bytes > TransferProgress.SmallMessageBytes)
             {
-                response = await SendLargeAsync(request, voter, bytes, cancellationToken);
+                response = await SendLargeAsync(request, voter, cancellationToken);
             }
             else
             {
@@ -126,15 +126,14 @@ internal sealed class RaftHttpTransport(
 
         /// <summary>Uses a separate connection, so that votes do not queue behind the message. After a failure, that connection
         /// is dropped with whatever it has buffered.</summary>
-        private async Task<HttpResponseMessage> SendLargeAsync(
-            HttpRequestMessage request, string voter, long bytes, CancellationToken token)
+        private async Task<HttpResponseMessage> SendLargeAsync(HttpRequestMessage request, string voter, CancellationToken token)
         {
             using var abort = CancellationTokenSource.CreateLinkedTokenSource(token);
             HttpMessageInvoker? client = Interlocked.Exchange(ref _bulkClient, null) ?? network.CreateBulkClient();
             try
             {
                 Task<HttpResponseMessage> sending = SendAndBufferAsync(client, request, abort.Token);
-                if (!await progressTimeout.WatchAsync(voter, sending, bytes, token))
+                if (!await progressTimeout.WatchAsync(voter, sending, token))
                 {
                     await abort.CancelAsync();
                 }
