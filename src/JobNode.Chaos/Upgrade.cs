@@ -1,12 +1,10 @@
-using System.Net;
 using JobNode.Chaos.Hosts;
-using JobNode.Chaos.Load;
 
 namespace JobNode.Chaos;
 
 /// <summary>
 /// The rounds of <c>make upgrade</c>: a rolling upgrade in which, at every mixed-version stage, a node of each version takes a
-/// turn as leader. The load uses what the earlier binary supports, and everything once the last node is upgraded.
+/// turn as leader. The earlier binary must be 0.14 or later.
 /// </summary>
 internal static class Upgrade
 {
@@ -24,8 +22,6 @@ internal static class Upgrade
         "delete-batch", "cancel", "lease", "ack", "proof", "digests", "files", "sender-begin", "sender-renew", "sender-finish",
     ];
 
-    private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = StepTimeout };
-
     public static IEnumerable<Fault[]> Plan(ChaosOptions options, Random random)
     {
         var upgraded = new HashSet<Host>();
@@ -39,10 +35,6 @@ internal static class Upgrade
             if (left == options.Nodes - 1)
             {
                 yield return [new("earlier-nodes-write", FaultGroup.Exclusive, WriteDataAsync)];
-            }
-            else if (left == 0)
-            {
-                yield return [new("enable-features", FaultGroup.Exclusive, EnableFeaturesAsync)];
             }
 
             // Transfer leadership in both directions. The version that leads last decides whether the next node is upgraded while
@@ -61,14 +53,7 @@ internal static class Upgrade
 
         bool IsUpgraded(Host host) => upgraded.Contains(host);
 
-        async Task TakeTurnAsync(FaultContext context, bool isNew)
-        {
-            await LeadAsync(context, host => IsUpgraded(host) == isNew);
-            if (!(await context.Cluster.FindVotersAsync()).All(IsUpgraded))
-            {
-                await Task.WhenAll(upgraded.Select(host => ExpectOutdatedAsync(context, host)));
-            }
-        }
+        Task TakeTurnAsync(FaultContext context, bool isNew) => LeadAsync(context, host => IsUpgraded(host) == isNew);
 
         // Only a leader writes backups, so an old node must take over to write one with the new leader's commands.
         async Task WriteDataAsync(FaultContext context)
@@ -96,57 +81,6 @@ internal static class Upgrade
             upgraded.Add(host);
             host.AllowStart();
         }
-    }
-
-    /// <summary>Checks that an upgraded node refuses the commands at which an old voter would halt.</summary>
-    private static async Task ExpectOutdatedAsync(FaultContext context, Host host)
-    {
-        const string Run = "batch=refused&source=folder";
-        (Feature Feature, string Path)[] requests =
-        [
-            (Feature.BulkChanges, "jobs/pause?batch=refused"),
-            (Feature.Sha256, "enqueue?iterations=2&hash=sha256"),
-            (Feature.Files, $"senders?{Run}&files=1"),
-            (Feature.Files, $"jobs?{Run}&iterations=2&name=file"),
-        ];
-        foreach ((_, string path) in requests.Where(request => !context.Cluster.Features.Has(request.Feature)))
-        {
-            HttpStatusCode status = HttpStatusCode.ServiceUnavailable;
-            await Poll.UntilAsync(StepTimeout, async () =>
-            {
-                using var body = new StringContent("{\"text\":\"\"}\n");
-                using HttpResponseMessage response = await Http.PostAsync(new Uri(host.Api, path), body);
-                return (status = response.StatusCode) != HttpStatusCode.ServiceUnavailable;
-            });
-            if (status == HttpStatusCode.NotImplemented)
-            {
-                context.Report.Count("new features refused with 501");
-            }
-            else
-            {
-                context.Report.Fail(Anomaly.Other, $"POST /{path} at {host.Name} returned {(int)status} beside an old voter");
-            }
-        }
-    }
-
-    private static async Task EnableFeaturesAsync(FaultContext context)
-    {
-        Feature newest = Enum.GetValues<Feature>().Max();
-        foreach (Host host in context.Hosts)
-        {
-            if (!await Poll.UntilAsync(StepTimeout, async () =>
-            {
-                using HttpRequestMessage probe = Features.CreateProbe(newest, host.Api, "none");
-                using HttpResponseMessage response = await Http.SendAsync(probe);
-                return response.IsSuccessStatusCode;
-            }))
-            {
-                context.Report.Fail(Anomaly.Other, $"{host.Name} still refuses {newest}, although all nodes are upgraded");
-                return;
-            }
-        }
-
-        (context.Cluster.Features.Newest, context.Cluster.Features.IsUpgrading) = (newest, false);
     }
 
     private static async Task AwaitRequestsAsync(FaultContext context)

@@ -20,7 +20,7 @@ internal sealed class UpgradeData(ChaosOptions options)
     /// <summary>Pauses jobs by batch and by client until <see cref="VerifyAsync"/>, so that all files hold the pauses.</summary>
     public async Task HoldJobsAsync(FaultContext context)
     {
-        foreach (BulkScope scope in Enum.GetValues<BulkScope>().Where(_ => context.Cluster.Features.Has(Feature.BulkChanges)))
+        foreach (BulkScope scope in Enum.GetValues<BulkScope>())
         {
             _holders.Add(context.Load.NewBulkClient());
             await _holders[^1].HoldAsync(scope);

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using JobNode.Chaos.Load;
 
 namespace JobNode.Chaos.Hosts;
 
@@ -20,7 +19,6 @@ internal sealed class Cluster
     {
         _report = report;
         _voters = options.Voters;
-        Features = new Features { Newest = Feature.None, IsUpgrading = options.UpgradeFrom is not null };
         Hosts = [.. Enumerable.Range(1, options.Nodes).Select(
             number => new Host(number, options.UpgradeFrom ?? options.Binary, options.Shim, FormatPeers, report.OutputDir))];
         foreach (Host host in Hosts)
@@ -32,8 +30,6 @@ internal sealed class Cluster
     public IReadOnlyList<Host> Hosts { get; }
 
     public Network Network { get; } = new();
-
-    public Features Features { get; }
 
     /// <summary>How many voter failures the cluster tolerates.</summary>
     public int MaxFailures => (_voters - 1) / 2;
@@ -52,19 +48,6 @@ internal sealed class Cluster
         using ScratchNode node = await ScratchNode.StartAsync(binary, "/run/original");
         using var jobs = new StringContent(string.Concat(Enumerable.Repeat(line, JobCount)));
         using HttpResponseMessage sent = await node.Http.PostAsync("jobs", jobs);
-        foreach (Feature feature in Enum.GetValues<Feature>().Skip(1))
-        {
-            using HttpRequestMessage probe = Features.CreateProbe(feature, node.Http.BaseAddress!, label);
-            using HttpResponseMessage response = await node.Http.SendAsync(probe);
-            if (!response.IsSuccessStatusCode)
-            {
-                break;
-            }
-
-            Features.Newest = feature;
-        }
-
-        _report.Log($"the newest feature of {binary} is {Features.Newest}");
         using HttpResponseMessage cancelled = await node.Http.DeleteAsync($"batches/{label}");
         cancelled.EnsureSuccessStatusCode();
         Posix.Run(binary, "backup", Backup);

@@ -18,18 +18,13 @@ internal enum BulkScope
 /// <param name="name">The prefix of its batches and idempotency keys.</param>
 /// <param name="address">The address that it connects from, which no other client may use.</param>
 /// <param name="sender">Sends its requests.</param>
-/// <param name="features">What the nodes support.</param>
 /// <param name="report">Receives the anomalies.</param>
 /// <param name="random">Chooses the changes.</param>
-internal sealed class BulkClient(
-    string name, string address, RequestSender sender, Features features, Report report, Random random)
+internal sealed class BulkClient(string name, string address, RequestSender sender, Report report, Random random)
 {
     /// <summary>More than one command holds, so that a fault can interrupt a change halfway.</summary>
     private const int LargeBatchJobs = 5_000;
     private const int SmallBatchJobs = 5;
-
-    /// <summary>Nodes up to 0.9 ignore the keys of changes, so an abandoned attempt could undo the next change.</summary>
-    private static readonly TimeSpan UpgradeTimeout = TimeSpan.FromSeconds(60);
 
     /// <summary>A node waits ten seconds for a leader before it refuses. A client that gives up sooner never sees that.</summary>
     private static readonly TimeSpan RefusalTimeout = TimeSpan.FromSeconds(25);
@@ -148,9 +143,7 @@ internal sealed class BulkClient(
 
     private BulkChange NewChange(ChangeKind kind, string[]? ids) => new(kind, ids, random.Next(1, 10));
 
-    /// <summary>Older nodes find a single job by searching for its ID.</summary>
-    private string[] ChooseIds() =>
-        [.. random.GetItems(_model.Unfinished, features.Has(Feature.NamedClients) ? 2 : 1).Distinct()];
+    private string[] ChooseIds() => [.. random.GetItems(_model.Unfinished, 2).Distinct()];
 
     private async Task EnqueueAsync(int count)
     {
@@ -170,13 +163,10 @@ internal sealed class BulkClient(
     {
         (string label, HttpMethod method, string path) = ToRequest(change);
         string key = $"{name}.{_sequence++}";
-
-        // Nodes up to 0.13 claim that an interrupted change had no effect.
-        bool isUpgrading = features.IsUpgrading;
-        bool mayHaveApplied = isUpgrading;
+        bool mayHaveApplied = false;
         await sender.RetryAsync($"{label} {key}", async (node, timeout) =>
         {
-            timeout = isUpgrading ? UpgradeTimeout : random.Next(4) == 0 ? timeout : RefusalTimeout;
+            timeout = random.Next(4) == 0 ? timeout : RefusalTimeout;
             (Effect effect, string text, Attempt attempt) = await sender.RequestAsync(
                 $"{label} {key}", method, path, node, timeout, key);
             mayHaveApplied |= effect == Effect.Unknown;
@@ -214,7 +204,7 @@ internal sealed class BulkClient(
 
         (string by, string filter) = (change.Ids, _scope) switch
         {
-            ({ } ids, _) => ("id", $"{(features.Has(Feature.NamedClients) ? "id" : "search")}={string.Join(',', ids)}"),
+            ({ } ids, _) => ("id", $"id={string.Join(',', ids)}"),
             (_, BulkScope.Batch) => ("batch", $"batch={Batch}"),
             (_, BulkScope.Client) => ("client", $"client={address}"),
             _ => ("client-and-batch", $"client={address}&batch={Batch}"),

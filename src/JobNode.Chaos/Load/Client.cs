@@ -17,7 +17,6 @@ internal sealed class Client
     private readonly Random _random;
     private readonly RequestSender _sender;
     private readonly List<string> _sampledIds = [];
-    private readonly Features _features;
     private int _sequence;
 
     /// <param name="name">The prefix of all its idempotency keys.</param>
@@ -26,7 +25,6 @@ internal sealed class Client
     /// <param name="history">Records its requests.</param>
     /// <param name="report">Receives the anomalies in responses.</param>
     /// <param name="seed">Seeds its choice of requests.</param>
-    /// <param name="features">What the nodes support.</param>
     /// <param name="proxy">The proxy between it and the nodes, or null.</param>
     public Client(
         string name,
@@ -35,10 +33,9 @@ internal sealed class Client
         History history,
         Report report,
         int seed,
-        Features features,
         DelayingProxy? proxy = null)
     {
-        (_name, _history, _report, _random, _features) = (name, history, report, new Random(seed), features);
+        (_name, _history, _report, _random) = (name, history, report, new Random(seed));
         _sender = new RequestSender(http, nodes, history, report, _random, proxy);
         Consumer = new Consumer(name, _sender, history, report, _random);
     }
@@ -51,7 +48,7 @@ internal sealed class Client
         < 40 => EnqueueAsync(NewJob(), isKeyed: true),
         < 50 => EnqueueAsync(NewJob(), isKeyed: false),
         < 55 => SendBatchAsync(),
-        < 75 => Consumer.StepAsync(_features.Has(Feature.LeasesAndProofs)),
+        < 75 => Consumer.StepAsync(),
         < 90 when _sampledIds.Count > 0 => ReadAsync(_sampledIds[_random.Next(_sampledIds.Count)]),
         < 93 => ListAsync(),
         _ => SendAndCancelAsync(),
@@ -69,7 +66,7 @@ internal sealed class Client
             return;
         }
 
-        if (_features.Has(Feature.BulkChanges) && _random.Next(3) == 0)
+        if (_random.Next(3) == 0)
         {
             await ChangeStateAsync("pause", id);
             await Task.Delay(_random.Next(3_000));
@@ -95,8 +92,7 @@ internal sealed class Client
     /// </summary>
     public async Task PauseAndResumeAsync(Task allDelivered)
     {
-        if (!_features.Has(Feature.BulkChanges)
-            || await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
+        if (await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
         {
             return;
         }
@@ -162,10 +158,10 @@ internal sealed class Client
         new("the long chain", 0, (ulong)_random.Next(minIterations, maxIterations))
         {
             IsSha256 = ChooseSha256(),
-            HasProof = _features.Has(Feature.LeasesAndProofs) && _random.Next(2) == 0,
+            HasProof = _random.Next(2) == 0,
         };
 
-    private bool ChooseSha256() => _features.Has(Feature.Sha256) && _random.Next(2) == 0;
+    private bool ChooseSha256() => _random.Next(2) == 0;
 
     private async Task<string?> EnqueueAsync(SentJob job, bool isKeyed)
     {
@@ -213,7 +209,7 @@ internal sealed class Client
     {
         (SentJob Job, string Key)[] jobs =
             [.. Enumerable.Range(0, _random.Next(2, 20)).Select(_ => (NewJob(), $"{_name}.{_sequence++}"))];
-        bool useDigests = _features.Has(Feature.Files) && _random.Next(2) == 0;
+        bool useDigests = _random.Next(2) == 0;
         string lines = string.Concat(jobs.Select(line =>
             (useDigests ? $"{{\"digest\":\"{Oracle.Digest(line.Job)}\","
                 : $"{{\"data\":\"{Convert.ToBase64String(Oracle.Body(line.Job))}\",")

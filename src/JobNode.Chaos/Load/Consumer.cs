@@ -14,7 +14,7 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
     private int _sequence;
 
-    public Task StepAsync(bool useLeases) => useLeases && random.Next(2) == 0 ? LeaseAsync() : PullWithoutLeaseAsync();
+    public Task StepAsync() => random.Next(2) == 0 ? LeaseAsync() : PullWithoutLeaseAsync();
 
     public Task PullNowAsync() => PullAsync(NewPull() with { Wait = 0 });
 

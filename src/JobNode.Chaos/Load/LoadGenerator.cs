@@ -49,7 +49,7 @@ internal sealed class LoadGenerator
     public void Start()
     {
         Elections.Start();
-        _bulkClients = _cluster.Features.Has(Feature.BulkChanges) ? [NewBulkClient(), NewBulkClient(LargeBatchInterval)] : [];
+        _bulkClients = [NewBulkClient(), NewBulkClient(LargeBatchInterval)];
         var random = new Random(_seed);
         var sender = new RequestSender(Http, Nodes, _history, _report, random) { MayBeOutdated = true };
         var folders = new FolderClient($"{_seed}.folders", sender, _history, _report, random);
@@ -58,7 +58,7 @@ internal sealed class LoadGenerator
             .. Enumerable.Range(0, ClientCount).Select(_ => RunAsync(NewClient().StepAsync, MaxThinkTimeMs)),
             .. Enumerable.Range(0, LongJobClients).Select(_ => RunAsync(NewClient().RunLongJobAsync, MaxThinkTimeMs)),
             .. _bulkClients.Select(client => RunAsync(client.StepAsync, MaxThinkTimeMs)),
-            RunAsync(() => _cluster.Features.Has(Feature.Files) ? folders.SendFolderAsync() : Task.CompletedTask, FolderPauseMs),
+            RunAsync(folders.SendFolderAsync, FolderPauseMs),
             RunAsync(Poller.PollAsync, MaxThinkTimeMs / 4),
         ];
         Resume();
@@ -77,7 +77,6 @@ internal sealed class LoadGenerator
             _history,
             _report,
             HashCode.Combine(_seed, number),
-            _cluster.Features,
             proxy);
     }
 
@@ -87,7 +86,7 @@ internal sealed class LoadGenerator
         string address = _cluster.Network.AddClientAddress();
         var random = new Random(HashCode.Combine(_seed, Interlocked.Increment(ref _clients)));
         var sender = new RequestSender(RequestSender.CreateHttp(address), Nodes, _history, _report, random, Proxy);
-        return new BulkClient($"{_seed}.{address}", address, sender, _cluster.Features, _report, random)
+        return new BulkClient($"{_seed}.{address}", address, sender, _report, random)
         {
             LargeBatchInterval = largeBatchInterval,
         };

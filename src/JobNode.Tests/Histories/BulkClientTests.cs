@@ -22,7 +22,7 @@ public sealed class BulkClientTests(OneNode node) : IClassFixture<OneNode>
         {
             using var http = new HttpClient(new Liar(lie) { InnerHandler = new SocketsHttpHandler() });
             var sender = new RequestSender(http, [node.Http.BaseAddress!], new History(report), report, new Random(1));
-            var client = new BulkClient(lie, "127.0.0.1", sender, new Features(), report, new Random(1));
+            var client = new BulkClient(lie, "127.0.0.1", sender, report, new Random(1));
             for (int step = 0; step < Steps; step++)
             {
                 await client.StepAsync();

@@ -51,7 +51,7 @@ public sealed class ClientHistoryTests
         Uri[] nodes = [.. Enumerable.Range(0, cluster.Count).Select(node => cluster.Api(node, "/"))];
         Client[] clients = [.. Enumerable.Range(0, Clients).Select(
             number => new Client(
-                $"{seed}.{number}", http, nodes, history, report, HashCode.Combine(seed, number), new Features()))];
+                $"{seed}.{number}", http, nodes, history, report, HashCode.Combine(seed, number)))];
         var poller = new Poller($"{seed}.poller", http, nodes, history, report, seed);
         await using var elections = new ElectionMonitor(http, nodes, () => history.Now);
         elections.Start();
