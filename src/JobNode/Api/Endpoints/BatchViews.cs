@@ -100,12 +100,12 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             paused,
             parts.Select(part => part.View.Client).LastOrDefault(client => client is not null),
             parts.Max(part => part.View.Pending == 0 ? null : eta.OfBatch(part.Key, part.Client)),
-            senders.Exists(sender => sender.Stopped) ? "incomplete"
-                : pending > paused ? "running"
-                : pending > 0 ? "paused"
-                : senders.Count > 0 ? "sending"
-                : lastCancelledMs > 0 && lastCancelledMs >= parts.Max(part => part.LastCompletedMs) ? "cancelled"
-                : "done",
+            senders.Exists(sender => sender.Stopped) ? BatchStates.Incomplete
+                : pending > paused ? BatchStates.Running
+                : pending > 0 ? BatchStates.Paused
+                : senders.Count > 0 ? BatchStates.Sending
+                : lastCancelledMs > 0 && lastCancelledMs >= parts.Max(part => part.LastCompletedMs) ? BatchStates.Cancelled
+                : BatchStates.Done,
             [.. parts.SelectMany(part => part.View.Owners!).Distinct().Order(StringComparer.Ordinal)],
             parts.Sum(part => part.View.Expired),
             parts.Max(part => part.LastEnqueuedMs) is { } enqueuedMs ? Query.ToIso(enqueuedMs) : null,

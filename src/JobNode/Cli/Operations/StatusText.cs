@@ -242,9 +242,9 @@ internal static class StatusText
             table.AddRow(
                 Style.Plain,
                 isSummary ? ShortIds.Of(job.Id) : job.Id,
-                job.State == "running"
+                job.State == JobStates.Running
                     ? $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}"
-                    : isSummary && job.Paused ? "paused" : job.State,
+                    : isSummary && job.Paused ? JobStates.Paused : job.State,
                 HumanFormat.Compact(job.Iterations),
                 job.EtaSeconds is not { } seconds ? ""
                     : isSummary ? HumanFormat.Estimate(seconds) : HumanFormat.Duration(seconds),

@@ -94,7 +94,7 @@ internal static class StatusVerbs
         string page = await client.SendAsync(HttpMethod.Get, $"/jobs?state=pending&limit={limit}", cancellation);
         return new Frame(
             status,
-            [.. ApiClient.Deserialize(page, ApiJson.Default.JobPage).Jobs.OrderBy(job => job.State != "running")],
+            [.. ApiClient.Deserialize(page, ApiJson.Default.JobPage).Jobs.OrderBy(job => job.State != JobStates.Running)],
             $"{{\"status\":{json},\"jobs\":{page}}}");
     }
 

@@ -39,7 +39,7 @@ internal static class BatchesVerb
             table.AddRow(
                 Style.Plain,
                 batch.Name,
-                batch.State == "done" && !isForScript ? "completed" : batch.State!,
+                batch.State == BatchStates.Done && !isForScript ? "completed" : batch.State!,
                 HumanFormat.Percent(batch.Progress),
                 $"{Batches.DoneOf(batch)}/{batch.Total}",
                 Terminal.ShortEstimate(batch.EtaSeconds),
@@ -70,7 +70,7 @@ internal static class BatchesVerb
 
         List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
         Terminal.Open(parsed.Out).Write(BuildTable(batches, isForScript: !Terminal.IsTerminal(parsed.Out)));
-        parsed.WriteNotices([.. batches.Where(batch => batch.State == "incomplete").Select(batch =>
+        parsed.WriteNotices([.. batches.Where(batch => batch.State == BatchStates.Incomplete).Select(batch =>
             $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name, selection))}")]);
         if (selection.PrefersOwnJobs
             && HasMore(await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation), batches))

@@ -118,13 +118,13 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             parsed.PrintLine(JsonSerializer.Serialize(batch, ApiJson.Default.BatchView));
         }
 
-        if (batch.State == "incomplete")
+        if (batch.State == BatchStates.Incomplete)
         {
             throw new CliException($"the batch is incomplete. {Describe(batch)}");
         }
 
         // Cancellations from before the wait may belong to an earlier batch of the same name.
-        if (batch.State == "cancelled" || batch.Cancelled > cancelledBefore)
+        if (batch.State == BatchStates.Cancelled || batch.Cancelled > cancelledBefore)
         {
             throw new CliException($"jobs of the batch were cancelled. {Batches.Describe(batch)}.");
         }
@@ -133,7 +133,8 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             + (batch.Completed == 0 ? "" : $" To get the results, run: jobnode results{selection.AsFlags}"));
         return 0;
 
-        static bool IsInProgress(BatchView batch) => batch is { State: "sending" } or { Pending: > 0, State: not "incomplete" };
+        static bool IsInProgress(BatchView batch) =>
+            batch is { State: BatchStates.Sending } or { Pending: > 0, State: not BatchStates.Incomplete };
 
         string Describe(BatchView batch) =>
             string.Join(' ', [$"{Batches.Describe(batch)}.", .. Batches.DescribeSenders(batch.Senders, batch.Name, selection)]);
