@@ -127,10 +127,10 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
         int number, Member self, Dictionary<ByteString, Job> assigned, string leader, Nodes.NodesClient client)
     {
         using var session = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
-        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call =
+        using AsyncDuplexStreamingCall<FromRunner, FromLeader> call =
             client.Work(cancellationToken: session.Token);
         using var writeLock = new SemaphoreSlim(1);
-        await SendAsync(new FromWorker { Node = self, Assigned = { assigned.Values } });
+        await SendAsync(new FromRunner { Node = self, Assigned = { assigned.Values } });
         Task reporting = ReportAsync();
         try
         {
@@ -142,7 +142,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
                     assigned.Remove(id);
                 }
 
-                var finished = new FromWorker();
+                var finished = new FromRunner();
                 foreach (Job job in message.Assigned)
                 {
                     if (job.Iterations <= SchedulingPolicy.MaxShortIterations)
@@ -173,11 +173,11 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
             while (true)
             {
                 await Task.Delay(ReportInterval, session.Token);
-                await SendAsync(new FromWorker { Node = self });
+                await SendAsync(new FromRunner { Node = self });
             }
         }
 
-        async Task SendAsync(FromWorker message)
+        async Task SendAsync(FromRunner message)
         {
             await writeLock.WaitAsync(session.Token);
             try

@@ -55,7 +55,7 @@ internal sealed class Client
     };
 
     /// <summary>
-    /// Runs a job that takes seconds, so that its worker may fail midway. Some are paused and resumed, and some have a proof.
+    /// Runs a job that takes seconds, so that its node may fail midway. Some are paused and resumed, and some have a proof.
     /// </summary>
     public async Task RunLongJobAsync()
     {

@@ -11,7 +11,7 @@ namespace JobNode.Tests.Documents;
 public sealed partial class ClockTests
 {
     /// <summary>These files measure or share real CPU time, or wait for the operating system.</summary>
-    private static readonly string[] Exempt = ["Platform/", "Hashing/", "Worker/HashPool.cs", "Cli/Chains/LocalHasher.cs"];
+    private static readonly string[] Exempt = ["Platform/", "Hashing/", "Runner/HashPool.cs", "Cli/Chains/LocalHasher.cs"];
 
     [Fact]
     public void The_product_takes_its_delays_and_timeouts_from_a_TimeProvider()

@@ -9,7 +9,7 @@ public sealed partial class FolderTests
     private static readonly string[] Folders =
     [
         "Protocol", "Jobs", "Platform", "Hashing", "Settings", "Runtime", "Storage", "Security", "Transport", "Raft",
-        "Forwarding", "Membership", "Health", "Scheduler", "Worker", "Api", "Cli", "Hosting",
+        "Forwarding", "Membership", "Health", "Scheduler", "Runner", "Api", "Cli", "Hosting",
     ];
 
     private static readonly string Root = Repository.PathOf("src/JobNode");

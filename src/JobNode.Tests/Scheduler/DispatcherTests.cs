@@ -26,7 +26,7 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void A_worker_with_wrong_results_is_detected_and_no_other_is_blamed()
+    public void A_runner_with_wrong_results_is_detected_and_no_other_is_blamed()
     {
         int found = 0;
         for (int seed = 0; seed < 100; seed++)
@@ -59,29 +59,29 @@ public sealed class DispatcherTests
     [Fact]
     public void A_paused_job_is_checkpointed_frees_its_lane_and_resumes_from_the_checkpoint()
     {
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Enqueue(2, Long);
         Assign();
-        worker.TakeOutbox();
+        runner.TakeOutbox();
         Change(ChangeKind.Pause, first: 1, count: 1);
-        ConfirmRevoked(worker, done: 5_000);
+        ConfirmRevoked(runner, done: 5_000);
         Assign();
-        Assert.Equal(RandomCommands.Number(2), Assert.Single(worker.Jobs).Id.ToBytes());
+        Assert.Equal(RandomCommands.Number(2), Assert.Single(runner.Jobs).Id.ToBytes());
         Job saved = Assert.Single(_decisions.Commands).Checkpoint;
         Assert.Equal((RandomCommands.Number(1), 5_000UL), (saved.Id, saved.Done));
 
-        worker.TakeOutbox();
+        runner.TakeOutbox();
         Change(ChangeKind.Pause, first: 2, count: 1);
-        ConfirmRevoked(worker, done: 6_000);
+        ConfirmRevoked(runner, done: 6_000);
         Change(ChangeKind.Resume, first: 1, count: 1);
         Assign();
-        Assert.Equal(5_000UL, Assert.Single(worker.Jobs).Done);
+        Assert.Equal(5_000UL, Assert.Single(runner.Jobs).Done);
     }
 
     [Fact]
     public void Paused_jobs_do_not_block_the_queue_and_keep_their_position_when_resumed()
     {
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Enqueue(20_000, Long);
         for (int first = 1; first <= 20_000; first += 4_000)
         {
@@ -90,19 +90,19 @@ public sealed class DispatcherTests
 
         Enqueue(1, Long);
         Assign();
-        Assert.Equal(RandomCommands.Number(20_001), Assert.Single(worker.Jobs).Id.ToBytes());
+        Assert.Equal(RandomCommands.Number(20_001), Assert.Single(runner.Jobs).Id.ToBytes());
         Assert.InRange(_machine.Tables.Queues.Pending[Limits.MaxPriority]!.ScanSteps, 0, 1_000);
 
         Change(ChangeKind.Cancel, first: 20_001, count: 1);
         Change(ChangeKind.Resume, first: 9, count: 2);
         Assign();
-        Assert.Equal(RandomCommands.Number(9), Assert.Single(worker.Jobs).Id.ToBytes());
+        Assert.Equal(RandomCommands.Number(9), Assert.Single(runner.Jobs).Id.ToBytes());
     }
 
     [Fact]
     public void A_queued_job_runs_next_once_its_priority_is_raised()
     {
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
         Enqueue(5, Long);
@@ -110,36 +110,36 @@ public sealed class DispatcherTests
         Change(ChangeKind.Priority, first: 5, count: 1, priority: 3);
         Change(ChangeKind.Cancel, first: 1, count: 1);
         Assign();
-        Assert.Equal(RandomCommands.Number(5), Assert.Single(worker.Jobs).Id.ToBytes());
+        Assert.Equal(RandomCommands.Number(5), Assert.Single(runner.Jobs).Id.ToBytes());
     }
 
     [Fact]
     public void Jobs_spread_over_all_threads_before_they_share_lanes_and_their_number_is_limited()
     {
-        WorkerState[] workers = [Join("a", threads: 2, lanes: 16), Join("b", threads: 2, lanes: 16)];
+        RunnerState[] runners = [Join("a", threads: 2, lanes: 16), Join("b", threads: 2, lanes: 16)];
         Enqueue(4, Long);
         Assign();
-        Assert.Equal([2, 2], workers.Select(worker => worker.Jobs.Count));
+        Assert.Equal([2, 2], runners.Select(runner => runner.Jobs.Count));
         Enqueue(28, Long);
         Assign();
-        Assert.Equal([16, 16], workers.Select(worker => worker.Jobs.Count));
+        Assert.Equal([16, 16], runners.Select(runner => runner.Jobs.Count));
         Enqueue(100, Long);
         Assign();
-        Assert.Equal([16, 16], workers.Select(worker => worker.Jobs.Count));
+        Assert.Equal([16, 16], runners.Select(runner => runner.Jobs.Count));
 
         // Short jobs have separate capacity.
         Enqueue(1, 1_000);
         Assign();
-        Assert.Equal(1, workers.Sum(worker => worker.Jobs.Count(job => job.IsShort)));
+        Assert.Equal(1, runners.Sum(runner => runner.Jobs.Count(job => job.IsShort)));
     }
 
     [Fact]
     public void A_node_that_joins_gets_the_waiting_jobs_at_once_and_then_its_share_of_the_running_ones()
     {
-        WorkerState first = Join("a", threads: 1, lanes: 16, isOneCore: true);
+        RunnerState first = Join("a", threads: 1, lanes: 16, isOneCore: true);
         Enqueue(24, Long);
         Assign();
-        WorkerState second = Join("b", threads: 1, lanes: 16, isOneCore: true);
+        RunnerState second = Join("b", threads: 1, lanes: 16, isOneCore: true);
         Assign();
         Assert.Equal((16, 8), (first.Jobs.Count, second.Jobs.Count));
 
@@ -156,12 +156,12 @@ public sealed class DispatcherTests
     [Fact]
     public void A_straggler_loses_its_jobs_even_without_confirming_and_gets_new_ones_once_it_recovers()
     {
-        WorkerState starved = Join("a", threads: 2, lanes: 2);
+        RunnerState starved = Join("a", threads: 2, lanes: 2);
         Enqueue(1, Long);
         Enqueue(1, 1_000);
         Assign();
         starved.TakeOutbox();
-        WorkerState other = Join("b", threads: 2, lanes: 2);
+        RunnerState other = Join("b", threads: 2, lanes: 2);
         Member healthy = starved.Member;
         starved.Member = new Member(healthy) { IsStarved = true, ChainRate = 2_000, FullRate = 4_000 };
         for (int tick = 0; tick <= SchedulingPolicy.RevokeTimeoutTicks + 2; tick++)
@@ -183,7 +183,7 @@ public sealed class DispatcherTests
     [Fact]
     public void Jobs_that_have_a_thread_each_are_not_migrated()
     {
-        WorkerState first = Join("a", threads: 4, lanes: 16);
+        RunnerState first = Join("a", threads: 4, lanes: 16);
         Enqueue(4, Long);
         Assign();
         first.TakeOutbox();
@@ -195,21 +195,21 @@ public sealed class DispatcherTests
     [Fact]
     public void A_lone_short_job_stays_at_the_leader_and_several_spread_over_all_nodes()
     {
-        WorkerState[] workers = [Join("a", 2, 16), Join("b", 2, 16, isLocal: true), Join("c", 2, 16)];
+        RunnerState[] runners = [Join("a", 2, 16), Join("b", 2, 16, isLocal: true), Join("c", 2, 16)];
         Enqueue(1, 1_000);
         Assign();
-        Assert.Equal([0, 1, 0], workers.Select(worker => worker.Jobs.Count));
+        Assert.Equal([0, 1, 0], runners.Select(runner => runner.Jobs.Count));
         Enqueue(5, 1_000);
         Assign();
-        Assert.Equal([2, 2, 2], workers.Select(worker => worker.Jobs.Count));
+        Assert.Equal([2, 2, 2], runners.Select(runner => runner.Jobs.Count));
     }
 
     [Fact]
     public void Running_jobs_are_listed_with_their_nodes()
     {
         Enqueue(9, Long);
-        WorkerState worker = Join("a", threads: 1, lanes: 4);
-        worker.Member.ApiAddress = "10.0.0.1:5000";
+        RunnerState runner = Join("a", threads: 1, lanes: 4);
+        runner.Member.ApiAddress = "10.0.0.1:5000";
         Assign();
         JobId[] running = _dispatcher.ListRunning();
         Assert.Equal([1, 2, 3, 4], running.Select(id => (int)id.Value));
@@ -223,9 +223,9 @@ public sealed class DispatcherTests
         Enqueue(1, 1_000);
         Enqueue(1, Long, priority: 9);
         Enqueue(1, 1_000, priority: 9);
-        WorkerState worker = Join("a", threads: 1, lanes: 4);
+        RunnerState runner = Join("a", threads: 1, lanes: 4);
         Assign();
-        Assert.Equal([4, 3, 2, 1], worker.TakeOutbox()!.Assigned.Select(job => Number(job.Id)));
+        Assert.Equal([4, 3, 2, 1], runner.TakeOutbox()!.Assigned.Select(job => Number(job.Id)));
     }
 
     [Theory]
@@ -234,34 +234,34 @@ public sealed class DispatcherTests
     public void Clients_get_fair_shares_regardless_of_job_count_and_priority(ulong iterations, int share)
     {
         Enqueue(20_000, iterations, priority: 9, client: 1);
-        WorkerState worker = Join("a", threads: 1, lanes: 4);
+        RunnerState runner = Join("a", threads: 1, lanes: 4);
         Assign();
         Enqueue(10, iterations, client: 2);
 
         // Finish one job at a time, so that the next one is assigned.
         for (int turn = 0; turn < 8; turn++)
         {
-            DispatchedJob job = worker.Jobs.MinBy(job => job.Id)!;
-            _dispatcher.Finish(worker, [new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(0) }]);
+            DispatchedJob job = runner.Jobs.MinBy(job => job.Id)!;
+            _dispatcher.Finish(runner, [new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(0) }]);
             Assign();
         }
 
-        Assert.Equal(share, worker.Jobs.Count(job => Number(job.Id.ToBytes()) > 20_000));
+        Assert.Equal(share, runner.Jobs.Count(job => Number(job.Id.ToBytes()) > 20_000));
     }
 
     [Fact]
     public void A_client_with_one_long_job_gets_a_lane_although_another_has_a_thousand()
     {
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Enqueue(1_000, Long, priority: 9, client: 1);
         Assign();
         Enqueue(1, Long, client: 2);
         Assign();
-        Assert.DoesNotContain(worker.Jobs, job => job.Priority == 0);
+        Assert.DoesNotContain(runner.Jobs, job => job.Priority == 0);
 
-        Advance(worker, 1, SchedulingPolicy.SliceIterations + 1);
+        Advance(runner, 1, SchedulingPolicy.SliceIterations + 1);
         Rebalance();
-        Assert.Contains(worker.Jobs, job => job.Priority == 0);
+        Assert.Contains(runner.Jobs, job => job.Priority == 0);
     }
 
     [Fact]
@@ -269,9 +269,9 @@ public sealed class DispatcherTests
     {
         Enqueue(100, 1_000, priority: 9, client: 1);
         Enqueue(1, 1_000, priority: 1, client: 2, isGlobalPriority: true);
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Assign();
-        Assert.Equal(101, Number(worker.TakeOutbox()!.Assigned[0].Id));
+        Assert.Equal(101, Number(runner.TakeOutbox()!.Assigned[0].Id));
     }
 
     [Fact]
@@ -279,41 +279,41 @@ public sealed class DispatcherTests
     {
         Enqueue(SchedulingPolicy.ReadyLowWatermark + (3 * SchedulingPolicy.JobsPerRead), Long);
         Enqueue(1, 1_000);
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Assign();
-        Assert.Single(worker.Jobs, job => job.IsShort);
+        Assert.Single(runner.Jobs, job => job.IsShort);
     }
 
     [Fact]
     public void A_job_is_preempted_by_a_smaller_one_after_its_time_slice_and_resumes_without_losing_progress()
     {
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
         Enqueue(1, Long / 2);
         Assign();
-        worker.TakeOutbox();
+        runner.TakeOutbox();
         Rebalance();
-        Assert.Null(worker.TakeOutbox());
+        Assert.Null(runner.TakeOutbox());
 
-        Advance(worker, 1, SchedulingPolicy.SliceIterations + 1);
+        Advance(runner, 1, SchedulingPolicy.SliceIterations + 1);
         Rebalance();
-        FromLeader message = worker.TakeOutbox()!;
+        FromLeader message = runner.TakeOutbox()!;
         Assert.Equal((1, 2), (Number(Assert.Single(message.Dropped)), Number(Assert.Single(message.Assigned).Id)));
 
-        // The job is not reassigned until this worker has reported its final progress.
-        WorkerState other = Join("b", threads: 1, lanes: 1);
+        // The job is not reassigned until this runner has reported its final progress.
+        RunnerState other = Join("b", threads: 1, lanes: 1);
         Assign();
         Assert.Null(other.TakeOutbox());
-        ConfirmRevoked(worker, 5_000_000);
+        ConfirmRevoked(runner, 5_000_000);
         Assign();
         Assert.Equal(5_000_000UL, Assert.Single(other.TakeOutbox()!.Assigned).Done);
     }
 
     [Fact]
-    public void A_draining_worker_gets_no_new_jobs_and_its_jobs_resume_elsewhere_from_its_last_report()
+    public void A_draining_runner_gets_no_new_jobs_and_its_jobs_resume_elsewhere_from_its_last_report()
     {
-        WorkerState leaving = Join("a", threads: 1, lanes: 1);
+        RunnerState leaving = Join("a", threads: 1, lanes: 1);
         Enqueue(3, Long);
         Assign();
         Advance(leaving, 1, 2_000_000);
@@ -324,7 +324,7 @@ public sealed class DispatcherTests
         Assert.Equal(2_000_000UL, Assert.Single(Dispatcher.TakeCheckpoints(leaving, 0)).Checkpoint.Done);
 
         _dispatcher.Leave(leaving);
-        WorkerState other = Join("b", threads: 3, lanes: 3);
+        RunnerState other = Join("b", threads: 3, lanes: 3);
         Assign();
         Assert.Equal(
             [2_000_000UL, 1UL, 1UL],
@@ -334,15 +334,15 @@ public sealed class DispatcherTests
     [Fact]
     public void A_job_with_a_proof_has_more_checkpoints()
     {
-        WorkerState worker = Join("a", threads: 2, lanes: 2);
+        RunnerState runner = Join("a", threads: 2, lanes: 2);
         Enqueue(1, Long);
         Enqueue(1, Long, hasProof: true);
         Assign();
         var saved = new List<ulong>();
         for (ulong done = 2_000_000; done < Long; done += 2_000_000)
         {
-            Advance(worker, 1, done);
-            Advance(worker, 2, done);
+            Advance(runner, 1, done);
+            Advance(runner, 2, done);
             Rebalance();
             saved.AddRange(_decisions.Commands.ConvertAll(command => (ulong)Number(command.Checkpoint.Id)));
         }
@@ -352,12 +352,12 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void A_job_reassigned_before_it_was_sent_is_sent_only_to_its_new_worker()
+    public void A_job_reassigned_before_it_was_sent_is_sent_only_to_its_new_runner()
     {
-        WorkerState busy = Join("a", threads: 1, lanes: 4, isOneCore: true);
+        RunnerState busy = Join("a", threads: 1, lanes: 4, isOneCore: true);
         Enqueue(2, Long);
         Assign();
-        WorkerState idle = Join("b", threads: 1, lanes: 4);
+        RunnerState idle = Join("b", threads: 1, lanes: 4);
         Rebalance();
         Assign();
         Assert.Single(idle.TakeOutbox()!.Assigned);
@@ -366,9 +366,9 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void Results_of_a_worker_in_quarantine_are_ignored_and_it_gets_no_work()
+    public void Results_of_a_runner_in_quarantine_are_ignored_and_it_gets_no_work()
     {
-        WorkerState faulty = Join("a", threads: 1, lanes: 1);
+        RunnerState faulty = Join("a", threads: 1, lanes: 1);
         faulty.IsQuarantined = true;
         Enqueue(1, Long);
         _dispatcher.Finish(faulty, [new Job { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(0) }]);
@@ -379,14 +379,14 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void A_chain_touched_by_a_faulty_worker_restarts_and_late_reports_of_it_are_ignored()
+    public void A_chain_touched_by_a_faulty_runner_restarts_and_late_reports_of_it_are_ignored()
     {
-        WorkerState faulty = Join("a", threads: 1, lanes: 1);
+        RunnerState faulty = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
         Advance(faulty, 1, 2_000_000);
         _dispatcher.Leave(faulty);
-        WorkerState good = Join("b", threads: 1, lanes: 1);
+        RunnerState good = Join("b", threads: 1, lanes: 1);
         Assign();
         good.TakeOutbox();
 
@@ -401,14 +401,14 @@ public sealed class DispatcherTests
     [Fact]
     public void A_checkpoint_is_due_after_ten_seconds_of_work_in_a_lane()
     {
-        WorkerState worker = Join("a", threads: 1, lanes: 1);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
-        Advance(worker, 1, 9_000_000);
+        Advance(runner, 1, 9_000_000);
         Rebalance();
         Assert.Empty(_decisions.Commands);
         Assert.Equal(8_999_999, Assert.Single(_dispatcher.SinceCheckpoints()).Iterations);
-        Advance(worker, 1, 10_000_002);
+        Advance(runner, 1, 10_000_002);
         Rebalance();
         Assert.Equal(10_000_002UL, Assert.Single(_decisions.Commands).Checkpoint.Done);
         Rebalance();
@@ -418,9 +418,9 @@ public sealed class DispatcherTests
 
     private static int Number(Google.Protobuf.ByteString id) => (int)JobId.From(id).Value;
 
-    private WorkerState Join(string node, uint threads, uint lanes, bool isLocal = false, bool isOneCore = false)
+    private RunnerState Join(string node, uint threads, uint lanes, bool isLocal = false, bool isOneCore = false)
     {
-        var worker = new WorkerState(new Member
+        var runner = new RunnerState(new Member
         {
             Id = node,
             Threads = threads,
@@ -431,8 +431,8 @@ public sealed class DispatcherTests
         {
             IsLocal = isLocal,
         };
-        _dispatcher.Join(worker, [], _ => null);
-        return worker;
+        _dispatcher.Join(runner, [], _ => null);
+        return runner;
     }
 
     private void Enqueue(
@@ -476,15 +476,15 @@ public sealed class DispatcherTests
 
     private void Rebalance() => _decisions = _dispatcher.Decide(rebalance: true);
 
-    private void Advance(WorkerState worker, int id, ulong done) => _dispatcher.Advance(
-        worker,
+    private void Advance(RunnerState runner, int id, ulong done) => _dispatcher.Advance(
+        runner,
         [new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
         isFinal: false);
 
-    /// <summary>Reports the final progress of all jobs that were revoked from the worker.</summary>
-    private void ConfirmRevoked(WorkerState worker, ulong done) => _dispatcher.Advance(
-        worker,
-        [.. worker.Revoked.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
+    /// <summary>Reports the final progress of all jobs that were revoked from the runner.</summary>
+    private void ConfirmRevoked(RunnerState runner, ulong done) => _dispatcher.Advance(
+        runner,
+        [.. runner.Revoked.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
         isFinal: true);
 
     private static WorkModel Run(int seed, double verifyShare, int wrongEvery)

@@ -39,7 +39,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
     /// <returns>For each ETA, the actual time that was left, in seconds, and the relative error.</returns>
     public IReadOnlyList<(Subject Subject, double Ahead, double Error)> Run()
     {
-        Member[] nodes = [.. cluster.Dispatcher.Workers.Select(worker => worker.Member)];
+        Member[] nodes = [.. cluster.Dispatcher.Runners.Select(runner => runner.Member)];
         double work = nodes.Sum(node => node.FullRate) * hours * 3_600;
         double lane = nodes.Average(node => node.FullRate / node.Lanes);
         int lanes = nodes.Sum(node => (int)node.Lanes);

@@ -151,7 +151,7 @@ public sealed class EtaTests
     }
 
     [Fact]
-    public void Without_workers_there_are_no_ETAs()
+    public void Without_runners_there_are_no_ETAs()
     {
         Enqueue(1, client: 1, Minute);
         EtaSnapshot snapshot = _cluster.ComputeEtas();

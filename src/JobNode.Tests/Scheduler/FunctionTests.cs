@@ -15,9 +15,9 @@ public sealed class FunctionTests
     private int _lastId;
 
     [Fact]
-    public void A_worker_gets_a_full_set_of_lanes_for_each_function_that_it_knows()
+    public void A_runner_gets_a_full_set_of_lanes_for_each_function_that_it_knows()
     {
-        (WorkerState old, WorkerState current) = (Join(knowsOthers: false), Join());
+        (RunnerState old, RunnerState current) = (Join(knowsOthers: false), Join());
         Enqueue(20, client: 1, HashKind.Sha512, 1e9);
         Enqueue(20, client: 1, HashKind.Sha256, 1e9);
         Dispatch();
@@ -25,14 +25,14 @@ public sealed class FunctionTests
         Assert.Equal((4, 8), Count(current));
         Assert.Empty(old.TakeOutbox()!.FunctionShares);
 
-        static (int, int) Count(WorkerState worker) =>
-            (worker.LanesOf(HashFunction.Sha512).LongJobs.Count, worker.LanesOf(HashFunction.Sha256).LongJobs.Count);
+        static (int, int) Count(RunnerState runner) =>
+            (runner.LanesOf(HashFunction.Sha512).LongJobs.Count, runner.LanesOf(HashFunction.Sha256).LongJobs.Count);
     }
 
     [Fact]
-    public void A_worker_that_lacks_the_function_does_not_spot_check_it()
+    public void A_runner_that_lacks_the_function_does_not_spot_check_it()
     {
-        (WorkerState old, WorkerState current) = (Join(knowsOthers: false), Join());
+        (RunnerState old, RunnerState current) = (Join(knowsOthers: false), Join());
         Enqueue(1, client: 1, HashKind.Sha256, 1e3);
         Dispatch();
         _dispatcher.Finish(current, current.TakeOutbox()!.Assigned);
@@ -46,7 +46,7 @@ public sealed class FunctionTests
     [InlineData(3, 9, FunctionShares.Min)]
     public void Cpu_time_follows_the_clients_and_their_priorities(int sha512Clients, int sha256Priority, double sha512Share)
     {
-        WorkerState worker = Join();
+        RunnerState runner = Join();
         for (int client = 1; client <= sha512Clients; client++)
         {
             Enqueue(10, client, HashKind.Sha512, 1e9);
@@ -54,7 +54,7 @@ public sealed class FunctionTests
 
         Enqueue(10, client: 9, HashKind.Sha256, 1e9, sha256Priority);
         Dispatch();
-        Assert.Equal([sha512Share, 1 - sha512Share], worker.TakeOutbox()!.FunctionShares.Take(2));
+        Assert.Equal([sha512Share, 1 - sha512Share], runner.TakeOutbox()!.FunctionShares.Take(2));
     }
 
     /// <summary>Alone, the SHA-512 jobs take 400 s, and the SHA-256 jobs 160 s.</summary>
@@ -91,17 +91,17 @@ public sealed class FunctionTests
         Assert.Equal([30.0, 60, 18], Enumerable.Range(0, 3).Select(function => Math.Round(sharing.Stretch(function, 18), 6)));
     }
 
-    private WorkerState Join(bool knowsOthers = true)
+    private RunnerState Join(bool knowsOthers = true)
     {
-        var member = new Member { Id = $"{_dispatcher.Workers.Count}", Threads = 1, Lanes = 4, FullRate = 1e7, ChainRate = 5e6 };
+        var member = new Member { Id = $"{_dispatcher.Runners.Count}", Threads = 1, Lanes = 4, FullRate = 1e7, ChainRate = 5e6 };
         foreach (HashFunction function in knowsOthers ? HashFunction.All.Except([HashFunction.Baseline]) : [])
         {
             member.Speeds[function.Index] = new Speed { Lanes = 8, FullRate = 5e7, ChainRate = 2e7 };
         }
 
-        var worker = new WorkerState(member);
-        _dispatcher.Join(worker, [], _ => null);
-        return worker;
+        var runner = new RunnerState(member);
+        _dispatcher.Join(runner, [], _ => null);
+        return runner;
     }
 
     private void Enqueue(int jobs, int client, HashKind hash, double iterations, int priority = 0)

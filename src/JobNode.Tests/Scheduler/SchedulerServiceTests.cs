@@ -6,6 +6,7 @@ using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Storage;
@@ -14,7 +15,6 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Hosting;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
-using JobNode.Worker;
 using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Scheduler;
@@ -65,17 +65,17 @@ public sealed class SchedulerServiceTests
         var log = new RecordedLog();
         cluster.Get<ILoggerFactory>(0).AddProvider(log);
         Assert.True(JobId.TryParse(await cluster.EnqueueAsync(0, iterations: 1), out JobId id));
-        var late = new FromWorker
+        var late = new FromRunner
         {
             Node = new Member { Id = "late", Address = "10.0.0.9:5001" },
             Finished = { new Job { Id = id.ToBytes(), Digest = RandomCommands.Digest(1) } },
         };
 
-        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call =
+        using AsyncDuplexStreamingCall<FromRunner, FromLeader> call =
             cluster.Get<SchedulerService>(0).Connect(CancellationToken.None);
         await call.RequestStream.WriteAsync(late);
 
-        string expected = $"10.0.0.9:5001 and an earlier worker disagree on the result of job {id}.";
+        string expected = $"10.0.0.9:5001 and an earlier node disagree on the result of job {id}.";
         await ClusterUnderTest.UntilAsync(() => log.Lines.Any(line => line.Contains(expected)), "the mismatch is logged");
     }
 
@@ -90,7 +90,7 @@ public sealed class SchedulerServiceTests
 
         cluster.Get<NodeLifetime>(leader).IsDraining = true;
         await cluster.Get<LeadershipTransfer>(leader).StandByAsync();
-        await cluster.Get<WorkerService>(leader).LeaveAsync(TimeSpan.FromSeconds(30));
+        await cluster.Get<RunnerService>(leader).LeaveAsync(TimeSpan.FromSeconds(30));
         await cluster.StopAsync(leader);
 
         int next = await cluster.WaitForLeaderAsync();

@@ -149,10 +149,10 @@ public sealed class SchedulingTests
         Join(lanes: 1);
         Enqueue(1, 1e10);
         _cluster.Run(60);
-        Assert.Single(_cluster.Dispatcher.Workers[1].Jobs);
+        Assert.Single(_cluster.Dispatcher.Runners[1].Jobs);
         _cluster.Throttle(node: 1, 0.01);
         _cluster.Run(40);
-        Assert.Single(_cluster.Dispatcher.Workers[0].Jobs);
+        Assert.Single(_cluster.Dispatcher.Runners[0].Jobs);
         Assert.Equal(2, _cluster.Jobs[0].Assignments);
     }
 

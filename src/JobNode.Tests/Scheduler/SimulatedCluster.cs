@@ -7,7 +7,7 @@ using JobNode.Scheduler.Eta;
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// The real dispatcher and state machine, with workers that run in simulated time. Nothing is hashed, and message latency is one
+/// The real dispatcher and state machine, with runners that run in simulated time. Nothing is hashed, and message latency is one
 /// step. Also used by <c>make bench</c>.
 /// </summary>
 internal sealed class SimulatedCluster
@@ -43,7 +43,7 @@ internal sealed class SimulatedCluster
 
     public void Join(uint threads, uint lanes, double chainRate, double fullRate)
     {
-        var worker = new WorkerState(new Member
+        var runner = new RunnerState(new Member
         {
             Id = $"node{_nodes.Count}",
             Threads = threads,
@@ -51,14 +51,14 @@ internal sealed class SimulatedCluster
             ChainRate = chainRate,
             FullRate = fullRate,
         });
-        _nodes.Add(new SimulatedNode(worker));
-        Dispatcher.Join(worker, [], FindPending);
+        _nodes.Add(new SimulatedNode(runner));
+        Dispatcher.Join(runner, [], FindPending);
     }
 
     /// <summary>Removes the last node that joined.</summary>
     public void RemoveNode()
     {
-        Dispatcher.Leave(_nodes[^1].Worker);
+        Dispatcher.Leave(_nodes[^1].Runner);
         _nodes.RemoveAt(_nodes.Count - 1);
     }
 
@@ -119,12 +119,12 @@ internal sealed class SimulatedCluster
                 var finished = new List<Job>();
                 node.Advance(Step, finished);
                 finished.ForEach(job => Find(job).EndedAt = Now);
-                Dispatcher.Finish(node.Worker, finished);
+                Dispatcher.Finish(node.Runner, finished);
                 hasFinished |= finished.Count > 0;
-                Dispatcher.Advance(node.Worker, node.TakeDropped(), isFinal: true);
+                Dispatcher.Advance(node.Runner, node.TakeDropped(), isFinal: true);
                 if (_steps % StepsPerReport == 0)
                 {
-                    Dispatcher.Advance(node.Worker, node.Report(TimeSpan.FromSeconds(Now)), isFinal: false);
+                    Dispatcher.Advance(node.Runner, node.Report(TimeSpan.FromSeconds(Now)), isFinal: false);
                 }
             }
 
@@ -171,7 +171,7 @@ internal sealed class SimulatedCluster
         decisions.Results.ForEach(result => Dispatcher.Acknowledge(result.Message, result.By));
         foreach (SimulatedNode node in _nodes)
         {
-            while (node.Worker.TakeOutbox() is { } message)
+            while (node.Runner.TakeOutbox() is { } message)
             {
                 node.Receive(message);
                 foreach (Job job in message.Assigned)
@@ -210,11 +210,11 @@ internal sealed class SimulatedJob(int client, int batch, int priority, double i
 
     public double Iterations => iterations;
 
-    /// <summary>When it was first assigned to a worker.</summary>
+    /// <summary>When it was first assigned to a runner.</summary>
     public double? StartedAt { get; set; }
 
     public double? EndedAt { get; set; }
 
-    /// <summary>The number of times it was assigned to a worker.</summary>
+    /// <summary>The number of times it was assigned to a runner.</summary>
     public int Assignments { get; set; }
 }

@@ -1,15 +1,15 @@
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Runner;
 using JobNode.Scheduler;
-using JobNode.Worker;
 
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// A worker without threads. Its chains time-share the lanes as in <see cref="LocalRunQueue"/>: after a time slice, a chain
+/// A runner without threads. Its chains time-share the lanes as in <see cref="LocalRunQueue"/>: after a time slice, a chain
 /// yields to a waiting one.
 /// </summary>
-internal sealed class SimulatedNode(WorkerState worker)
+internal sealed class SimulatedNode(RunnerState runner)
 {
     private static readonly double _slice = SchedulingPolicy.LaneSlice.TotalSeconds;
 
@@ -18,13 +18,13 @@ internal sealed class SimulatedNode(WorkerState worker)
     private readonly PriorityQueue<Chain, long> _waitingShort = new();
     private readonly List<Chain> _lanes = [];
     private readonly List<Job> _dropped = [];
-    private readonly double _fullRate = worker.Member.FullRate;
-    private readonly double _chainRate = worker.Member.ChainRate;
-    private readonly RateMeter _meter = new(worker.Member.FullRate, worker.Member.ChainRate, (int)worker.Member.Threads);
+    private readonly double _fullRate = runner.Member.FullRate;
+    private readonly double _chainRate = runner.Member.ChainRate;
+    private readonly RateMeter _meter = new(runner.Member.FullRate, runner.Member.ChainRate, (int)runner.Member.Threads);
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
     private long _added;
 
-    public WorkerState Worker => worker;
+    public RunnerState Runner => runner;
 
     /// <summary>The fraction of CPU time that other processes leave to the hash threads.</summary>
     public double CpuShare { get; set; } = 1;
@@ -60,19 +60,19 @@ internal sealed class SimulatedNode(WorkerState worker)
     public IEnumerable<Job> Report(TimeSpan now)
     {
         _meter.Sample(now, _work);
-        (worker.Member.FullRate, worker.Member.ChainRate) = (_meter.FullRate, _meter.ChainRate);
+        (runner.Member.FullRate, runner.Member.ChainRate) = (_meter.FullRate, _meter.ChainRate);
         return [.. _chains.Values.Select(chain => chain.ToJob())];
     }
 
     public void Advance(double seconds, List<Job> finished)
     {
         _lanes.RemoveAll(chain => chain.IsDropped);
-        while (_lanes.Count < worker.Member.Lanes && TakeWaiting() is { } next)
+        while (_lanes.Count < runner.Member.Lanes && TakeWaiting() is { } next)
         {
             _lanes.Add(next);
         }
 
-        double busy = seconds * Math.Min(_lanes.Count, worker.Member.Threads);
+        double busy = seconds * Math.Min(_lanes.Count, runner.Member.Threads);
         _work.Time += TimeSpan.FromSeconds(busy);
         _work.ExpectedSeconds += busy * CpuShare;
         double rate = CpuShare * Math.Min(_chainRate, _fullRate / Math.Max(1, _lanes.Count));

@@ -58,7 +58,7 @@ public sealed class StarvationTests
         Join(lanes: 1);
         _cluster.Enqueue(0, 100 * Rate);
         _cluster.Run(0);
-        while (_cluster.Dispatcher.Jobs.Find(SimulatedCluster.IdOf(0)) is not { IsOverdue: true, Worker: not null })
+        while (_cluster.Dispatcher.Jobs.Find(SimulatedCluster.IdOf(0)) is not { IsOverdue: true, Runner: not null })
         {
             for (int pending = _cluster.Tables.Queues.Pending.Count; pending < 3; pending++)
             {
@@ -111,10 +111,10 @@ public sealed class StarvationTests
     }
 
     [Fact]
-    public void A_long_job_gets_a_lane_while_tiny_ones_keep_the_worker_at_its_job_limit()
+    public void A_long_job_gets_a_lane_while_tiny_ones_keep_the_runner_at_its_job_limit()
     {
         Join(lanes: 1);
-        Enqueue(2 * SchedulingPolicy.MaxJobsPerWorker, client: 1, 10);
+        Enqueue(2 * SchedulingPolicy.MaxJobsPerRunner, client: 1, 10);
         _cluster.Throttle(0.001);
         _cluster.Run(0.4);
         Enqueue(1, client: 2, Giant);
@@ -182,7 +182,7 @@ public sealed class StarvationTests
             // Progress is reported every half second, and only then can a job be preempted.
             double slack = lanes * Rate;
             _pending.RemoveAll(job => job.Left == 0);
-            foreach (Waiter job in _pending.Where(job => Find(job)?.Worker is null))
+            foreach (Waiter job in _pending.Where(job => Find(job)?.Runner is null))
             {
                 job.Waited += Done - before;
                 Assert.InRange(job.Waited, 0, (SchedulingPolicy.AgingFactor * job.Similar) + (3 * job.Backlog) + slack);
@@ -203,7 +203,7 @@ public sealed class StarvationTests
         /// <summary>The most work that has been pending in jobs less than four times as long.</summary>
         public double Backlog { get; set; }
 
-        /// <summary>The work done while it had no worker.</summary>
+        /// <summary>The work done while it had no runner.</summary>
         public double Waited { get; set; }
     }
 }

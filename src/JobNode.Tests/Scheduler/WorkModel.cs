@@ -8,15 +8,15 @@ using JobNode.Tests.Jobs;
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// A randomized simulation of the real dispatcher and state machine, with workers whose messages are delayed but never reordered.
-/// Nothing is hashed: a digest encodes the chain's number, its progress, and whether a worker has corrupted it.
+/// A randomized simulation of the real dispatcher and state machine, with runners whose messages are delayed but never reordered.
+/// Nothing is hashed: a digest encodes the chain's number, its progress, and whether a runner has corrupted it.
 /// </summary>
 internal sealed class WorkModel(int seed, double verifyShare = 0)
 {
     private readonly Random _random = new(seed);
     private readonly JobStateMachine _machine = new();
-    private readonly Queue<(Command Command, WorkerState? By)> _log = new();
-    private readonly Dictionary<string, ModelWorker> _workers = [];
+    private readonly Queue<(Command Command, RunnerState? By)> _log = new();
+    private readonly Dictionary<string, ModelRunner> _runners = [];
     private Dispatcher _dispatcher = null!;
     private int _jobs;
 
@@ -29,13 +29,13 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         .Where(job => job.State == JobState.Completed && IsWrong(job.Digest))
         .Select(job => job.Iterations);
 
-    /// <summary>Starts a new leader with an empty dispatcher. The workers reconnect and report the jobs that they hold.</summary>
+    /// <summary>Starts a new leader with an empty dispatcher. The runners reconnect and report the jobs that they hold.</summary>
     public void StartLeader()
     {
         _dispatcher = new Dispatcher(verifyShare, _random);
-        foreach ((string node, ModelWorker worker) in _workers)
+        foreach ((string node, ModelRunner runner) in _runners)
         {
-            Join(node, worker.WrongEvery);
+            Join(node, runner.WrongEvery);
         }
     }
 
@@ -44,10 +44,10 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     public void Join(string node, int wrongEvery = 0)
     {
         Disconnect(node);
-        if (!_workers.TryGetValue(node, out ModelWorker? worker))
+        if (!_runners.TryGetValue(node, out ModelRunner? runner))
         {
             uint threads = (uint)_random.Next(1, 4);
-            _workers[node] = worker = new ModelWorker(new Member
+            _runners[node] = runner = new ModelRunner(new Member
             {
                 Id = node,
                 Threads = threads,
@@ -57,20 +57,20 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             });
         }
 
-        worker.WrongEvery = wrongEvery;
-        worker.State = new WorkerState(worker.Member) { IsQuarantined = Quarantined.Contains(node) };
-        _dispatcher.Join(worker.State, [.. worker.Jobs.Values.Select(job => job.Clone())], FindPending);
-        _dispatcher.Finish(worker.State, [.. worker.Unacked.Values.Select(job => job.Clone())]);
+        runner.WrongEvery = wrongEvery;
+        runner.State = new RunnerState(runner.Member) { IsQuarantined = Quarantined.Contains(node) };
+        _dispatcher.Join(runner.State, [.. runner.Jobs.Values.Select(job => job.Clone())], FindPending);
+        _dispatcher.Finish(runner.State, [.. runner.Unacked.Values.Select(job => job.Clone())]);
     }
 
     public void Disconnect(string node)
     {
-        if (_workers.TryGetValue(node, out ModelWorker? worker) && worker.State is { } state)
+        if (_runners.TryGetValue(node, out ModelRunner? runner) && runner.State is { } state)
         {
-            worker.State = null;
-            worker.ToLeader.Clear();
-            worker.FromLeader.Clear();
-            if (_dispatcher.Workers.Contains(state))
+            runner.State = null;
+            runner.ToLeader.Clear();
+            runner.FromLeader.Clear();
+            if (_dispatcher.Runners.Contains(state))
             {
                 _dispatcher.Leave(state);
             }
@@ -78,8 +78,8 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             if (_random.Next(2) == 0)
             {
                 // The process died, not just the connection.
-                worker.Jobs.Clear();
-                worker.Unacked.Clear();
+                runner.Jobs.Clear();
+                runner.Unacked.Clear();
             }
         }
     }
@@ -128,10 +128,10 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
                 Apply(_random.Next(1, 50));
                 break;
             default:
-                foreach (ModelWorker worker in _workers.Values.Where(worker => worker.State is not null))
+                foreach (ModelRunner runner in _runners.Values.Where(runner => runner.State is not null))
                 {
-                    Deliver(worker, _random.Next(3));
-                    Compute(worker);
+                    Deliver(runner, _random.Next(3));
+                    Compute(runner);
                 }
 
                 break;
@@ -147,34 +147,34 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             Assert.True(turn < 5_000, $"{where}: {Tables.Queues.Pending.Count} jobs never finish");
             DeliverAll();
             Dispatch();
-            _workers.Values.Where(worker => worker.State is not null).ToList().ForEach(Compute);
+            _runners.Values.Where(runner => runner.State is not null).ToList().ForEach(Compute);
         }
     }
 
-    /// <summary>Delivers all messages, and checks that each worker has the jobs that the leader assigned to it.</summary>
+    /// <summary>Delivers all messages, and checks that each runner has the jobs that the leader assigned to it.</summary>
     public void DeliverAll()
     {
         do
         {
             Apply(int.MaxValue);
-            foreach (ModelWorker worker in _workers.Values.Where(worker => worker.State is not null))
+            foreach (ModelRunner runner in _runners.Values.Where(runner => runner.State is not null))
             {
-                Deliver(worker, int.MaxValue);
+                Deliver(runner, int.MaxValue);
             }
 
             SendOutboxes();
         }
-        while (_log.Count > 0 || _workers.Values.Any(worker => worker.FromLeader.Count + worker.ToLeader.Count > 0));
+        while (_log.Count > 0 || _runners.Values.Any(runner => runner.FromLeader.Count + runner.ToLeader.Count > 0));
 
-        foreach (ModelWorker worker in _workers.Values.Where(worker => worker.State is not null))
+        foreach (ModelRunner runner in _runners.Values.Where(runner => runner.State is not null))
         {
-            // A worker may hold an extra job if its result crossed a reassignment of that job in flight.
-            bool IsWanted(JobId id) => worker.State!.SpotChecks.ContainsKey(id)
+            // A runner may hold an extra job if its result crossed a reassignment of that job in flight.
+            bool IsWanted(JobId id) => runner.State!.SpotChecks.ContainsKey(id)
                 || _dispatcher.FindRunning(id) is { IsFinished: false };
-            Assert.DoesNotContain(worker.State!.LongJobs, job => Tables.Jobs.Find(job.Id) is { IsPaused: true });
+            Assert.DoesNotContain(runner.State!.LongJobs, job => Tables.Jobs.Find(job.Id) is { IsPaused: true });
             Assert.Equal(
-                worker.State!.Jobs.Select(job => job.ChainId).Concat(worker.State.SpotChecks.Keys).Order(),
-                worker.Jobs.Keys.Select(JobId.From).Where(IsWanted).Order());
+                runner.State!.Jobs.Select(job => job.ChainId).Concat(runner.State.SpotChecks.Keys).Order(),
+                runner.Jobs.Keys.Select(JobId.From).Where(IsWanted).Order());
         }
     }
 
@@ -205,7 +205,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
     private static bool IsWrong(Digest512 digest) => digest.Bytes[^1] != 0;
 
-    /// <summary>Returns the end digest that a correct worker would compute for the piece.</summary>
+    /// <summary>Returns the end digest that a correct runner would compute for the piece.</summary>
     private static Digest512 Recompute(ComputedPiece piece)
     {
         Digest512 digest = piece.Start;
@@ -228,17 +228,17 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             AssertNoLaneIsIdle();
         }
 
-        foreach ((WorkerState worker, string reason) in decisions.Faulty)
+        foreach ((RunnerState runner, string reason) in decisions.Faulty)
         {
-            Quarantined.Add(worker.Member.Id);
-            Propose([new Command { Quarantine = new Quarantine { Node = worker.Member.Id, Reason = reason } }]);
+            Quarantined.Add(runner.Member.Id);
+            Propose([new Command { Quarantine = new Quarantine { Node = runner.Member.Id, Reason = reason } }]);
         }
 
         Propose(decisions.Commands);
         decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Recompute(dispute.Piece)));
         decisions.Results.ForEach(result => _log.Enqueue((new Command { Complete = result.Message }, result.By)));
         SendOutboxes();
-        DispatchedJob[] assigned = [.. _dispatcher.Workers.SelectMany(worker => worker.Jobs)];
+        DispatchedJob[] assigned = [.. _dispatcher.Runners.SelectMany(runner => runner.Jobs)];
         Assert.Equal(assigned.Length, assigned.Distinct().Count());
     }
 
@@ -246,17 +246,17 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     {
         bool hasWaiting = JobStateMachineTests.ListAll(Tables).Exists(job =>
             job is { State: JobState.Pending, IsPaused: false } && _dispatcher.FindRunning(new JobId(job.Id)) is null);
-        Assert.True(!hasWaiting || _dispatcher.Workers.TrueForAll(
-            worker => worker.IsQuarantined || worker.Jobs.Count >= worker.Member.Lanes), "a lane is idle while jobs wait");
+        Assert.True(!hasWaiting || _dispatcher.Runners.TrueForAll(
+            runner => runner.IsQuarantined || runner.Jobs.Count >= runner.Member.Lanes), "a lane is idle while jobs wait");
     }
 
     private void SendOutboxes()
     {
-        foreach (ModelWorker worker in _workers.Values)
+        foreach (ModelRunner runner in _runners.Values)
         {
-            while (worker.State?.TakeOutbox() is { } message)
+            while (runner.State?.TakeOutbox() is { } message)
             {
-                worker.FromLeader.Enqueue(message);
+                runner.FromLeader.Enqueue(message);
             }
         }
     }
@@ -266,44 +266,44 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
     private void Apply(int max)
     {
-        for (; max > 0 && _log.TryDequeue(out (Command Command, WorkerState? By) next); max--)
+        for (; max > 0 && _log.TryDequeue(out (Command Command, RunnerState? By) next); max--)
         {
             ApplyResult applied = _machine.Apply(new Entry { TimeMs = 1, Commands = { next.Command } });
-            if (next.By is { } worker)
+            if (next.By is { } runner)
             {
-                Dispatcher.Acknowledge(next.Command.Complete, worker);
+                Dispatcher.Acknowledge(next.Command.Complete, runner);
             }
 
             applied.Events.ForEach(change => _dispatcher.OnChanged(change, FindPending));
         }
     }
 
-    private void Deliver(ModelWorker worker, int max)
+    private void Deliver(ModelRunner runner, int max)
     {
-        for (int left = max; left > 0 && worker.FromLeader.TryDequeue(out FromLeader? message); left--)
+        for (int left = max; left > 0 && runner.FromLeader.TryDequeue(out FromLeader? message); left--)
         {
-            worker.Receive(message);
+            runner.Receive(message);
         }
 
-        for (int left = max; left > 0 && worker.ToLeader.TryDequeue(out FromWorker? message); left--)
+        for (int left = max; left > 0 && runner.ToLeader.TryDequeue(out FromRunner? message); left--)
         {
-            _dispatcher.Advance(worker.State!, message.Progress, isFinal: message.Node is null);
-            _dispatcher.Finish(worker.State!, message.Finished);
+            _dispatcher.Advance(runner.State!, message.Progress, isFinal: message.Node is null);
+            _dispatcher.Finish(runner.State!, message.Finished);
         }
     }
 
-    private void Compute(ModelWorker worker)
+    private void Compute(ModelRunner runner)
     {
-        var message = new FromWorker { Node = worker.Member };
-        foreach (Job job in worker.Jobs.Values.Where(_ => _random.Next(3) > 0).ToArray())
+        var message = new FromRunner { Node = runner.Member };
+        foreach (Job job in runner.Jobs.Values.Where(_ => _random.Next(3) > 0).ToArray())
         {
             (int id, bool isWrong) = (BitConverter.ToInt32(job.Digest.Span), job.Digest[^1] != 0);
             job.Done = Math.Min(job.Iterations, job.Done + (ulong)_random.Next(2_000, 3_000_000));
-            job.Digest = Chain(id, job.Done, isWrong || (worker.WrongEvery > 0 && _random.Next(worker.WrongEvery) == 0));
+            job.Digest = Chain(id, job.Done, isWrong || (runner.WrongEvery > 0 && _random.Next(runner.WrongEvery) == 0));
             if (job.Done == job.Iterations)
             {
-                worker.Jobs.Remove(job.Id);
-                worker.Unacked.Add(job.Id, job);
+                runner.Jobs.Remove(job.Id);
+                runner.Unacked.Add(job.Id, job);
                 message.Finished.Add(job.Clone());
             }
             else
@@ -312,17 +312,17 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             }
         }
 
-        worker.ToLeader.Enqueue(message);
+        runner.ToLeader.Enqueue(message);
     }
 
-    private sealed class ModelWorker(Member member)
+    private sealed class ModelRunner(Member member)
     {
         public Member Member { get; } = member;
 
         public int WrongEvery { get; set; }
 
         /// <summary>Null while disconnected.</summary>
-        public WorkerState? State { get; set; }
+        public RunnerState? State { get; set; }
 
         public Dictionary<ByteString, Job> Jobs { get; } = [];
 
@@ -330,12 +330,12 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
         public Queue<FromLeader> FromLeader { get; } = new();
 
-        public Queue<FromWorker> ToLeader { get; } = new();
+        public Queue<FromRunner> ToLeader { get; } = new();
 
-        /// <summary>Handles a message the way <see cref="JobNode.Worker.WorkerService"/> does.</summary>
+        /// <summary>Handles a message the way <see cref="JobNode.Runner.RunnerService"/> does.</summary>
         public void Receive(FromLeader message)
         {
-            var reply = new FromWorker();
+            var reply = new FromRunner();
             message.Acked.ToList().ForEach(id => Unacked.Remove(id));
             foreach (ByteString id in message.Dropped)
             {

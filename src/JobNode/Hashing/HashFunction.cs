@@ -96,7 +96,7 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
 
     public static HashFunction Of(HashKind kind) => _all[(int)kind];
 
-    /// <summary>Also names a function that only the voters have, so that an older worker can still deliver its results.</summary>
+    /// <summary>Also names a function that only the voters have, so that an older runner can still deliver its results.</summary>
     public static string NameOf(HashKind kind) => (uint)kind < _all.Length ? Of(kind).Name : "unknown";
 
     /// <summary>Lists all functions in a sentence: "a, b or c".</summary>

@@ -9,13 +9,13 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
-using JobNode.Worker;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -95,7 +95,7 @@ internal static class NodeApp
             .AddMembership()
             .AddHealth()
             .AddScheduler()
-            .AddWorker(kernel)
+            .AddRunner(kernel)
             .AddApi(options)
             .AddHostedSingleton<RequestThreads>();
         NodeMetrics.AddTelemetry(builder.Services, directory.NodeId);

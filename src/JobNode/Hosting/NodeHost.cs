@@ -5,11 +5,11 @@ using JobNode.Hosting.Legacy;
 using JobNode.Membership;
 using JobNode.Platform;
 using JobNode.Raft;
+using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
-using JobNode.Worker;
 
 namespace JobNode.Hosting;
 
@@ -189,7 +189,7 @@ internal static partial class NodeHost
         var lifetime = node.GetRequiredService<NodeLifetime>();
         var voters = node.GetRequiredService<VoterSet>();
         var discovery = node.GetRequiredService<LeaderDiscovery>();
-        var worker = node.GetRequiredService<WorkerService>();
+        var runner = node.GetRequiredService<RunnerService>();
         var monitor = node.GetRequiredService<ClusterMonitor>();
         lifetime.IsDraining = true;
         if (voters is { IsVoter: true, Count: > 1 })
@@ -214,7 +214,7 @@ internal static partial class NodeHost
         // The next leader must learn why this node left, and may need a moment before it can be reached.
         node.GetRequiredService<HashPool>().Stop();
         TimeSpan left = DrainTimeout - time.GetElapsedTime(startedAt);
-        await worker.LeaveAsync(left > MinLeaveTimeout ? left : MinLeaveTimeout);
+        await runner.LeaveAsync(left > MinLeaveTimeout ? left : MinLeaveTimeout);
     }
 
     private static async Task WaitAsync(Func<bool> isDone, TimeProvider time, CancellationToken timeout)

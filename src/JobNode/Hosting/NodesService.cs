@@ -43,9 +43,9 @@ internal sealed class NodesService(
         await CommandStreamServer.ServeAsync(proposer.ProposeAsync, requestStream, responseStream, linked);
     }
 
-    /// <summary>Serves a worker's stream until it disconnects or this node loses leadership.</summary>
+    /// <summary>Serves a runner's stream until it disconnects or this node loses leadership.</summary>
     public override async Task Work(
-        IAsyncStreamReader<FromWorker> requestStream,
+        IAsyncStreamReader<FromRunner> requestStream,
         IServerStreamWriter<FromLeader> responseStream,
         ServerCallContext context)
     {

@@ -5,8 +5,8 @@ namespace JobNode.Scheduler;
 /// <summary>Placement, preemption and migration of jobs. Each function has its own lanes, so it is scheduled by itself.</summary>
 internal static class Assignment
 {
-    /// <summary>Assigns ready jobs until the workers are full: by rank, then by fair share among the clients.</summary>
-    public static void Fill(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function)
+    /// <summary>Assigns ready jobs until the runners are full: by rank, then by fair share among the clients.</summary>
+    public static void Fill(IReadOnlyCollection<RunnerState> runners, LoadedJobs jobs, HashFunction function)
     {
         Capacity? shortCapacity = null, longCapacity = null;
         while (true)
@@ -24,22 +24,22 @@ internal static class Assignment
         }
 
         DispatchedJob? Next(ref Capacity? capacity, bool isShort) => jobs.Next(function, isShort) is { } job
-            && (capacity ??= new Capacity(workers, function, isShort)).First is not null ? job : null;
+            && (capacity ??= new Capacity(runners, function, isShort)).First is not null ? job : null;
     }
 
     /// <summary>
     /// Preempts long jobs that have used up their time slice, if a better job is waiting (<see cref="FindPreemptor"/>).
     /// </summary>
-    public static void Preempt(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function, long tick)
+    public static void Preempt(IReadOnlyCollection<RunnerState> runners, LoadedJobs jobs, HashFunction function, long tick)
     {
         if (jobs.Next(function, isShort: false) is null)
         {
             return;
         }
 
-        IEnumerable<DispatchedJob> candidates = workers
-            .Select(worker => worker.LanesOf(function))
-            .Where(lanes => lanes.Worker.AcceptsJobs && double.IsPositiveInfinity(lanes.Load(isShort: false)))
+        IEnumerable<DispatchedJob> candidates = runners
+            .Select(runner => runner.LanesOf(function))
+            .Where(lanes => lanes.Runner.AcceptsJobs && double.IsPositiveInfinity(lanes.Load(isShort: false)))
             .SelectMany(lanes => lanes.LongJobs)
             .Where(job => job.HasUsedSlice)
             .OrderBy(job => job.Rank)
@@ -49,26 +49,26 @@ internal static class Assignment
         {
             if (FindPreemptor(jobs, running) is { } next)
             {
-                WorkerState worker = running.Worker!;
+                RunnerState runner = running.Runner!;
                 next.Client.Shares.Take(next);
                 Revoke(running, tick);
-                worker.Assign(next);
+                runner.Assign(next);
             }
         }
     }
 
     /// <summary>
-    /// Revokes all jobs of stragglers: starved workers that are far slower than the fastest. A straggler gets no jobs until it
+    /// Revokes all jobs of stragglers: starved runners that are far slower than the fastest. A straggler gets no jobs until it
     /// recovers.
     /// </summary>
-    public static void AvoidStragglers(IReadOnlyCollection<WorkerState> workers, long tick)
+    public static void AvoidStragglers(IReadOnlyCollection<RunnerState> runners, long tick)
     {
-        double fastest = FastestChainRate(workers, HashFunction.Baseline);
-        foreach (WorkerState worker in workers)
+        double fastest = FastestChainRate(runners, HashFunction.Baseline);
+        foreach (RunnerState runner in runners)
         {
-            double factor = worker.IsStraggler ? SchedulingPolicy.StragglerFactor / 2 : SchedulingPolicy.StragglerFactor;
-            worker.IsStraggler = worker.Member.IsStarved && worker.Member.ChainRate * factor < fastest;
-            foreach (DispatchedJob job in worker.IsStraggler ? worker.Jobs.ToArray() : [])
+            double factor = runner.IsStraggler ? SchedulingPolicy.StragglerFactor / 2 : SchedulingPolicy.StragglerFactor;
+            runner.IsStraggler = runner.Member.IsStarved && runner.Member.ChainRate * factor < fastest;
+            foreach (DispatchedJob job in runner.IsStraggler ? runner.Jobs.ToArray() : [])
             {
                 Revoke(job, tick);
             }
@@ -76,26 +76,26 @@ internal static class Assignment
     }
 
     /// <summary>
-    /// Revokes long jobs that would finish much sooner in a free lane of another worker. <see cref="Fill"/> then reassigns them.
+    /// Revokes long jobs that would finish much sooner in a free lane of another runner. <see cref="Fill"/> then reassigns them.
     /// </summary>
-    public static void Migrate(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function, long tick)
+    public static void Migrate(IReadOnlyCollection<RunnerState> runners, LoadedJobs jobs, HashFunction function, long tick)
     {
-        if (workers.Count < 2
+        if (runners.Count < 2
             || jobs.Next(function, isShort: false) is not null
-            || workers.Any(worker => worker.Revoked.Count > 0))
+            || runners.Any(runner => runner.Revoked.Count > 0))
         {
             return;
         }
 
-        WorkerLanes[] all = [.. workers.Select(worker => worker.LanesOf(function))];
-        var targets = new PriorityQueue<(WorkerLanes Lanes, int Chains), double>(all
+        RunnerLanes[] all = [.. runners.Select(runner => runner.LanesOf(function))];
+        var targets = new PriorityQueue<(RunnerLanes Lanes, int Chains), double>(all
             .Where(lanes => double.IsFinite(lanes.Load(isShort: false)))
             .Select(lanes => ((lanes, lanes.LongJobs.Count + 1), -lanes.Speed.ChainRateOf(lanes.LongJobs.Count + 1))));
-        var sources = new PriorityQueue<WorkerLanes, double>(all
-            .Where(lanes => lanes.Worker.CanWork && lanes.LongJobs.Count > 0)
+        var sources = new PriorityQueue<RunnerLanes, double>(all
+            .Where(lanes => lanes.Runner.CanWork && lanes.LongJobs.Count > 0)
             .Select(lanes => (lanes, lanes.Speed.ChainRateOf(lanes.LongJobs.Count))));
-        while (sources.TryDequeue(out WorkerLanes? from, out double slow)
-            && targets.TryPeek(out (WorkerLanes Lanes, int Chains) to, out double negated)
+        while (sources.TryDequeue(out RunnerLanes? from, out double slow)
+            && targets.TryPeek(out (RunnerLanes Lanes, int Chains) to, out double negated)
             && -negated >= SchedulingPolicy.MigrationSpeedup * slow)
         {
             if (to.Lanes == from
@@ -147,14 +147,14 @@ internal static class Assignment
     }
 
     /// <summary>
-    /// Revokes a job. It becomes ready again once the worker has reported its final progress, so that no work is repeated.
+    /// Revokes a job. It becomes ready again once the runner has reported its final progress, so that no work is repeated.
     /// </summary>
     public static void Revoke(DispatchedJob job, long tick)
     {
-        WorkerState worker = job.Worker!;
-        if (worker.Revoke(job))
+        RunnerState runner = job.Runner!;
+        if (runner.Revoke(job))
         {
-            job.MarkRevoked(worker, tick);
+            job.MarkRevoked(runner, tick);
         }
         else
         {
@@ -162,41 +162,41 @@ internal static class Assignment
         }
     }
 
-    private static double FastestChainRate(IEnumerable<WorkerState> workers, HashFunction function) =>
-        workers.Max(worker => worker.CanWork ? worker.LanesOf(function).Speed.ChainRate : (double?)null) ?? 0;
+    private static double FastestChainRate(IEnumerable<RunnerState> runners, HashFunction function) =>
+        runners.Max(runner => runner.CanWork ? runner.LanesOf(function).Speed.ChainRate : (double?)null) ?? 0;
 
-    /// <summary>The workers that can accept another short (or long) job, ordered by speed, then by load.</summary>
+    /// <summary>The runners that can accept another short (or long) job, ordered by speed, then by load.</summary>
     private sealed class Capacity
     {
         /// <summary>Speeds are bucketed by these ratios. For a short job, an idle thread matters more than speed.</summary>
         private const double LongSpeedStep = 1.1;
         private const double ShortSpeedStep = 4;
 
-        private readonly PriorityQueue<WorkerLanes, (double Slowness, double Load)> _workers;
+        private readonly PriorityQueue<RunnerLanes, (double Slowness, double Load)> _runners;
         private readonly bool _isShort;
         private readonly double _fastest;
 
-        public Capacity(IReadOnlyCollection<WorkerState> workers, HashFunction function, bool isShort)
+        public Capacity(IReadOnlyCollection<RunnerState> runners, HashFunction function, bool isShort)
         {
-            (_isShort, _fastest) = (isShort, FastestChainRate(workers, function));
-            _workers = new(workers.Select(worker => worker.LanesOf(function))
+            (_isShort, _fastest) = (isShort, FastestChainRate(runners, function));
+            _runners = new(runners.Select(runner => runner.LanesOf(function))
                 .Where(lanes => double.IsFinite(lanes.Load(isShort)))
                 .Select(lanes => (lanes, RankOf(lanes))));
         }
 
-        /// <summary>The best worker's lanes, or null if all are full.</summary>
-        public WorkerLanes? First
+        /// <summary>The best runner's lanes, or null if all are full.</summary>
+        public RunnerLanes? First
         {
             get
             {
-                while (_workers.TryPeek(out WorkerLanes? lanes, out _))
+                while (_runners.TryPeek(out RunnerLanes? lanes, out _))
                 {
                     if (!double.IsPositiveInfinity(lanes.Load(_isShort)))
                     {
                         return lanes;
                     }
 
-                    _workers.Dequeue();
+                    _runners.Dequeue();
                 }
 
                 return null;
@@ -205,12 +205,12 @@ internal static class Assignment
 
         public void Assign(DispatchedJob job)
         {
-            WorkerLanes lanes = _workers.Peek();
-            lanes.Worker.Assign(job);
-            _workers.DequeueEnqueue(lanes, RankOf(lanes));
+            RunnerLanes lanes = _runners.Peek();
+            lanes.Runner.Assign(job);
+            _runners.DequeueEnqueue(lanes, RankOf(lanes));
         }
 
-        private (double Slowness, double Load) RankOf(WorkerLanes lanes) => (
+        private (double Slowness, double Load) RankOf(RunnerLanes lanes) => (
             Math.Truncate(_isShort
                 ? Math.Log(_fastest / lanes.Speed.ChainRate, ShortSpeedStep)
                 : Math.Log(_fastest / lanes.Speed.ChainRateOf(lanes.LongJobs.Count + 1), LongSpeedStep)),

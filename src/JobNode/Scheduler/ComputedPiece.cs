@@ -2,9 +2,9 @@ using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
 
-/// <summary>The piece of a job's chain that one worker computed between two reports. The unit of spot checks.</summary>
+/// <summary>The piece of a job's chain that one runner computed between two reports. The unit of spot checks.</summary>
 internal sealed record ComputedPiece(
-    DispatchedJob Job, Digest512 Start, ulong StartDone, Digest512 End, ulong EndDone, WorkerState By)
+    DispatchedJob Job, Digest512 Start, ulong StartDone, Digest512 End, ulong EndDone, RunnerState By)
 {
     /// <summary>False once the job has been canceled or restarted.</summary>
     public bool IsCurrent => ReferenceEquals(Job.Piece, this);
@@ -22,5 +22,5 @@ internal sealed record ComputedPiece(
     }
 }
 
-/// <summary>A failed spot check: a second worker recomputed the piece and got a different digest.</summary>
-internal sealed record Dispute(ComputedPiece Piece, WorkerState Other, Digest512 OtherEnd);
+/// <summary>A failed spot check: a second runner recomputed the piece and got a different digest.</summary>
+internal sealed record Dispute(ComputedPiece Piece, RunnerState Other, Digest512 OtherEnd);

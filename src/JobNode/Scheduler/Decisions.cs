@@ -9,11 +9,11 @@ internal sealed class Decisions
     public List<Command> Commands { get; } = [];
 
     /// <summary>Results to propose, and to pass to <see cref="Dispatcher.Acknowledge"/> once committed.</summary>
-    public List<(Job Message, WorkerState By)> Results { get; } = [];
+    public List<(Job Message, RunnerState By)> Results { get; } = [];
 
     /// <summary>Failed spot checks, to recompute and pass to <see cref="Dispatcher.Arbitrate"/>.</summary>
     public List<Dispute> Disputes { get; } = [];
 
-    /// <summary>Workers to quarantine for computing a wrong result.</summary>
-    public List<(WorkerState Worker, string Reason)> Faulty { get; } = [];
+    /// <summary>Runners to quarantine for computing a wrong result.</summary>
+    public List<(RunnerState Runner, string Reason)> Faulty { get; } = [];
 }

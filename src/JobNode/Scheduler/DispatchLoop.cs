@@ -20,7 +20,7 @@ internal sealed partial class DispatchLoop(
         Channel.CreateUnbounded<(Action<Dispatcher>, bool)>();
 
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly Dictionary<NodeSession, WorkerState> _workers = [];
+    private readonly Dictionary<NodeSession, RunnerState> _runners = [];
     private bool _isTick;
 
     /// <param name="action">Runs on the loop.</param>
@@ -71,13 +71,13 @@ internal sealed partial class DispatchLoop(
         }
         catch (OperationCanceledException) when (leading.IsCancellationRequested)
         {
-            // The workers reconnect to the next leader, which may be this node again.
+            // The runners reconnect to the next leader, which may be this node again.
         }
         finally
         {
             _actions.Writer.Complete();
             _ended.SetResult();
-            foreach (NodeSession session in _workers.Keys)
+            foreach (NodeSession session in _runners.Keys)
             {
                 session.Dispose();
             }
@@ -99,10 +99,10 @@ internal sealed partial class DispatchLoop(
     });
 
     /// <summary>
-    /// Adds a worker, replacing the node's previous session. Not cancelable, because the caller must always follow up with
+    /// Adds a runner, replacing the node's previous session. Not cancelable, because the caller must always follow up with
     /// <see cref="Leave"/>.
     /// </summary>
-    public Task JoinAsync(NodeSession session, WorkerState worker, FromWorker hello) => QueryAsync(
+    public Task JoinAsync(NodeSession session, RunnerState runner, FromRunner hello) => QueryAsync(
         dispatcher =>
         {
             // A newer session of the same node may have overtaken this one.
@@ -111,23 +111,23 @@ internal sealed partial class DispatchLoop(
                 return false;
             }
 
-            if (_workers.Keys.FirstOrDefault(other => other.Name == session.Name) is { } previous)
+            if (_runners.Keys.FirstOrDefault(other => other.Name == session.Name) is { } previous)
             {
                 Remove(previous);
             }
 
-            _workers.Add(session, worker);
-            worker.IsQuarantined = jobs.Read(tables => tables.Quarantines.Contains(hello.Node.Id));
-            dispatcher.Join(worker, hello.Assigned, FindPending);
-            dispatcher.Finish(worker, hello.Finished);
+            _runners.Add(session, runner);
+            runner.IsQuarantined = jobs.Read(tables => tables.Quarantines.Contains(hello.Node.Id));
+            dispatcher.Join(runner, hello.Assigned, FindPending);
+            dispatcher.Finish(runner, hello.Finished);
             return true;
         },
         CancellationToken.None,
         canWait: false);
 
-    /// <summary>Handles progress and results. Waits for the loop, which gives backpressure: at most one message per worker is
+    /// <summary>Handles progress and results. Waits for the loop, which gives backpressure: at most one message per runner is
     /// queued.</summary>
-    public async Task ReceiveAsync(NodeSession session, FromWorker message, CancellationToken token)
+    public async Task ReceiveAsync(NodeSession session, FromRunner message, CancellationToken token)
     {
         if (message.Progress.Count + message.Finished.Count > 0 || message.Node is { Draining: true })
         {
@@ -141,27 +141,27 @@ internal sealed partial class DispatchLoop(
 
     private void Remove(NodeSession session)
     {
-        if (_workers.Remove(session, out WorkerState? worker))
+        if (_runners.Remove(session, out RunnerState? runner))
         {
             session.Dispose();
-            dispatcher.Leave(worker);
+            dispatcher.Leave(runner);
         }
     }
 
-    /// <returns>False if the worker has left.</returns>
-    private bool Handle(NodeSession session, FromWorker message, bool isFinal)
+    /// <returns>False if the runner has left.</returns>
+    private bool Handle(NodeSession session, FromRunner message, bool isFinal)
     {
-        if (!_workers.TryGetValue(session, out WorkerState? worker))
+        if (!_runners.TryGetValue(session, out RunnerState? runner))
         {
             return false;
         }
 
-        dispatcher.Advance(worker, message.Progress, isFinal);
-        dispatcher.Finish(worker, message.Finished);
+        dispatcher.Advance(runner, message.Progress, isFinal);
+        dispatcher.Finish(runner, message.Finished);
         if (message.Node is { Draining: true })
         {
-            // The worker is about to stop, so checkpoint all of its progress.
-            Propose(Dispatcher.TakeCheckpoints(worker, 0));
+            // The runner is about to stop, so checkpoint all of its progress.
+            Propose(Dispatcher.TakeCheckpoints(runner, 0));
         }
 
         return true;
@@ -178,16 +178,16 @@ internal sealed partial class DispatchLoop(
         }
 
         Execute(dispatcher.Decide(rebalance: isTick));
-        foreach ((NodeSession session, WorkerState worker) in _workers)
+        foreach ((NodeSession session, RunnerState runner) in _runners)
         {
-            while (worker.TakeOutbox(urgentOnly: !isTick) is { } message)
+            while (runner.TakeOutbox(urgentOnly: !isTick) is { } message)
             {
                 foreach (Job assigned in message.Assigned.Where(job => !SchedulingPolicy.IsShort(job.Iterations, job.Hash)))
                 {
                     // Not found if the assignment is a spot check.
                     if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)
                     {
-                        dispatcher.History.Record(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), worker.Member.ApiAddress);
+                        dispatcher.History.Record(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), runner.Member.ApiAddress);
                     }
                 }
 
@@ -198,15 +198,15 @@ internal sealed partial class DispatchLoop(
 
     private void Execute(Decisions decisions)
     {
-        foreach ((WorkerState worker, string reason) in decisions.Faulty)
+        foreach ((RunnerState runner, string reason) in decisions.Faulty)
         {
-            LogFaulty(logger, worker.Member.Address, reason);
-            decisions.Commands.Add(new Command { Quarantine = new Quarantine { Node = worker.Member.Id, Reason = reason } });
+            LogFaulty(logger, runner.Member.Address, reason);
+            decisions.Commands.Add(new Command { Quarantine = new Quarantine { Node = runner.Member.Id, Reason = reason } });
         }
 
         Propose(decisions.Commands);
         decisions.Disputes.ForEach(dispute => _ = ArbitrateAsync(dispute));
-        foreach ((Job Message, WorkerState By)[] results in decisions.Results.Chunk(CommandsPerProposal))
+        foreach ((Job Message, RunnerState By)[] results in decisions.Results.Chunk(CommandsPerProposal))
         {
             _ = CommitResultsAsync(results);
         }
@@ -229,7 +229,7 @@ internal sealed partial class DispatchLoop(
         Post(dispatcher => dispatcher.Arbitrate(dispute, expected));
     }
 
-    private async Task CommitResultsAsync(IReadOnlyList<(Job Message, WorkerState By)> results)
+    private async Task CommitResultsAsync(IReadOnlyList<(Job Message, RunnerState By)> results)
     {
         IReadOnlyList<Outcome> outcomes;
         try
@@ -239,11 +239,11 @@ internal sealed partial class DispatchLoop(
         }
         catch (LeaderLostException)
         {
-            // The workers keep unacknowledged results and resend them to the next leader.
+            // The runners keep unacknowledged results and resend them to the next leader.
             return;
         }
 
-        foreach (((Job message, WorkerState by), Outcome outcome) in results.Zip(outcomes))
+        foreach (((Job message, RunnerState by), Outcome outcome) in results.Zip(outcomes))
         {
             if (outcome.Code == Code.DifferentResult)
             {
@@ -253,7 +253,7 @@ internal sealed partial class DispatchLoop(
 
         Post(_ =>
         {
-            foreach ((Job message, WorkerState by) in results)
+            foreach ((Job message, RunnerState by) in results)
             {
                 Dispatcher.Acknowledge(message, by);
             }
@@ -268,7 +268,7 @@ internal sealed partial class DispatchLoop(
     private static partial void LogFaulty(ILogger logger, string address, string reason);
 
     [LoggerMessage(2, LogLevel.Error,
-        "{Address} and an earlier worker disagree on the result of job {Job}. Check it with 'jobnode verify'.",
+        "{Address} and an earlier node disagree on the result of job {Job}. Check it with 'jobnode verify'.",
         EventName = "LogDifferent")]
     private static partial void LogDifferent(ILogger logger, string address, JobId job);
 }

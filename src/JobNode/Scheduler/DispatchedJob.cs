@@ -16,7 +16,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     public JobId Id { get; } = new(job.Id);
 
     /// <summary>
-    /// The ID that workers see. A restart assigns a new one, so late reports about the discarded chain are ignored.
+    /// The ID that runners see. A restart assigns a new one, so late reports about the discarded chain are ignored.
     /// </summary>
     public JobId ChainId { get; private set; } = new(job.Id);
 
@@ -47,17 +47,17 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Maximum iterations between checkpoints, so that a proof has enough pieces to fill all lanes.</summary>
     public ulong CheckpointInterval { get; } = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
 
-    /// <summary>The assigned worker, or null.</summary>
-    public WorkerState? Worker { get; private set; }
+    /// <summary>The assigned runner, or null.</summary>
+    public RunnerState? Runner { get; private set; }
 
-    /// <summary>While a revocation is pending, the worker that still owes its final progress; otherwise null.</summary>
-    public WorkerState? RevokedFrom { get; private set; }
+    /// <summary>While a revocation is pending, the runner that still owes its final progress; otherwise null.</summary>
+    public RunnerState? RevokedFrom { get; private set; }
 
     /// <summary>Iterations done when this leader loaded the job.</summary>
     public ulong InitialDone => _origin.Done;
 
-    /// <summary>The result and the worker that computed it, or null.</summary>
-    public (Job Message, WorkerState By)? Result { get; set; }
+    /// <summary>The result and the runner that computed it, or null.</summary>
+    public (Job Message, RunnerState By)? Result { get; set; }
 
     public bool IsFinished => Result is not null;
 
@@ -98,10 +98,10 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>The tick at which the migration cooldown ends.</summary>
     public long PinnedUntil { get; set; }
 
-    public void AssignTo(WorkerState? worker)
+    public void AssignTo(RunnerState? runner)
     {
-        client.UpdateAssigned((worker is null ? 0 : 1) - (Worker is null ? 0 : 1));
-        (Worker, _doneWhenAssigned) = (worker, Done);
+        client.UpdateAssigned((runner is null ? 0 : 1) - (Runner is null ? 0 : 1));
+        (Runner, _doneWhenAssigned) = (runner, Done);
     }
 
     /// <summary>Applies a client's change: pause, resume or a new priority.</summary>
@@ -120,7 +120,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Adds the job to its run queue, unless it is paused.</summary>
     public void MakeReady()
     {
-        Invariant.That(!IsFinished && Worker is null, "a ready job is unfinished and unassigned");
+        Invariant.That(!IsFinished && Runner is null, "a ready job is unfinished and unassigned");
         Withdraw();
         if (!IsPaused)
         {
@@ -138,14 +138,14 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         RevokedFrom = null;
     }
 
-    public void MarkRevoked(WorkerState worker, long tick)
+    public void MarkRevoked(RunnerState runner, long tick)
     {
-        (RevokedFrom, RevokedAt) = (worker, tick);
-        worker.Revoked.Add(this);
+        (RevokedFrom, RevokedAt) = (runner, tick);
+        runner.Revoked.Add(this);
     }
 
     /// <returns>False if the report is stale or covers the whole chain.</returns>
-    public bool Advance(Job message, WorkerState by)
+    public bool Advance(Job message, RunnerState by)
     {
         if (message.Done <= Done || message.Done >= Iterations)
         {
@@ -158,9 +158,9 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         return true;
     }
 
-    /// <summary>Whether the worker holds the job or has computed any part of it.</summary>
-    public bool DependsOn(WorkerState worker) =>
-        Worker == worker || RevokedFrom == worker || Result?.By == worker || _computedBy.Contains(worker.Member.Id);
+    /// <summary>Whether the runner holds the job or has computed any part of it.</summary>
+    public bool DependsOn(RunnerState runner) =>
+        Runner == runner || RevokedFrom == runner || Result?.By == runner || _computedBy.Contains(runner.Member.Id);
 
     /// <summary>Rolls the job back to the state in which this leader loaded it.</summary>
     public void Restart()

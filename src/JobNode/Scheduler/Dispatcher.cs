@@ -5,8 +5,8 @@ using JobNode.Protocol;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// The leader's scheduler: decides which worker computes which job. Uses no clock or I/O. Assignments are not replicated, because
-/// computing a job twice is harmless; a new leader rebuilds them from what the workers report.
+/// The leader's scheduler: decides which runner computes which job. Uses no clock or I/O. Assignments are not replicated, because
+/// computing a job twice is harmless; a new leader rebuilds them from what the runners report.
 /// </summary>
 internal sealed class Dispatcher(double verifyFraction, Random random)
 {
@@ -20,32 +20,32 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     public IReadOnlyCollection<DispatchedJob> Unsaved => _unsaved;
 
-    public List<WorkerState> Workers { get; } = [];
+    public List<RunnerState> Runners { get; } = [];
 
     public AssignmentHistory History { get; } = new();
 
     /// <summary>
-    /// Adds a worker. Of the jobs that it still holds from an earlier session, it keeps those on which it is not behind.
+    /// Adds a runner. Of the jobs that it still holds from an earlier session, it keeps those on which it is not behind.
     /// </summary>
-    public void Join(WorkerState worker, IEnumerable<Job> assigned, Func<JobId, JobRecord?> findPending)
+    public void Join(RunnerState runner, IEnumerable<Job> assigned, Func<JobId, JobRecord?> findPending)
     {
-        Workers.Add(worker);
+        Runners.Add(runner);
         foreach (Job message in assigned)
         {
             JobId id = JobId.From(message.Id);
             DispatchedJob? job = Jobs.Find(id) ?? (findPending(id) is { } pending ? Jobs.Add(pending) : null);
 
-            // On a tie in progress, the worker that is already assigned keeps the job.
+            // On a tie in progress, the runner that is already assigned keeps the job.
             if (job is null
                 || job.IsFinished
                 || job.IsPaused
                 || job.ChainId != id
-                || worker.IsQuarantined
+                || runner.IsQuarantined
                 || message.Done < job.Done
-                || (message.Done == job.Done && (job.Worker is not null || message.Digest != job.Digest.ToBytes())))
+                || (message.Done == job.Done && (job.Runner is not null || message.Digest != job.Digest.ToBytes())))
             {
-                worker.Outbox.Dropped.Add(message.Id);
-                if (job is { IsFinished: false, Worker: null, RevokedFrom: null })
+                runner.Outbox.Dropped.Add(message.Id);
+                if (job is { IsFinished: false, Runner: null, RevokedFrom: null })
                 {
                     job.MakeReady();
                 }
@@ -53,30 +53,30 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 continue;
             }
 
-            job.Worker?.Revoke(job);
+            job.Runner?.Revoke(job);
             job.Withdraw();
-            job.Advance(message, worker);
+            job.Advance(message, runner);
             _unsaved.Add(job);
-            worker.Add(job);
+            runner.Add(job);
         }
     }
 
-    /// <summary>Removes a worker and requeues its jobs with their last reported progress.</summary>
-    public void Leave(WorkerState worker)
+    /// <summary>Removes a runner and requeues its jobs with their last reported progress.</summary>
+    public void Leave(RunnerState runner)
     {
-        Workers.Remove(worker);
-        foreach (DispatchedJob job in worker.Jobs.ToArray())
+        Runners.Remove(runner);
+        foreach (DispatchedJob job in runner.Jobs.ToArray())
         {
-            worker.Remove(job);
+            runner.Remove(job);
             job.MakeReady();
         }
 
-        foreach (DispatchedJob job in worker.Revoked.ToArray())
+        foreach (DispatchedJob job in runner.Revoked.ToArray())
         {
             job.MakeReady();
         }
 
-        ReassignChecks(worker);
+        ReassignChecks(runner);
     }
 
     /// <summary>Runs a scheduling pass and returns all decisions made since the last call.</summary>
@@ -85,18 +85,18 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         for (int i = 0; i < HashFunction.All.Count; i++)
         {
-            Assignment.Fill(Workers, Jobs, HashFunction.All[i]);
+            Assignment.Fill(Runners, Jobs, HashFunction.All[i]);
         }
 
         if (rebalance)
         {
             _tick++;
             ExpireRevocations();
-            Assignment.AvoidStragglers(Workers, _tick);
+            Assignment.AvoidStragglers(Runners, _tick);
             foreach (HashFunction function in HashFunction.All)
             {
-                Assignment.Preempt(Workers, Jobs, function, _tick);
-                Assignment.Migrate(Workers, Jobs, function, _tick);
+                Assignment.Preempt(Runners, Jobs, function, _tick);
+                Assignment.Migrate(Runners, Jobs, function, _tick);
             }
 
             ShareCpuTime();
@@ -141,26 +141,26 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     }
 
     /// <summary>
-    /// Handles a progress report. A final report confirms that the worker has dropped these jobs, which completes their
+    /// Handles a progress report. A final report confirms that the runner has dropped these jobs, which completes their
     /// revocation.
     /// </summary>
-    public void Advance(WorkerState worker, IEnumerable<Job> progress, bool isFinal)
+    public void Advance(RunnerState runner, IEnumerable<Job> progress, bool isFinal)
     {
         foreach (Job message in progress)
         {
-            // Once a job is reassigned, only its new worker's reports count.
+            // Once a job is reassigned, only its new runner's reports count.
             JobId id = JobId.From(message.Id);
             if (Jobs.Find(id) is not { } job
                 || job.ChainId != id
                 || job.IsFinished
-                || worker.IsQuarantined
-                || (job.Worker is not null && job.Worker != worker))
+                || runner.IsQuarantined
+                || (job.Runner is not null && job.Runner != runner))
             {
                 continue;
             }
 
             (Digest512 start, ulong startDone) = (job.Digest, job.Done);
-            if (job.Advance(message, worker))
+            if (job.Advance(message, runner))
             {
                 _unsaved.Add(job);
                 if (job.IsPaused)
@@ -168,85 +168,85 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                     _decisions.Commands.Add(job.Checkpoint());
                 }
 
-                SamplePiece(new ComputedPiece(job, start, startDone, job.Digest, job.Done, worker));
+                SamplePiece(new ComputedPiece(job, start, startDone, job.Digest, job.Done, runner));
             }
 
-            if (isFinal && job.RevokedFrom == worker)
+            if (isFinal && job.RevokedFrom == runner)
             {
                 job.MakeReady();
             }
         }
     }
 
-    public void Finish(WorkerState worker, IEnumerable<Job> finished)
+    public void Finish(RunnerState runner, IEnumerable<Job> finished)
     {
         foreach (Job message in finished)
         {
             JobId id = JobId.From(message.Id);
             Digest512 result = Digest512.From(message.Digest.Span);
             DispatchedJob? job = Jobs.Find(id);
-            if (worker.SpotChecks.Remove(id, out ComputedPiece? piece))
+            if (runner.SpotChecks.Remove(id, out ComputedPiece? piece))
             {
-                worker.Outbox.Acked.Add(message.Id);
+                runner.Outbox.Acked.Add(message.Id);
                 if (result == piece.End)
                 {
                     Accept(piece);
                 }
                 else
                 {
-                    _decisions.Disputes.Add(new Dispute(piece, worker, result));
+                    _decisions.Disputes.Add(new Dispute(piece, runner, result));
                 }
             }
-            else if (worker.IsQuarantined || (job is not null && job.ChainId != id))
+            else if (runner.IsQuarantined || (job is not null && job.ChainId != id))
             {
-                worker.Outbox.Dropped.Add(message.Id);
+                runner.Outbox.Dropped.Add(message.Id);
             }
             else if (job is null)
             {
                 // Assigned by an earlier leader. The state machine decides whether this result is still needed.
-                _decisions.Results.Add((message, worker));
+                _decisions.Results.Add((message, runner));
             }
             else if (job.IsFinished)
             {
-                if (job.Result!.Value.By != worker)
+                if (job.Result!.Value.By != runner)
                 {
-                    worker.Outbox.Dropped.Add(message.Id);
+                    runner.Outbox.Dropped.Add(message.Id);
                 }
             }
             else
             {
                 _unsaved.Add(job);
-                SamplePiece(new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, worker));
-                if (job.Worker == worker)
+                SamplePiece(new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, runner));
+                if (job.Runner == runner)
                 {
-                    worker.Remove(job);
+                    runner.Remove(job);
                 }
 
-                job.Worker?.Revoke(job);
+                job.Runner?.Revoke(job);
                 job.Withdraw();
                 job.Queue.OnProgress(job, job.Left);
-                job.Result = (new Job(message) { Id = job.Id.ToBytes() }, worker);
+                job.Result = (new Job(message) { Id = job.Id.ToBytes() }, runner);
                 AcceptOrCheck(job);
             }
         }
     }
 
-    /// <summary>Acknowledges a committed result to its worker.</summary>
-    public static void Acknowledge(Job result, WorkerState by)
+    /// <summary>Acknowledges a committed result to its runner.</summary>
+    public static void Acknowledge(Job result, RunnerState by)
     {
         by.Unacked--;
         by.Outbox.Acked.Add(result.Id);
     }
 
     /// <summary>
-    /// Checkpoints each of the worker's long jobs that has advanced by more than the given seconds in a lane since its last
+    /// Checkpoints each of the runner's long jobs that has advanced by more than the given seconds in a lane since its last
     /// checkpoint, or far enough for the next point of its proof.
     /// </summary>
-    public static IEnumerable<Command> TakeCheckpoints(WorkerState worker, double seconds)
+    public static IEnumerable<Command> TakeCheckpoints(RunnerState runner, double seconds)
     {
-        foreach (DispatchedJob job in worker.LongJobs)
+        foreach (DispatchedJob job in runner.LongJobs)
         {
-            NodeSpeed speed = worker.LanesOf(job.Function).Speed;
+            NodeSpeed speed = runner.LanesOf(job.Function).Speed;
             double laneRate = Math.Min(speed.ChainRate, speed.FullRate / Math.Max(1, speed.Lanes));
             if (job.Done - job.Checkpointed > Math.Min(seconds * laneRate, job.CheckpointInterval))
             {
@@ -258,40 +258,40 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <summary>Quarantines the given nodes and releases all others.</summary>
     public void Quarantine(IReadOnlySet<string> nodes)
     {
-        foreach (WorkerState worker in Workers)
+        foreach (RunnerState runner in Runners)
         {
-            bool isQuarantined = nodes.Contains(worker.Member.Id);
-            if (isQuarantined && !worker.IsQuarantined)
+            bool isQuarantined = nodes.Contains(runner.Member.Id);
+            if (isQuarantined && !runner.IsQuarantined)
             {
-                Quarantine(worker);
+                Quarantine(runner);
             }
 
-            worker.IsQuarantined = isQuarantined;
+            runner.IsQuarantined = isQuarantined;
         }
     }
 
     /// <summary>
-    /// Revokes all of a worker's jobs and spot checks. Every chain that it has contributed to is rolled back to the state in
+    /// Revokes all of a runner's jobs and spot checks. Every chain that it has contributed to is rolled back to the state in
     /// which this leader loaded it.
     /// </summary>
-    public void Quarantine(WorkerState worker)
+    public void Quarantine(RunnerState runner)
     {
-        worker.IsQuarantined = true;
-        _decisions.Results.RemoveAll(result => result.By == worker);
-        foreach (DispatchedJob job in Jobs.All.Where(job => job.DependsOn(worker)).ToArray())
+        runner.IsQuarantined = true;
+        _decisions.Results.RemoveAll(result => result.By == runner);
+        foreach (DispatchedJob job in Jobs.All.Where(job => job.DependsOn(runner)).ToArray())
         {
             Restart(job);
         }
 
-        ReassignChecks(worker);
+        ReassignChecks(runner);
     }
 
     /// <summary>
-    /// Resolves a dispute with the leader's own digest. If that matches neither worker's, neither is quarantined.
+    /// Resolves a dispute with the leader's own digest. If that matches neither runner's, neither is quarantined.
     /// </summary>
     public void Arbitrate(Dispute dispute, Digest512 expected)
     {
-        (ComputedPiece piece, WorkerState other, Digest512 otherEnd) = dispute;
+        (ComputedPiece piece, RunnerState other, Digest512 otherEnd) = dispute;
         bool isRight = expected == piece.End;
         if (isRight)
         {
@@ -304,7 +304,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
         if (isRight || expected == otherEnd)
         {
-            (WorkerState wrong, WorkerState right) = isRight ? (other, piece.By) : (piece.By, other);
+            (RunnerState wrong, RunnerState right) = isRight ? (other, piece.By) : (piece.By, other);
             Quarantine(wrong);
             _decisions.Faulty.Add((
                 wrong,
@@ -315,16 +315,16 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     private void ShareCpuTime()
     {
         // The loaded jobs are scanned only if functions compete.
-        bool isMixed = HashFunction.All.Count(function => Workers.Exists(worker => worker.LanesOf(function).HasJobs)) > 1;
+        bool isMixed = HashFunction.All.Count(function => Runners.Exists(runner => runner.LanesOf(function).HasJobs)) > 1;
         double[] shares = !isMixed ? FunctionShares.Equal : FunctionShares.Of(Jobs.All
             .Where(job => !job.IsPaused && !job.IsFinished)
             .Select(job => (job.Client.Number, job.Rank, job.Priority, job.Function)));
-        Workers.ForEach(worker => worker.SetShares(shares));
+        Runners.ForEach(runner => runner.SetShares(shares));
     }
 
     private void ExpireRevocations()
     {
-        foreach (DispatchedJob job in Workers.SelectMany(worker => worker.Revoked)
+        foreach (DispatchedJob job in Runners.SelectMany(runner => runner.Revoked)
             .Where(job => _tick - job.RevokedAt > SchedulingPolicy.RevokeTimeoutTicks).ToArray())
         {
             job.MakeReady();
@@ -337,15 +337,15 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// </summary>
     private void Checkpoint()
     {
-        foreach (WorkerState worker in Workers)
+        foreach (RunnerState runner in Runners)
         {
-            _decisions.Commands.AddRange(TakeCheckpoints(worker, SchedulingPolicy.CheckpointSeconds));
+            _decisions.Commands.AddRange(TakeCheckpoints(runner, SchedulingPolicy.CheckpointSeconds));
         }
 
         _unsaved.RemoveWhere(job => job.SinceCheckpoint == 0);
-        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Worker is null && !job.IsFinished)];
+        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Runner is null && !job.IsFinished)];
         if (preempted.Sum(job => job.SinceCheckpoint / job.Function.IterationsPerUnit)
-            > SchedulingPolicy.PreemptedCheckpointSeconds * Workers.Sum(worker => worker.Member.FullRate))
+            > SchedulingPolicy.PreemptedCheckpointSeconds * Runners.Sum(runner => runner.Member.FullRate))
         {
             _decisions.Commands.AddRange(preempted.Select(job => job.Checkpoint()));
         }
@@ -369,7 +369,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             return;
         }
 
-        if (job.Worker is null)
+        if (job.Runner is null)
         {
             job.Withdraw();
             job.MakeReady();
@@ -389,7 +389,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         Jobs.Remove(job);
         _unsaved.Remove(job);
-        job.Worker?.Revoke(job);
+        job.Runner?.Revoke(job);
         job.Withdraw();
         job.Piece = null;
     }
@@ -406,25 +406,25 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <summary>
     /// Picks the piece for a job's spot check, uniformly by reservoir sampling. For a fraction of jobs (<c>--verify</c>),
     /// another node recomputes that piece before the result is proposed. On a mismatch, the leader recomputes it with the
-    /// reference implementation and quarantines the worker that was wrong.
+    /// reference implementation and quarantines the runner that was wrong.
     /// </summary>
     private void SamplePiece(ComputedPiece piece)
     {
         DispatchedJob job = piece.Job;
-        if (job.Worker == piece.By || job.RevokedFrom == piece.By)
+        if (job.Runner == piece.By || job.RevokedFrom == piece.By)
         {
             bool isChecked = job.Pieces++ == 0 ? random.NextDouble() < verifyFraction : job.Piece is not null;
             job.Piece = isChecked && random.Next(job.Pieces) == 0 ? piece : job.Piece;
         }
     }
 
-    /// <summary>Accepts a result, unless it needs a spot check and another worker is available to run it.</summary>
+    /// <summary>Accepts a result, unless it needs a spot check and another runner is available to run it.</summary>
     private void AcceptOrCheck(DispatchedJob job)
     {
         if (job.Piece is { } piece
-            && Workers.Where(worker => worker.CanWork && worker.Member.Id != piece.By.Member.Id)
-                .Where(worker => worker.LanesOf(job.Function).Speed.Lanes > 0)
-                .MinBy(worker => (worker.IsStraggler, worker.Jobs.Count)) is { } other)
+            && Runners.Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
+                .Where(runner => runner.LanesOf(job.Function).Speed.Lanes > 0)
+                .MinBy(runner => (runner.IsStraggler, runner.Jobs.Count)) is { } other)
         {
             other.Assign(piece);
         }
@@ -434,9 +434,9 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    private void ReassignChecks(WorkerState worker)
+    private void ReassignChecks(RunnerState runner)
     {
-        foreach (ComputedPiece piece in worker.TakeSpotChecks())
+        foreach (ComputedPiece piece in runner.TakeSpotChecks())
         {
             AcceptOrCheck(piece.Job);
         }

@@ -3,7 +3,7 @@ using JobNode.Hashing;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// Shares the capacity for one function and length among the clients. Workers have separate capacity for short and long jobs, so
+/// Shares the capacity for one function and length among the clients. Runners have separate capacity for short and long jobs, so
 /// a client's use of one does not count against it in the other, where it could never catch up.
 /// </summary>
 /// <remarks>

@@ -11,15 +11,15 @@ internal static class RunningJobs
         .OfType<DispatchedJob>()
         .ToDictionary(job => job.Id, job => new JobProgress(
             job.IsFinished ? job.Iterations : job.Done,
-            (job.Result?.By ?? job.Worker ?? job.RevokedFrom)?.Member.ApiAddress));
+            (job.Result?.By ?? job.Runner ?? job.RevokedFrom)?.Member.ApiAddress));
 
     /// <summary>Returns the assigned jobs, ordered by ID.</summary>
     public static JobId[] ListRunning(this Dispatcher dispatcher) =>
-        [.. dispatcher.Workers.SelectMany(worker => worker.Jobs).Select(job => job.Id).Order()];
+        [.. dispatcher.Runners.SelectMany(runner => runner.Jobs).Select(job => job.Id).Order()];
 
     /// <summary>Returns the job if it is assigned, being revoked or finished; null if it is still queued.</summary>
     public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id) =>
-        dispatcher.Jobs.Find(id) is { } job && (job.IsFinished || (job.Worker ?? job.RevokedFrom) is not null) ? job : null;
+        dispatcher.Jobs.Find(id) is { } job && (job.IsFinished || (job.Runner ?? job.RevokedFrom) is not null) ? job : null;
 
     /// <summary>Iterations done since the last checkpoint, for each job that has any.</summary>
     public static IReadOnlyCollection<(JobId Id, double Iterations)> SinceCheckpoints(this Dispatcher dispatcher) =>

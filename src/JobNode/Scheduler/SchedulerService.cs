@@ -11,7 +11,7 @@ using JobNode.Storage;
 
 namespace JobNode.Scheduler;
 
-/// <summary>Runs the <see cref="DispatchLoop"/> while this node leads, connects the workers to it, and answers queries about
+/// <summary>Runs the <see cref="DispatchLoop"/> while this node leads, connects the runners to it, and answers queries about
 /// running jobs.</summary>
 internal sealed class SchedulerService : ILeaderService, IWorkload
 {
@@ -73,7 +73,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
 
     public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(
         dispatcher => new AssignedWork(
-            dispatcher.Workers.ToDictionary(worker => VoterName.Of(worker.Member), worker => worker.Jobs.Count),
+            dispatcher.Runners.ToDictionary(runner => VoterName.Of(runner.Member), runner => runner.Jobs.Count),
             dispatcher.SinceCheckpoints().Sum(job => job.Iterations)),
         token);
 
@@ -85,13 +85,13 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         report.IterationsDue = Math.Min(report.IterationsLeft, eta?.WorkWithin(_drainTarget) ?? 0);
     }
 
-    /// <summary>Connects this node's own worker, bypassing the network.</summary>
-    public AsyncDuplexStreamingCall<FromWorker, FromLeader> Connect(CancellationToken token)
+    /// <summary>Connects this node's own runner, bypassing the network.</summary>
+    public AsyncDuplexStreamingCall<FromRunner, FromLeader> Connect(CancellationToken token)
     {
-        var toLeader = new LocalStream<FromWorker>();
-        var toWorker = new LocalStream<FromLeader>();
+        var toLeader = new LocalStream<FromRunner>();
+        var toRunner = new LocalStream<FromLeader>();
         _ = ServeLocalAsync();
-        return new(toLeader, toWorker, Task.FromResult(Metadata.Empty), () => Status.DefaultSuccess, () => [], () => { });
+        return new(toLeader, toRunner, Task.FromResult(Metadata.Empty), () => Status.DefaultSuccess, () => [], () => { });
 
         async Task ServeLocalAsync()
         {
@@ -99,7 +99,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
             Exception? failure = null;
             try
             {
-                await ServeAsync(toLeader, toWorker, linked.Token);
+                await ServeAsync(toLeader, toRunner, linked.Token);
             }
             catch (Exception error)
             {
@@ -108,15 +108,15 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
             }
 
             toLeader.Complete(failure);
-            toWorker.Complete(failure);
+            toRunner.Complete(failure);
         }
     }
 
-    /// <summary>Serves a worker until it leaves or times out, or this node loses leadership.</summary>
+    /// <summary>Serves a runner until it leaves or times out, or this node loses leadership.</summary>
     public async Task ServeAsync(
-        IAsyncStreamReader<FromWorker> fromWorker, IServerStreamWriter<FromLeader> toWorker, CancellationToken token)
+        IAsyncStreamReader<FromRunner> fromRunner, IServerStreamWriter<FromLeader> toRunner, CancellationToken token)
     {
-        if (await ReadHelloAsync(fromWorker, token) is not { } hello)
+        if (await ReadHelloAsync(fromRunner, token) is not { } hello)
         {
             return;
         }
@@ -126,32 +126,32 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         using NodeSession? session = await _monitor.ConnectAsync(hello.Node, token);
         if (session is null)
         {
-            await toWorker.WriteAsync(new FromLeader { WasRemoved = true }, token);
+            await toRunner.WriteAsync(new FromLeader { WasRemoved = true }, token);
             return;
         }
 
         using var timeout = new TimeoutTokenSource(Timeout.InfiniteTimeSpan, _time, token);
-        Task writing = WriteAsync(session, toWorker, timeout.Token);
+        Task writing = WriteAsync(session, toRunner, timeout.Token);
         try
         {
-            var worker = new WorkerState(hello.Node) { IsLocal = session.Name == _voters.Self };
-            await loop.JoinAsync(session, worker, hello);
+            var runner = new RunnerState(hello.Node) { IsLocal = session.Name == _voters.Self };
+            await loop.JoinAsync(session, runner, hello);
             while (session.IsConnected)
             {
-                timeout.Restart(SchedulingPolicy.WorkerTimeout);
-                if (!await fromWorker.MoveNext(timeout.Token))
+                timeout.Restart(SchedulingPolicy.RunnerTimeout);
+                if (!await fromRunner.MoveNext(timeout.Token))
                 {
                     break;
                 }
 
-                session.OnHeartbeat(fromWorker.Current.Node);
-                worker.Member = session.Member;
-                await loop.ReceiveAsync(session, fromWorker.Current, token);
+                session.OnHeartbeat(fromRunner.Current.Node);
+                runner.Member = session.Member;
+                await loop.ReceiveAsync(session, fromRunner.Current, token);
             }
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or LeaderLostException)
         {
-            // The worker is gone or has timed out, or this node has lost leadership.
+            // The runner is gone or has timed out, or this node has lost leadership.
         }
         finally
         {
@@ -161,18 +161,18 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         }
     }
 
-    /// <summary>Reassembles a worker's first message, which may arrive in chunks.</summary>
-    private static async Task<FromWorker?> ReadHelloAsync(IAsyncStreamReader<FromWorker> fromWorker, CancellationToken token)
+    /// <summary>Reassembles a runner's first message, which may arrive in chunks.</summary>
+    private static async Task<FromRunner?> ReadHelloAsync(IAsyncStreamReader<FromRunner> fromRunner, CancellationToken token)
     {
-        if (!await fromWorker.MoveNext(token))
+        if (!await fromRunner.MoveNext(token))
         {
             return null;
         }
 
-        FromWorker hello = fromWorker.Current;
-        for (FromWorker last = hello; last.Continues && await fromWorker.MoveNext(token);)
+        FromRunner hello = fromRunner.Current;
+        for (FromRunner last = hello; last.Continues && await fromRunner.MoveNext(token);)
         {
-            last = fromWorker.Current;
+            last = fromRunner.Current;
             hello.Assigned.Add(last.Assigned);
             hello.Finished.Add(last.Finished);
         }
@@ -180,11 +180,11 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         return hello;
     }
 
-    private static async Task WriteAsync(NodeSession session, IServerStreamWriter<FromLeader> toWorker, CancellationToken token)
+    private static async Task WriteAsync(NodeSession session, IServerStreamWriter<FromLeader> toRunner, CancellationToken token)
     {
         await foreach (FromLeader message in session.Outbox.ReadAllAsync(token))
         {
-            await toWorker.WriteAsync(message, token);
+            await toRunner.WriteAsync(message, token);
         }
     }
 }

@@ -7,19 +7,19 @@ namespace JobNode.Scheduler;
 internal static class SchedulingPolicy
 {
     /// <summary>
-    /// The limit for a short job: about a third of a second in a lane. Workers have separate capacity for short jobs (in
+    /// The limit for a short job: about a third of a second in a lane. Runners have separate capacity for short jobs (in
     /// iterations) and long jobs (one per lane), so neither kind can starve the other.
     /// </summary>
     public const ulong MaxShortIterations = 1_000_000;
 
-    /// <summary>A worker prefetches enough short jobs to stay busy for this long.</summary>
+    /// <summary>A runner prefetches enough short jobs to stay busy for this long.</summary>
     public const double ShortPrefetchSeconds = 0.2;
 
-    /// <summary>The minimum prefetch per lane, so that a worker does not run dry if its speed is underestimated.</summary>
+    /// <summary>The minimum prefetch per lane, so that a runner does not run dry if its speed is underestimated.</summary>
     public const double MinShortIterationsPerLane = 2_000;
 
-    /// <summary>Bounds a worker's assigned jobs plus its uncommitted results.</summary>
-    public const int MaxJobsPerWorker = 32_768;
+    /// <summary>Bounds a runner's assigned jobs plus its uncommitted results.</summary>
+    public const int MaxJobsPerRunner = 32_768;
 
     /// <summary>The time slice: a long job may be preempted after this many iterations.</summary>
     public const ulong SliceIterations = MaxShortIterations;
@@ -54,25 +54,25 @@ internal static class SchedulingPolicy
     public const int MigrationCooldownTicks = 300;
 
     /// <summary>
-    /// A starved worker can take many seconds to confirm a revocation. After two seconds, the job is requeued with its last
+    /// A starved runner can take many seconds to confirm a revocation. After two seconds, the job is requeued with its last
     /// reported progress.
     /// </summary>
     public const int RevokeTimeoutTicks = 20;
 
     /// <summary>
-    /// A starved worker is a straggler once another is this many times as fast, and until that ratio falls to half of this
+    /// A starved runner is a straggler once another is this many times as fast, and until that ratio falls to half of this
     /// (hysteresis).
     /// </summary>
     public const double StragglerFactor = 10;
 
-    /// <summary>The time slice within a worker: after this long in a lane, a chain yields to a waiting one.</summary>
+    /// <summary>The time slice within a runner: after this long in a lane, a chain yields to a waiting one.</summary>
     public static readonly TimeSpan LaneSlice = TimeSpan.FromMilliseconds(64);
 
     /// <summary>How often the dispatcher considers preemption, migration and checkpoints.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>A worker that sends nothing for this long is disconnected, and its jobs are requeued.</summary>
-    public static readonly TimeSpan WorkerTimeout = TimeSpan.FromSeconds(3);
+    /// <summary>A runner that sends nothing for this long is disconnected, and its jobs are requeued.</summary>
+    public static readonly TimeSpan RunnerTimeout = TimeSpan.FromSeconds(3);
 
     public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromMilliseconds(500);
 

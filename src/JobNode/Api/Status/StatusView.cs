@@ -5,9 +5,9 @@ using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Runner;
 using JobNode.Settings;
 using JobNode.Transport;
-using JobNode.Worker;
 
 namespace JobNode.Api.Status;
 
@@ -22,11 +22,11 @@ internal sealed class StatusView(
     ClusterJoiner joiner,
     ClusterMonitor monitor,
     Backpressure backpressure,
-    WorkerService worker,
+    RunnerService runner,
     KernelCatalog kernel,
     NodeOptions options)
 {
-    public string NotReadyReason => joiner.NotReadyReason ?? worker.NotReadyReason ?? (discovery.Current, health.Warnings) switch
+    public string NotReadyReason => joiner.NotReadyReason ?? runner.NotReadyReason ?? (discovery.Current, health.Warnings) switch
     {
         ({ } leader, _) when IsStalled(leader) && !stalls.IsDiskHung => NodeHealth.CannotCommit,
         (not null, [var first, ..]) => first,
@@ -59,7 +59,7 @@ internal sealed class StatusView(
         Totals totals = cluster.Totals ?? new Totals();
         string? leader = discovery.Current;
         bool isCurrent =
-            report is not null && leader is not null && !discovery.IsUnreachable(leader) && worker.NotReadyReason is null;
+            report is not null && leader is not null && !discovery.IsUnreachable(leader) && runner.NotReadyReason is null;
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
         (long index, UInt128 digest) = jobs.Fingerprint();
         List<MemberStatus> nodes = [.. cluster.Members.OrderBy(member => member.Address).Select(View)];
@@ -114,7 +114,7 @@ internal sealed class StatusView(
                 StateOf(me, leader),
                 me.Version,
                 kernel.Baseline.Name,
-                [.. me.Warnings, .. worker.NotReadyReason is { } reason ? [reason] : Array.Empty<string>(),
+                [.. me.Warnings, .. runner.NotReadyReason is { } reason ? [reason] : Array.Empty<string>(),
                     .. DescribeRejectedNodes(authFailures, nodes)],
                 backpressure.FindRejection()?.Detail,
                 IsStalled(leader)),
@@ -177,7 +177,7 @@ internal sealed class StatusView(
     private string StateOf(Member me, string? leader) =>
         me.Draining ? "draining"
         : joiner.NotReadyReason is not null ? "starting"
-        : worker.NotReadyReason is not null ? "disconnected"
+        : runner.NotReadyReason is not null ? "disconnected"
         : leader is null ? (voters.IsEmpty && monitor.Report is null ? "starting" : "noQuorum")
         : IsStalled(leader) ? "stalled"
         : me is { DiskLow: true, IsVoter: true } ? "diskLow"

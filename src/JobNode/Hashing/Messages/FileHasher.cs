@@ -16,8 +16,8 @@ internal readonly record struct HashedFile(int Index, Digest512 Digest, long Len
 
 /// <summary>Hashes a list of files in SIMD lanes on all cores.</summary>
 /// <remarks>
-/// Each worker thread reads and hashes several files at a time, and replaces each one as it ends, so a huge file occupies only
-/// its own lane. Once all files are started, the workers even out their loads, and <see cref="LanePlan{T}"/> picks narrower
+/// Each reader thread reads and hashes several files at a time, and replaces each one as it ends, so a huge file occupies only
+/// its own lane. Once all files are started, the readers even out their loads, and <see cref="LanePlan{T}"/> picks narrower
 /// kernels for those that remain. All threads are background threads, since a read may never return.
 /// </remarks>
 /// <param name="function">The hash function.</param>
@@ -32,23 +32,23 @@ internal sealed class FileHasher(
     /// <summary>The number of files that may block which are read at once.</summary>
     public const int MaxPipes = 32;
 
-    /// <summary>Even with a narrower kernel, a worker takes turns among this many files, so that small ones overtake.</summary>
-    private const int MinFilesPerWorker = 4;
+    /// <summary>Even with a narrower kernel, a reader takes turns among this many files, so that small ones overtake.</summary>
+    private const int MinFilesPerReader = 4;
 
-    /// <summary>All of a worker's buffers together: within the L2 cache, and still 16 KiB per read with 32 lanes.</summary>
-    private const int WorkerBufferBytes = 512 << 10;
+    /// <summary>All of a reader's buffers together: within the L2 cache, and still 16 KiB per read with 32 lanes.</summary>
+    private const int ReaderBufferBytes = 512 << 10;
     private const int PipeBufferBytes = 64 << 10;
 
     /// <summary>Backpressure: hashing pauses while the consumer is this many results behind.</summary>
     private const int MaxUnreadResults = 1 << 16;
 
-    /// <summary>A worker publishes its results this often. Waking the consumer for each tiny file would add 70% CPU.</summary>
+    /// <summary>A reader publishes its results this often. Waking the consumer for each tiny file would add 70% CPU.</summary>
     private static readonly TimeSpan PublishInterval = TimeSpan.FromMilliseconds(4);
 
     private readonly Channel<HashedFile> _results = Channel.CreateBounded<HashedFile>(MaxUnreadResults);
 
     /// <summary>
-    /// Guards the four fields below and each worker's load and inbox. Idle workers wait on it. No I/O happens under it.
+    /// Guards the four fields below and each reader's load and inbox. Idle readers wait on it. No I/O happens under it.
     /// </summary>
     private readonly object _lock = new();
     private readonly Queue<int> _pipes = [];
@@ -56,7 +56,7 @@ internal sealed class FileHasher(
     private int _nextIndex;
     private bool _isStopped;
 
-    private Worker[] _workers = [];
+    private Reader[] _readers = [];
     private CancellationToken _cancellation;
     private CancellationTokenRegistration _registration;
     private int _published;
@@ -78,11 +78,11 @@ internal sealed class FileHasher(
     {
         _cancellation = cancellation;
         _registration = cancellation.Register(() => Stop(new OperationCanceledException(cancellation)));
-        StartThread(StartWorkers);
+        StartThread(StartReaders);
         return _results.Reader;
     }
 
-    private void StartWorkers()
+    private void StartReaders()
     {
         // With a core for every file, no lanes are needed, and therefore no calibration.
         LanePlan<MessageKernel> plan =
@@ -90,15 +90,15 @@ internal sealed class FileHasher(
 
         // Leave half of the descriptors to pipes, sockets and the runtime.
         int maxOpen = (int)Math.Clamp(ResourceLimits.OpenFiles / 2, 1, int.MaxValue);
-        int files = Math.Min(maxOpen, (MinFilesPerWorker + plan.Lanes - 1) / plan.Lanes * plan.Lanes);
+        int files = Math.Min(maxOpen, (MinFilesPerReader + plan.Lanes - 1) / plan.Lanes * plan.Lanes);
         int threads = Math.Clamp(count, 1, Math.Min(Threads, maxOpen / files));
-        _workers = [.. Enumerable.Range(0, threads).Select(_ => new Worker(this, plan, files))];
-        foreach (Worker worker in _workers.Skip(1))
+        _readers = [.. Enumerable.Range(0, threads).Select(_ => new Reader(this, plan, files))];
+        foreach (Reader reader in _readers.Skip(1))
         {
-            StartThread(worker.Run);
+            StartThread(reader.Run);
         }
 
-        _workers[0].Run();
+        _readers[0].Run();
     }
 
     private void StartThread(Action run) => new Thread(() =>
@@ -116,7 +116,7 @@ internal sealed class FileHasher(
 
     private void Stop(Exception? error)
     {
-        // This comes first, because the workers that see the flag report a cancellation.
+        // This comes first, because the readers that see the flag report a cancellation.
         _results.Writer.TryComplete(error);
         lock (_lock)
         {
@@ -204,16 +204,16 @@ internal sealed class FileHasher(
     }
 
     /// <summary>One thread's lanes.</summary>
-    private sealed class Worker(FileHasher hasher, LanePlan<MessageKernel> plan, int maxFiles)
+    private sealed class Reader(FileHasher hasher, LanePlan<MessageKernel> plan, int maxFiles)
     {
         private readonly List<FileLane> _lanes = [];
         private readonly Stack<FileLane> _free = [];
         private readonly List<HashedFile> _results = [];
 
-        /// <summary>Files that other workers have handed over.</summary>
+        /// <summary>Files that other readers have handed over.</summary>
         private readonly List<FileLane> _inbox = [];
 
-        /// <summary>The number of files in the lanes and the inbox, as the other workers see it.</summary>
+        /// <summary>The number of files in the lanes and the inbox, as the other readers see it.</summary>
         private int _load;
         private long _publishedAt;
 
@@ -244,7 +244,7 @@ internal sealed class FileHasher(
         }
 
         /// <summary>Replaces the files that are done, and gives every lane at least one block.</summary>
-        /// <returns>False if this worker has no files.</returns>
+        /// <returns>False if this reader has no files.</returns>
         private bool Refill()
         {
             for (int i = _lanes.Count - 1; i >= 0; i--)
@@ -254,7 +254,7 @@ internal sealed class FileHasher(
 
             for (int index; (index = TakeIndexOrRebalance()) >= 0;)
             {
-                _lanes.Add(_free.TryPop(out FileLane? lane) ? lane : new(plan.Function, WorkerBufferBytes / maxFiles));
+                _lanes.Add(_free.TryPop(out FileLane? lane) ? lane : new(plan.Function, ReaderBufferBytes / maxFiles));
                 hasher.Open(_lanes[^1], index);
                 FillOrRetire(_lanes.Count - 1);
                 PublishIfDue();
@@ -301,11 +301,11 @@ internal sealed class FileHasher(
             }
         }
 
-        /// <summary>Returns the least loaded worker, if it has at least two files fewer than this one.</summary>
-        private Worker? FindLighter()
+        /// <summary>Returns the least loaded reader, if it has at least two files fewer than this one.</summary>
+        private Reader? FindLighter()
         {
-            Worker lightest = this;
-            foreach (Worker other in hasher._workers)
+            Reader lightest = this;
+            foreach (Reader other in hasher._readers)
             {
                 lightest = other._load < lightest._load ? other : lightest;
             }

@@ -6,13 +6,13 @@ using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Transport;
-using JobNode.Worker;
 
 namespace JobNode.Hosting.Telemetry;
 
@@ -48,7 +48,7 @@ internal static class LogCategories
         [typeof(VoterReconciler)] = "JobNode.Cluster.MemberKeeper",
         [typeof(VoterStorage)] = "JobNode.Cluster.MemberKeeper",
         [typeof(Watchdog)] = "JobNode.Cluster.Watchdog",
-        [typeof(WorkerService)] = "JobNode.Work.Worker",
+        [typeof(RunnerService)] = "JobNode.Work.Worker",
     }.ToFrozenDictionary();
 }
 

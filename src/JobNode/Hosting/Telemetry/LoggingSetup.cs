@@ -32,7 +32,7 @@ internal static class LoggingSetup
             console => console.QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite);
 
         // DotNext logs a stack trace for an unreachable member at every heartbeat, and for a full disk at every message.
-        // WorkerService and NodeLifetime report such problems once instead.
+        // RunnerService and NodeLifetime report such problems once instead.
         return logging.SetMinimumLevel(LogLevel.Information)
             .AddFilter("DotNext", LogLevel.None)
             .AddFilter("Grpc", LogLevel.Critical)

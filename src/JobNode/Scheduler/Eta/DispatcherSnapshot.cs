@@ -11,10 +11,10 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
 {
     public static DispatcherSnapshot Of(Dispatcher dispatcher)
     {
-        WorkerState[] workers = [.. dispatcher.Workers.Where(worker => worker.AcceptsJobs)];
-        Member[] nodes = [.. workers.Select(worker => worker.Member)];
+        RunnerState[] runners = [.. dispatcher.Runners.Where(runner => runner.AcceptsJobs)];
+        Member[] nodes = [.. runners.Select(runner => runner.Member)];
         double[] laneRates = [.. HashFunction.All.Select(function =>
-            workers.Sum(worker => worker.LanesOf(function).LongJobs.Count) is > 0 and int running
+            runners.Sum(runner => runner.LanesOf(function).LongJobs.Count) is > 0 and int running
                 ? new ClusterThroughput(nodes, function).RateOf(running) / running
                 : 0)];
         return new(
@@ -22,7 +22,7 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
             dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsUnstarted).ToDictionary(
                 job => job.Id, job => new StartedJob(job.IsFinished ? 0 : job.Left, job.IsOverdue, SlowdownOf(job))));
 
-        double SlowdownOf(DispatchedJob job) => job.Worker?.LanesOf(job.Function) is { Worker.AcceptsJobs: true } lanes
+        double SlowdownOf(DispatchedJob job) => job.Runner?.LanesOf(job.Function) is { Runner.AcceptsJobs: true } lanes
             ? laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.LongJobs.Count)
             : 1;
     }

@@ -97,7 +97,7 @@ internal sealed partial class EtaService(
         }
     }
 
-    /// <summary>Waits out the idle time, but returns early if the number of available workers changes.</summary>
+    /// <summary>Waits out the idle time, but returns early if the number of available runners changes.</summary>
     private async Task IdleAsync(TimeSpan idle, CancellationToken leading)
     {
         TimeSpan begin = Now;
@@ -109,7 +109,7 @@ internal sealed partial class EtaService(
         while (Now - begin < idle && await CountNodesAsync() == nodes);
 
         async Task<int> CountNodesAsync() => await scheduler.QueryAsync(
-            dispatcher => dispatcher.Workers.Count(worker => worker.AcceptsJobs), leading);
+            dispatcher => dispatcher.Runners.Count(runner => runner.AcceptsJobs), leading);
     }
 
     [LoggerMessage(1, LogLevel.Error, "Failed to compute ETAs", EventName = "LogFailed")]

@@ -47,7 +47,7 @@ internal static class EtaSimulation
     }
 
     /// <summary>
-    /// Divides the lanes' time between long and short jobs. A worker gives each chain that it holds one turn per round, of a time
+    /// Divides the lanes' time between long and short jobs. A runner gives each chain that it holds one turn per round, of a time
     /// slice at most.
     /// </summary>
     /// <returns>The iterations per second of one long job, and of all short ones together.</returns>

@@ -4,7 +4,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
 /// <summary>
 /// A job assigned to this node. While in a lane, it is owned by that hash thread; otherwise by <see cref="LocalRunQueue"/>, whose

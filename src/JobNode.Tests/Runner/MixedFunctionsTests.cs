@@ -1,9 +1,9 @@
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
-using JobNode.Worker;
+using JobNode.Runner;
 
-namespace JobNode.Tests.Worker;
+namespace JobNode.Tests.Runner;
 
 /// <summary>Threads that alternate between the functions. Nothing is hashed, and a turn stands for three milliseconds.</summary>
 public sealed class MixedFunctionsTests

@@ -1,4 +1,4 @@
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
 /// <summary>
 /// Measures a node's throughput and capacity. Throughput is a moving average over the last few seconds. Capacity is the rate with

@@ -1,10 +1,10 @@
 using JobNode.Protocol;
+using JobNode.Runner;
 using JobNode.Tests.Jobs;
-using JobNode.Worker;
 
-namespace JobNode.Tests.Worker;
+namespace JobNode.Tests.Runner;
 
-public sealed class WorkerServiceTests
+public sealed class RunnerServiceTests
 {
     [Fact]
     public void A_large_message_is_split_into_small_chunks_without_losing_a_job()
@@ -16,14 +16,14 @@ public sealed class WorkerServiceTests
             Done = ulong.MaxValue,
             Iterations = ulong.MaxValue,
         })];
-        var message = new FromWorker
+        var message = new FromRunner
         {
             Node = new Member { Id = "a" },
             Assigned = { jobs[..30_000] },
             Progress = { jobs[30_000..50_000] },
             Finished = { jobs[50_000..] },
         };
-        FromWorker[] chunks = [.. WorkerService.Split(message)];
+        FromRunner[] chunks = [.. RunnerService.Split(message)];
         Assert.All(chunks, chunk => Assert.InRange(chunk.CalculateSize(), 1, 1 << 20));
         Assert.All(chunks, chunk => Assert.Equal("a", chunk.Node.Id));
         Assert.All(chunks[..^1], chunk => Assert.True(chunk.Continues));

@@ -1,6 +1,6 @@
 using JobNode.Scheduler;
 
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
 /// <summary>The chains of one function that wait for a lane, and that function's use of the CPU. Not thread-safe.</summary>
 internal sealed class WaitingChains

@@ -5,53 +5,53 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
-/// <summary>The dispatcher's view of a connected worker: its assigned jobs and its outbox.</summary>
-internal sealed class WorkerState
+/// <summary>The dispatcher's view of a connected runner: its assigned jobs and its outbox.</summary>
+internal sealed class RunnerState
 {
     private const int JobsPerMessage = 4_096;
 
     private readonly Dictionary<JobId, Job> _unsent = [];
-    private readonly WorkerLanes[] _lanes;
+    private readonly RunnerLanes[] _lanes;
     private double[] _shares = [];
 
-    public WorkerState(Member member) =>
-        (Member, _lanes) = (member, [.. HashFunction.All.Select(function => new WorkerLanes(this, function))]);
+    public RunnerState(Member member) =>
+        (Member, _lanes) = (member, [.. HashFunction.All.Select(function => new RunnerLanes(this, function))]);
 
-    /// <summary>The worker's description from its last heartbeat.</summary>
+    /// <summary>The runner's description from its last heartbeat.</summary>
     public Member Member { get; set; }
 
     public HashSet<DispatchedJob> Jobs { get; } = [];
 
     public IEnumerable<DispatchedJob> LongJobs => _lanes.SelectMany(lanes => lanes.LongJobs);
 
-    /// <summary>Revoked jobs for which the worker still owes its final progress.</summary>
+    /// <summary>Revoked jobs for which the runner still owes its final progress.</summary>
     public HashSet<DispatchedJob> Revoked { get; } = [];
 
     /// <summary>The number of its results that are proposed but not yet committed.</summary>
     public int Unacked { get; set; }
 
-    /// <summary>Spot checks of other workers' pieces, each under an ID of its own.</summary>
+    /// <summary>Spot checks of other runners' pieces, each under an ID of its own.</summary>
     public Dictionary<JobId, ComputedPiece> SpotChecks { get; } = [];
 
-    /// <summary>Whether the worker is excluded from scheduling for computing a wrong result.</summary>
+    /// <summary>Whether the runner is excluded from scheduling for computing a wrong result.</summary>
     public bool IsQuarantined { get; set; }
 
-    /// <summary>Whether this is the leader's own worker, which is reached without a network hop.</summary>
+    /// <summary>Whether this is the leader's own runner, which is reached without a network hop.</summary>
     public bool IsLocal { get; init; }
 
     public bool CanWork => Member is { Threads: > 0, Draining: false } && !IsQuarantined;
 
-    /// <summary>Whether other processes slow the worker so much that a job is better off waiting for another one.</summary>
+    /// <summary>Whether other processes slow the runner so much that a job is better off waiting for another one.</summary>
     public bool IsStraggler { get; set; }
 
     public bool AcceptsJobs => CanWork && !IsStraggler;
 
-    /// <summary>The next message to the worker. <see cref="TakeOutbox"/> adds the new assignments.</summary>
+    /// <summary>The next message to the runner. <see cref="TakeOutbox"/> adds the new assignments.</summary>
     public FromLeader Outbox { get; private set; } = new();
 
-    public WorkerLanes LanesOf(HashFunction function) => _lanes[function.Index];
+    public RunnerLanes LanesOf(HashFunction function) => _lanes[function.Index];
 
-    /// <summary>Tells the worker how to divide its CPU time, if it has several functions and does not know yet.</summary>
+    /// <summary>Tells the runner how to divide its CPU time, if it has several functions and does not know yet.</summary>
     public void SetShares(double[] shares)
     {
         if (Member.Speeds.Count > 0 && !shares.SequenceEqual(_shares))
@@ -62,7 +62,7 @@ internal sealed class WorkerState
         }
     }
 
-    /// <summary>Records a job that the worker already holds, without sending it.</summary>
+    /// <summary>Records a job that the runner already holds, without sending it.</summary>
     public void Add(DispatchedJob job)
     {
         job.AssignTo(this);
@@ -76,11 +76,11 @@ internal sealed class WorkerState
         _unsent.Add(job.ChainId, job.ToJob(job.ChainId));
     }
 
-    /// <summary>Removes a job without notifying the worker.</summary>
+    /// <summary>Removes a job without notifying the runner.</summary>
     public void Remove(DispatchedJob job)
     {
         bool wasAssigned = Jobs.Remove(job);
-        Invariant.That(wasAssigned, "the job is assigned to this worker");
+        Invariant.That(wasAssigned, "the job is assigned to this runner");
         job.AssignTo(null);
         LanesOf(job.Function).Update(job, -1);
     }
@@ -92,7 +92,7 @@ internal sealed class WorkerState
         return Drop(job.ChainId);
     }
 
-    /// <summary>Assigns a spot check of another worker's piece.</summary>
+    /// <summary>Assigns a spot check of another runner's piece.</summary>
     public void Assign(ComputedPiece check)
     {
         JobId id = JobId.Create(DateTimeOffset.UnixEpoch);
@@ -114,7 +114,7 @@ internal sealed class WorkerState
     }
 
     /// <summary>
-    /// Returns the next message, or null if it would be empty. The worker processes drops before assignments. Assignments may
+    /// Returns the next message, or null if it would be empty. The runner processes drops before assignments. Assignments may
     /// span several messages, so call this until it returns null.
     /// </summary>
     /// <param name="urgentOnly">If true, acknowledgments alone do not trigger a message.</param>

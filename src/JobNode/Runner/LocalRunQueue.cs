@@ -5,7 +5,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
 /// <summary>
 /// This node's jobs, from assignment until their results are acknowledged. The leader connection and the hash threads exchange
@@ -31,7 +31,7 @@ internal class LocalRunQueue(int threads)
     private readonly (HashFunction? Function, int Active, int Busy)[] _threads = new (HashFunction?, int, int)[threads];
 
     /// <summary>Results, and the final progress of dropped jobs.</summary>
-    private FromWorker _outbox = new();
+    private FromRunner _outbox = new();
     private volatile int _waitingCount;
     private long _added;
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
@@ -141,13 +141,13 @@ internal class LocalRunQueue(int threads)
     }
 
     /// <summary>Waits for finished or dropped jobs and returns the message that reports them.</summary>
-    public async Task<FromWorker> TakeFinishedAsync(CancellationToken token)
+    public async Task<FromRunner> TakeFinishedAsync(CancellationToken token)
     {
         await _outboxSignal.Reader.ReadAsync(token);
         lock (_lock)
         {
-            FromWorker message = _outbox;
-            _outbox = new FromWorker();
+            FromRunner message = _outbox;
+            _outbox = new FromRunner();
             return message;
         }
     }
@@ -162,12 +162,12 @@ internal class LocalRunQueue(int threads)
     }
 
     /// <summary>Returns the initial message for a new session: all assigned jobs and all unacknowledged results.</summary>
-    public FromWorker CreateHello()
+    public FromRunner CreateHello()
     {
         lock (_lock)
         {
             _outbox.Finished.Clear();
-            return new FromWorker
+            return new FromRunner
             {
                 Assigned = { _chains.Values.Select(chain => chain.TakeProgress()) },
                 Finished = { _unacked.Values },
@@ -323,7 +323,7 @@ internal class LocalRunQueue(int threads)
         _outboxSignal.Writer.TryWrite(true);
     }
 
-    /// <summary>Reports a dropped chain's final progress, so that another worker can resume from there.</summary>
+    /// <summary>Reports a dropped chain's final progress, so that another runner can resume from there.</summary>
     private void ReportDropped(Chain chain)
     {
         chain.Publish();

@@ -10,13 +10,13 @@ using JobNode.Raft;
 using JobNode.Scheduler;
 using JobNode.Transport;
 
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
 /// <summary>
 /// Connects to the leader, which may be this node, and computes the jobs that it assigns. During an election, the hash threads
 /// keep running, and their progress is reported to the next leader.
 /// </summary>
-internal sealed partial class WorkerService(
+internal sealed partial class RunnerService(
     ClusterMonitor monitor,
     LeaderClient leaderClient,
     SchedulerService scheduler,
@@ -25,7 +25,7 @@ internal sealed partial class WorkerService(
     NodeHealth health,
     ClusterJoiner joiner,
     TimeProvider time,
-    ILogger<WorkerService> logger) : BackgroundService
+    ILogger<RunnerService> logger) : BackgroundService
 {
     private const int JobsPerMessage = 4_096;
 
@@ -65,12 +65,12 @@ internal sealed partial class WorkerService(
         leaderClient.CallAsync(RunSessionAsync, stoppingToken).AsTask();
 
     /// <summary>Splits a large message into chunks, because gRPC rejects messages over 4 MB.</summary>
-    internal static IEnumerable<FromWorker> Split(FromWorker message)
+    internal static IEnumerable<FromRunner> Split(FromRunner message)
     {
-        var chunk = new FromWorker { Node = message.Node };
+        var chunk = new FromRunner { Node = message.Node };
         int jobs = 0;
-        foreach (Func<FromWorker, RepeatedField<Job>> list in
-            (Func<FromWorker, RepeatedField<Job>>[])[part => part.Assigned, part => part.Progress, part => part.Finished])
+        foreach (Func<FromRunner, RepeatedField<Job>> list in
+            (Func<FromRunner, RepeatedField<Job>>[])[part => part.Assigned, part => part.Progress, part => part.Finished])
         {
             foreach (Job job in list(message))
             {
@@ -78,7 +78,7 @@ internal sealed partial class WorkerService(
                 {
                     chunk.Continues = true;
                     yield return chunk;
-                    chunk = new FromWorker { Node = message.Node };
+                    chunk = new FromRunner { Node = message.Node };
                     jobs = 1;
                 }
 
@@ -132,10 +132,10 @@ internal sealed partial class WorkerService(
     private async Task WorkForAsync(Leader leader, CancellationToken token)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(token);
-        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = leader.IsSelf
+        using AsyncDuplexStreamingCall<FromRunner, FromLeader> call = leader.IsSelf
             ? scheduler.Connect(ended.Token)
             : leader.Rpc.Work(cancellationToken: ended.Token);
-        FromWorker hello = pool.CreateHello();
+        FromRunner hello = pool.CreateHello();
         hello.Node = Describe();
 
         // A stream allows only one write at a time.
@@ -176,7 +176,7 @@ internal sealed partial class WorkerService(
     }
 
     private async Task SendFinishedAsync(
-        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writeLock, CancellationToken token)
+        IClientStreamWriter<FromRunner> toLeader, SemaphoreSlim writeLock, CancellationToken token)
     {
         while (true)
         {
@@ -185,9 +185,9 @@ internal sealed partial class WorkerService(
     }
 
     private async Task SendProgressAsync(
-        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writeLock, CancellationToken token)
+        IClientStreamWriter<FromRunner> toLeader, SemaphoreSlim writeLock, CancellationToken token)
     {
-        var last = new FromWorker();
+        var last = new FromRunner();
         bool isSkipped = false;
         while (true)
         {
@@ -196,7 +196,7 @@ internal sealed partial class WorkerService(
             _rates.Sample(time.GetElapsedTime(0), (iterations, hashing + pool.Stalled, expected));
             health.RelativeHashRate = _rates.RelativeRate;
             pool.IsProbing = _rates.RelativeRate < StarvedFraction;
-            var message = new FromWorker { Node = Describe(), Progress = { pool.TakeProgress() } };
+            var message = new FromRunner { Node = Describe(), Progress = { pool.TakeProgress() } };
 
             // While nothing changes, skip every other heartbeat; that still proves liveness.
             isSkipped = !isSkipped && !isLast && message.Equals(last);
@@ -218,12 +218,12 @@ internal sealed partial class WorkerService(
     }
 
     private static async Task SendAsync(
-        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writeLock, FromWorker message, CancellationToken token)
+        IClientStreamWriter<FromRunner> toLeader, SemaphoreSlim writeLock, FromRunner message, CancellationToken token)
     {
         await writeLock.WaitAsync(token);
         try
         {
-            foreach (FromWorker chunk in Split(message))
+            foreach (FromRunner chunk in Split(message))
             {
                 await toLeader.WriteAsync(chunk, token);
             }

@@ -1,6 +1,6 @@
-using JobNode.Worker;
+using JobNode.Runner;
 
-namespace JobNode.Tests.Worker;
+namespace JobNode.Tests.Runner;
 
 public sealed class RateMeterTests
 {

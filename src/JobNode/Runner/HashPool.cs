@@ -2,7 +2,7 @@ using System.Diagnostics;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
 /// <summary>The hash threads, one per core, and the jobs assigned to this node.</summary>
 internal sealed partial class HashPool : LocalRunQueue, IDisposable

@@ -3,12 +3,12 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Runner;
 using JobNode.Scheduler;
 using JobNode.Tests.Jobs;
-using JobNode.Worker;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace JobNode.Tests.Worker;
+namespace JobNode.Tests.Runner;
 
 /// <summary>Tests the run queue with real lanes, but with threads and time under the test's control.</summary>
 public sealed class LocalRunQueueTests
@@ -132,7 +132,7 @@ public sealed class LocalRunQueueTests
             queue.Drop(dropped.Select(id => id.ToBytes()));
             RunTurns(queue, 2);
 
-            FromWorker message = await TakeFinishedAsync(queue);
+            FromRunner message = await TakeFinishedAsync(queue);
             Assert.False(queue.HasWaiting);
             Assert.Equal(dropped.Order(), message.Progress.Select(job => JobId.From(job.Id)).Order());
             Assert.All(
@@ -149,7 +149,7 @@ public sealed class LocalRunQueueTests
         Turn(queue);
         queue.Drop([job.Id]);
         Turn(queue);
-        FromWorker message = await TakeFinishedAsync(queue);
+        FromRunner message = await TakeFinishedAsync(queue);
         Assert.Equal(1, Number(Assert.Single(message.Finished)));
         Assert.Empty(message.Progress);
     }
@@ -241,17 +241,17 @@ public sealed class LocalRunQueueTests
     }
 
     /// <summary>Returns an empty message instead of waiting if nothing has finished.</summary>
-    private static async Task<FromWorker> TakeFinishedAsync(TestQueue queue)
+    private static async Task<FromRunner> TakeFinishedAsync(TestQueue queue)
     {
         using var cancel = new CancellationTokenSource();
-        Task<FromWorker> taking = queue.TakeFinishedAsync(cancel.Token);
+        Task<FromRunner> taking = queue.TakeFinishedAsync(cancel.Token);
         if (!taking.IsCompleted)
         {
             await cancel.CancelAsync();
         }
 
         await Task.WhenAny(taking);
-        return taking.IsCompletedSuccessfully ? await taking : new FromWorker();
+        return taking.IsCompletedSuccessfully ? await taking : new FromRunner();
     }
 
     private TestQueue Create(int threads)

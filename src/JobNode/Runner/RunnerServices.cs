@@ -2,13 +2,13 @@ using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Runtime;
 
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
-internal static class WorkerServices
+internal static class RunnerServices
 {
-    public static IServiceCollection AddWorker(this IServiceCollection services, KernelCatalog kernel) => services
+    public static IServiceCollection AddRunner(this IServiceCollection services, KernelCatalog kernel) => services
         .AddSingleton(kernel)
         .AddSingleton(provider => new HashPool(
             provider.GetRequiredService<NodeHealth>().Threads, kernel, provider.GetRequiredService<ILogger<HashPool>>()))
-        .AddHostedSingleton<WorkerService>();
+        .AddHostedSingleton<RunnerService>();
 }

@@ -1,7 +1,7 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
 
-namespace JobNode.Worker;
+namespace JobNode.Runner;
 
 /// <summary>The chains in one hash thread's lanes. Confined to that thread. They all have the same function.</summary>
 /// <param name="kernels">By <see cref="HashFunction.Index"/>.</param>
