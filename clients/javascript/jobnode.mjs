@@ -913,6 +913,7 @@ export class Cluster {
   /** What the other classes of this module may use. */
   #connection = {
     call: (...request) => this.#call(...request),
+    listUnfinished: owner => this.#listBatches({ unfinished: true }, owner, scopeOf(owner)),
     getTarget: () => ({ nodes: this.#nodes, headers: [...this.#headers], ca: this.#ca }),
     warnOfUploads: () => {
       if (this.#hasWarnedOfUploads) return;
@@ -1178,10 +1179,10 @@ export class Cluster {
   }
 
   /** @param {string} path @param {Record<string, unknown>} query @param {Scope} scope */
-  async * #pages(path, query, scope) {
+  async * #pages(path, query, scope, limit = Infinity) {
     let cursor;
     do {
-      const page = await this.#read(path, { ...query, ...cursor && { cursor } }, scope);
+      const page = await this.#read(path, { ...query, ...cursor && { cursor } }, scope, limit);
       yield page;
       cursor = page.nextCursor;
     } while (cursor);
@@ -1201,12 +1202,29 @@ export class Cluster {
   }
 
   /**
-   * Lists the caller's batches, or those of `client` or `allClients`.
+   * Lists the caller's batches, or those of `client` or `allClients`, sorted by name.
    * @param {import("./jobnode.mjs").OwnerFilter} owner
    */
   async batches(owner = {}) {
-    const query = queryOf("batches", owner, OWNER_FILTERS);
-    return this.#call("GET", "/batches", query, { ownJobs: !owner.allClients });
+    return this.#listBatches({}, queryOf("batches", owner, OWNER_FILTERS), scopeOf(owner));
+  }
+
+  /**
+   * May return more than `filters` select: nodes up to 0.16 can only list all batches at once.
+   * @param {Record<string, unknown>} filters @param {Record<string, string>} query @param {Scope} scope
+   * @returns {Promise<import("./jobnode.mjs").Batch[]>}
+   */
+  async #listBatches(filters, query, scope, limit = Infinity) {
+    const batches = [];
+    try {
+      for await (const page of this.#pages("/batches", { ...query, ...filters, limit: 1000 }, scope, limit)) {
+        batches.push(...page.batches);
+      }
+    } catch (error) {
+      if (error.kind !== "parameter-invalid") throw error;
+      return this.#read("/batches", query, scope, limit);
+    }
+    return batches.sort((one, other) => one.name < other.name ? -1 : 1);
   }
 
   /**
@@ -1287,7 +1305,7 @@ export class Cluster {
     if (![".", ".."].includes(required("name", name))) {
       return this.#read(`/batches/${encodeURIComponent(name)}`, query, scope, limit);
     }
-    const found = (await this.#read("/batches", query, scope, limit)).find(batch => batch.name === name);
+    const found = (await this.#listBatches({ search: name }, query, scope, limit)).find(batch => batch.name === name);
     if (!found) throw new Refused(404, "batch-unknown", `There is no batch ${name}.`);
     return found;
   }
@@ -1526,7 +1544,7 @@ class LeasedResults {
   async #findStall() {
     const { batch, client } = this.#source, owner = client ? { client } : {};
     const batches = batch ? [await this.#cluster.batch(batch, { ...owner, allClients: true })]
-      : await this.#cluster.batches(owner);
+      : await this.#connection.listUnfinished(owner);
     if (batch && batches[0].state === "paused") return `batch ${batch} is paused. Waiting until it is resumed.`;
     const incomplete = batches.find(({ state }) => state === "incomplete");
     if (incomplete) return `${describeIncomplete(incomplete)} Still waiting for results.`;

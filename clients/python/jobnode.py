@@ -498,8 +498,8 @@ class Cluster:
             yield from map(_to_job, page["jobs"])
 
     def batches(self, *, client: str = _UNSET, all_clients: bool = False) -> list[Batch]:
-        """Lists the caller's batches, or those of `client` or `all_clients`."""
-        return [_to_batch(found) for found in self._call("GET", "/batches", _to_query(client=client), own_jobs=not all_clients)]
+        """Lists the caller's batches, or those of `client` or `all_clients`, sorted by name."""
+        return self._list_batches({}, _Scope(self, client, all_clients), math.inf)
 
     def batch(self, name: str, *, client: str = _UNSET, all_clients: bool = False) -> Batch:
         """Returns the caller's part of a batch, or that of `client` or `all_clients`. An unknown batch raises Refused."""
@@ -603,20 +603,31 @@ class Cluster:
             response = self._call("PUT", "/enqueue", query, body, key, media_type=media_type)
         return str(response["id"])
 
-    def _pages(self, path: str, query: dict[str, str], scope: _Scope) -> Iterator[Any]:
-        page = scope.get(path, query)
+    def _pages(self, path: str, query: dict[str, str], scope: _Scope, limit: float = math.inf) -> Iterator[Any]:
+        page = scope.get(path, query, limit)
         yield page
         while page["nextCursor"]:
-            page = scope.get(path, {**query, "cursor": page["nextCursor"]})
+            page = scope.get(path, {**query, "cursor": page["nextCursor"]}, limit)
             yield page
+
+    def _list_batches(self, filters: dict[str, str], scope: _Scope, limit: float) -> list[Batch]:
+        """May return more than `filters` select: nodes up to 0.16 can only list all batches at once."""
+        try:
+            pages = self._pages("/batches", {**filters, "limit": "1000"}, scope, limit)
+            batches = [_to_batch(found) for page in pages for found in page["batches"]]
+        except Refused as rejection:
+            if rejection.kind != "parameter-invalid":
+                raise
+            batches = list(map(_to_batch, scope.get("/batches", {}, limit)))
+        return sorted(batches, key=lambda batch: batch.name.encode("utf-16-be"))
 
     def _batch(self, name: str, scope: _Scope, limit: float) -> Batch:
         # A URL path cannot hold these two names.
         if _require("name", name) not in (".", ".."):
             return _to_batch(scope.get(f"/batches/{urllib.parse.quote(name, safe='')}", {}, limit))
-        for found in scope.get("/batches", {}, limit):
-            if found["name"] == name:
-                return _to_batch(found)
+        for found in self._list_batches({"search": name}, scope, limit):
+            if found.name == name:
+                return found
         raise Refused(404, "batch-unknown", f"There is no batch {name}.")
 
     def _change(
@@ -1136,7 +1147,7 @@ class _LeasedResults:
                 return f"batch {self._batch} is paused. Waiting until it is resumed."
             query["batch"] = self._batch
         else:
-            batches = list(map(_to_batch, get("/batches", query)))
+            batches = self._cluster._list_batches({"unfinished": "true"}, _Scope(self._cluster, self._client, False), limit)
         for batch in batches:
             if batch.state == "incomplete":
                 return f"{_describe_incomplete(batch)} Still waiting for results."

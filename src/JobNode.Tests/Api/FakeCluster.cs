@@ -52,6 +52,12 @@ internal sealed class FakeCluster : IAsyncDisposable
 
     public bool HasBatch { get; set; } = true;
 
+    /// <summary>Listed before <see cref="Batch"/>.</summary>
+    public List<BatchView> OtherBatches { get; } = [];
+
+    /// <summary>False simulates a leader up to 0.16.</summary>
+    public bool PagesBatches { get; set; } = true;
+
     public EventHistoryView EventsResponse { get; set; } = new([], []);
 
     /// <summary>Bodies of the jobs that were uploaded.</summary>
@@ -170,10 +176,11 @@ internal sealed class FakeCluster : IAsyncDisposable
             Change(id, "cancelled", result: null);
             return Results.Json(new Done("cancelled"));
         });
-        app.MapGet("/batches", (string? client) => Results.Json<BatchView[]>(
-            HasBatch && (client is null || Batch.Owners!.Contains(client))
-                ? [Batch with { Senders = Batch.Senders ?? [] }]
-                : []));
+        app.MapGet("/batches", ListBatches);
+        app.MapGet("/batches/{name}", (string name, string? client) =>
+            BatchesOf(client).FirstOrDefault(batch => batch.Name == Uri.UnescapeDataString(name)) is { } found
+                ? Results.Json(found)
+                : Problems.BatchUnknown("There is no such batch."));
         app.MapGet("/events", (HttpContext http) => http.Request.Headers.Authorization == Authorization
             ? Results.Json(EventsResponse)
             : Problems.TokenNeeded("This node requires a token."));
@@ -208,6 +215,20 @@ internal sealed class FakeCluster : IAsyncDisposable
             pulled.ForEach(job => Change(job.Id, "pulled", job.Result));
             return Results.Json(pulled);
         });
+    }
+
+    private IEnumerable<BatchView> BatchesOf(string? client) => OtherBatches.Concat(HasBatch ? [Batch] : [])
+        .Where(batch => client is null || batch.Owners!.Contains(client))
+        .Select(batch => batch with { Senders = batch.Senders ?? [] });
+
+    private IResult ListBatches(string? client, int? limit, string search = "", bool unfinished = false, int cursor = 0)
+    {
+        BatchView[] all =
+            [.. BatchesOf(client).Where(batch => batch.Name.Contains(search) && (!unfinished || batch.Pending > 0))];
+        return limit is not { } count ? Results.Json(all)
+            : !PagesBatches ? Problems.ParameterInvalid("Unknown parameter.")
+            : Results.Json(
+                new BatchPage([.. all.Skip(cursor).Take(count)], cursor + count < all.Length ? $"{cursor + count}" : null));
     }
 
     private IResult List(

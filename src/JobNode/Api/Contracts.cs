@@ -147,6 +147,9 @@ internal sealed record JobHistoryEntry(string Time, string Text);
 /// <param name="NextCursor">Pass as <c>cursor</c> to get the next page; null on the last page.</param>
 internal sealed record JobPage(IReadOnlyList<JobView> Jobs, string? NextCursor);
 
+/// <summary>A page of <c>GET /batches</c>. The cursor is null on the last one.</summary>
+internal sealed record BatchPage(IReadOnlyList<BatchView> Batches, string? NextCursor);
+
 /// <summary>The response to <c>GET /status</c>: this node, and the cluster as the leader last reported it.</summary>
 /// <param name="Node">The responding node.</param>
 /// <param name="Leader">API address of the leader, or null while there is none.</param>
@@ -325,6 +328,7 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(List<PulledJob>))]
 [JsonSerializable(typeof(List<string>))]
 [JsonSerializable(typeof(BatchView))]
+[JsonSerializable(typeof(BatchPage))]
 [JsonSerializable(typeof(List<BatchView>))]
 [JsonSerializable(typeof(List<ClientView>))]
 [JsonSerializable(typeof(JobView))]

@@ -80,6 +80,12 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
             (await node.Http.GetFromJsonAsync("/batches", ApiJson.Default.ListBatchView))!, batch => batch.Name.Contains(id));
         Assert.Equal((1, 1, 0.5), (shown.Pending, shown.Completed, shown.Progress));
         Assert.Equal(both, await ListAsync($"batch={Uri.EscapeDataString(shown.Name)}"));
+        foreach (string filter in (string[])["", "&unfinished=true"])
+        {
+            List<BatchPage> pages = await BatchPagingTests.ReadPagesAsync(node.Http, $"limit=1&search={id}{filter}");
+            BatchView paged = Assert.Single(pages.SelectMany(page => page.Batches));
+            Assert.Equal((shown.Name, 1, 1), (paged.Name, paged.Pending, paged.Completed));
+        }
 
         Assert.Equal([old], await PullAsync($"batch={query}&wait=1s"));
         await node.CompleteAsync(added);

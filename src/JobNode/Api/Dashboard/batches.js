@@ -1,9 +1,10 @@
 // Batches: reading them, their table rows, and their actions.
-import { mayChange, mayOnlyCancel, ownersOf, request } from "./api.js";
+import { ApiError, mayChange, mayOnlyCancel, ownersOf, request } from "./api.js";
 import { isolatePlain } from "./bidi.js";
 import { bind, compact, el, formatTime, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
+import { maxPageSize } from "./paging.js";
 import { saveBatch } from "./results.js";
 import { hrefOf } from "./route.js";
 import { cell, expectedEndOf, linkTo, rowButton, showState } from "./rows.js";
@@ -13,7 +14,7 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  * @typedef {import("./confirm.js").Action} Action
  * @typedef {object} Batch as returned by GET /batches.
  * @property {string} name
- * @property {string} part the client whose jobs the figures count, or empty for all. Added by readBatches.
+ * @property {string} part the client whose jobs the figures count, or empty for all. Added when it is read.
  * @property {number} pending
  * @property {number} completed
  * @property {number} pulled
@@ -32,12 +33,62 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
 const maxClientLinks = 5;
 const maxOpenProgress = 0.9; // a bar that is any fuller looks complete
 
-/** Reads all batches, or one client's part of each. @param {string} [part] the client @returns {Promise<Batch[]>} */
-export const readBatches = async (part = "") => {
+/** Polling more than this many finished batches would keep the leader busy. */
+const maxListed = 5000;
+
+/**
+ * Reads pages until `maxListed` batches are found.
+ * @param {string} part
+ * @param {Record<string, string>} [filter]
+ * @returns {Promise<{ batches: Batch[], hasMore: boolean }>}
+ */
+const readPages = async (part, filter) => {
+  const whose = part ? { client: part } : undefined;
+  const query = new URLSearchParams({ ...whose, ...filter, limit: String(maxPageSize) });
   /** @type {Batch[]} */
-  const batches = JSON.parse(await request("GET", part ? `batches?client=${encodeURIComponent(part)}` : "batches"));
-  return batches.map(batch => ({ ...batch, part }));
+  let batches = [];
+  let cursor = "";
+  try {
+    do {
+      const page = JSON.parse(await request("GET", `batches?${query}`));
+      batches.push(...page.batches);
+      cursor = page.nextCursor;
+      query.set("cursor", cursor);
+    } while (cursor && batches.length < maxListed);
+  } catch (error) {
+    // During a rolling upgrade: a leader up to 0.16 can only list all batches at once.
+    if (!(error instanceof ApiError) || error.type !== "/problems/parameter-invalid") throw error;
+    [batches, cursor] = [JSON.parse(await request("GET", `batches?${new URLSearchParams(whose)}`)), ""];
+  }
+  return { batches: batches.map(batch => ({ ...batch, part })), hasMore: Boolean(cursor) };
 };
+
+/**
+ * Reads the batches, or one client's part of each, sorted by name. If there are too many, it reads an arbitrary subset, plus
+ * those that match the search or, without one, the unfinished ones.
+ * @param {string} part the client, or empty for all
+ */
+export const readBatches = async (part, search = "") => {
+  const some = await readPages(part);
+  const rest = some.hasMore ? await readPages(part, search ? { search } : { unfinished: "true" }) : undefined;
+  const byName = new Map([...some.batches, ...rest?.batches ?? []].map(batch => [batch.name, batch]));
+  const batches = [...byName.values()].sort((one, other) => one.name < other.name ? -1 : 1);
+  return { batches, hasMore: search && rest ? rest.hasMore : some.hasMore };
+};
+
+/** Reads a list that has this batch if it exists. @param {string} name @param {string} part the client, or empty for all */
+export const readBatch = async (name, part) => {
+  if (name === "." || name === "..") return readPages(part, { search: name }); // a URL path cannot hold these
+  try {
+    const path = `batches/${encodeURIComponent(name)}?${new URLSearchParams(part ? { client: part } : {})}`;
+    return { batches: [/** @type {Batch} */ ({ ...JSON.parse(await request("GET", path)), part })], hasMore: false };
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.type !== "/problems/batch-unknown") throw error;
+    return { batches: [], hasMore: false };
+  }
+};
+
+export const tooManyBatches = "There are too many batches to list them all. Unfinished ones come first; search for any other.";
 
 /** @param {{ pending: number, completed: number, pulled: number, cancelled: number, expired?: number }} batch */
 export const sizeOf = batch => batch.pending + batch.completed + batch.pulled + batch.cancelled + (batch.expired ?? 0);

@@ -2,7 +2,7 @@
 import { buttonsOf, byId, compact, el, formatTime, reconcile, setText } from "./common.js";
 import { ApiError, caller, curlExample } from "./api.js";
 import { readExpired, showBatch, showBatchName } from "./batch.js";
-import { batchColumns, byUrgency, keyOf, makeBatchRow, readBatches, sizeOf } from "./batches.js";
+import { batchColumns, byUrgency, keyOf, makeBatchRow, readBatch, readBatches, sizeOf, tooManyBatches } from "./batches.js";
 import { events, highlight } from "./chart.js";
 import { readClients, showChanges, showClients, showFoundBatches } from "./filters.js";
 import { showJob } from "./job.js";
@@ -147,13 +147,14 @@ export const refresh = async () => {
     const isJobList = now.view in statesOf, isBatchList = now.view === "batches";
     const isBatchPage = sectionOf(now) === "batch";
     const [latest, page, expired] = await Promise.all([
-      isBatchList || now.batch || now.search ? readBatches(now.client) : batches,
+      isBatchList || (now.search && !now.batch) ? readBatches(now.client, now.search)
+        : now.batch ? readBatch(now.batch, now.client) : { batches, hasMore: false },
       isJobList ? readSorted(now, limit, counts[now.view], () => current === generation) : null,
       isBatchPage ? readExpired(now) : 0,
       readClients(),
     ]);
     if (current !== generation) return;
-    batches = latest;
+    batches = latest.batches;
     if (isBatchList && batches.length === 0 && isDefaultList()) {
       setDefaultView("cluster", "active"); // a cluster without batches opens on its jobs
       return;
@@ -184,7 +185,8 @@ export const refresh = async () => {
       : emptyMessages[now.view] ?? "No jobs.");
     byId("more").hidden = !hasMore || limit >= maxRows;
     setText(byId("note"), hasMore && limit >= maxRows
-      ? "More rows are not shown. Narrow the search, or download the list." : "");
+      ? "More rows are not shown. Narrow the search, or download the list."
+      : isBatchList && latest.hasMore ? tooManyBatches : "");
     setText(byId("unsorted"), !isUnsorted ? ""
       : `More than ${maxSorted.toLocaleString("en")} jobs can be sorted only by time. Narrow the search, or download the list.`);
   } catch (error) {

@@ -51,11 +51,11 @@ const readWork = async () => {
   // The API cannot select jobs without a batch, and a large batch may fill a page. "all" finds the latest ones regardless.
   const states = ownNames().flatMap(client => ["all", "active", "completed", "pulled"].map(view =>
     readJobs({ view, client }, jobsPerState, () => true)));
-  const [batches, ...lists] = await Promise.all([Promise.all(ownNames().map(client => readBatches(client))), ...states]);
+  const [parts, ...lists] = await Promise.all([Promise.all(ownNames().map(client => readBatches(client))), ...states]);
   // A job that changes state between two requests is in both lists.
   const jobs = new Map(lists.flatMap(list => list.jobs).filter(job => !job.batch).map(job => [job.id, job]));
   return {
-    batches: batches.flat().sort(byUrgency),
+    batches: parts.flatMap(part => part.batches).sort(byUrgency),
     jobs: [...jobs.values()].sort((one, other) =>
       Number(isOpen(other)) - Number(isOpen(one)) || other.enqueuedAt.localeCompare(one.enqueuedAt)),
   };

@@ -38,14 +38,28 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         IEnumerable<UInt128> keys =
             jobs.ReadPages<UInt128, UInt128>((tables, first) => tables.ReadBatchKeys(owner, first, BatchesPerRead));
         Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
-        return await RespondAsync(keys.Skip(BatchesPerRead).Any(), () => ReadBatches(http, [.. keys], owner, unsaved));
+        return await RespondAsync(keys.Skip(BatchesPerRead).Any(), () => Merge(ReadParts(http, [.. keys], owner, unsaved)));
+    }
+
+    public async Task<IResult> ListPageAsync(HttpContext http, string? client, BatchScan scan)
+    {
+        string? owner = new Selection { Client = client }.WithOwner(http, jobs).Client;
+        Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
+        (Dictionary<UInt128, string> names, string? cursor) = scan.Find(jobs, owner);
+        UInt128[] keys = [.. names.Keys.Union(names.Values.SelectMany(LegacySpellings.KeysListedAs))];
+        return new JsonResponse(new BatchPage(Merge(ReadParts(http, keys, owner, unsaved).Where(IsOnPage)), cursor));
+
+        // A batch that is stored under several keys is listed at the first that the scan finds.
+        bool IsOnPage(IEnumerable<Part> parts) => parts
+            .Where(part => !scan.IsUnfinishedOnly || part.View.Pending + part.Senders.Length > 0)
+            .MinBy(part => part.Key) is { } first && names.ContainsKey(first.Key);
     }
 
     public async Task<IResult> GetAsync(HttpContext http, string? client)
     {
         Selection selection = new Selection { Client = client, Batch = Query.LastPathSegment(http) }.WithOwner(http, jobs);
         Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
-        return ReadBatches(http, selection.ParseBatch() ?? [], selection.Client, unsaved) is [var batch, ..]
+        return Merge(ReadParts(http, selection.ParseBatch() ?? [], selection.Client, unsaved)) is [var batch, ..]
             ? new JsonResponse(batch)
             : Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, selection.Batch!, selection.Client));
     }
@@ -83,6 +97,9 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             _longList.Release();
         }
     }
+
+    private List<BatchView> Merge(IEnumerable<IGrouping<string, Part>> batches) =>
+        [.. batches.Select(batch => Merge(batch.Key, [.. batch])).OrderBy(batch => batch.Name, StringComparer.Ordinal)];
 
     /// <summary>Merges the parts of a batch whose name or client older versions stored in several ways.</summary>
     private BatchView Merge(string name, Part[] parts)
@@ -123,7 +140,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         return jobs.Read(tables => tables.Jobs.GroupByBatch(running));
     }
 
-    private List<BatchView> ReadBatches(HttpContext http, UInt128[] keys, string? owner, Unsaved unsaved)
+    private IEnumerable<IGrouping<string, Part>> ReadParts(HttpContext http, UInt128[] keys, string? owner, Unsaved unsaved)
     {
         bool isConfined = Caller.Of(http).IsConfined;
         IEnumerable<Part> parts = jobs.ReadPages<Part, int>((tables, first) =>
@@ -145,12 +162,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
 
             return (page, next < keys.Length ? next : null);
         });
-        return
-        [
-            .. parts.GroupBy(part => LegacySpellings.DisplayName(part.View.Name))
-                .Select(batch => Merge(batch.Key, [.. batch]))
-                .OrderBy(batch => batch.Name, StringComparer.Ordinal),
-        ];
+        return parts.GroupBy(part => LegacySpellings.DisplayName(part.View.Name));
     }
 
     /// <summary>A batch's senders form a part without jobs, since they may not have sent any yet.</summary>
@@ -162,7 +174,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         }
 
         string[] owners = Array.ConvertAll(senders, sender => sender.Client);
-        return new Part(new BatchView(first.Batch, 0, 0, 0, 0, 0, Owners: owners), 0, 0, 0, 0) { Senders = senders };
+        return new Part(new BatchView(first.Batch, 0, 0, 0, 0, 0, Owners: owners), 0, 0, 0, 0) { Key = key, Senders = senders };
     }
 
     /// <returns>Null if the batch does not exist, or has no jobs of this client.</returns>
@@ -204,7 +216,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             DedicatedThread.RunAsync(() => json.ExecuteAsync(httpContext)).Unwrap();
     }
 
-    /// <summary>What is copied under the lock. Sorting, formatting and estimates wait for <see cref="Merge"/>.</summary>
+    /// <summary>What is copied under the lock. Sorting, formatting and estimates wait for the merge.</summary>
     private sealed record Part(BatchView View, double Done, double Iterations, long LastCompletedMs, long LastCancelledMs)
     {
         public UInt128 Key { get; init; }

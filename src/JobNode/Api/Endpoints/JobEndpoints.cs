@@ -50,10 +50,11 @@ internal static class JobEndpoints
             .WithName("ListJobs")
             .WithSummary("List jobs")
             .Produces<JobPage>();
-        routes.MapGet("/batches", (HttpContext http, string? client, BatchViews views) => views.ListAsync(http, client))
+        routes.MapGet("/batches", ListBatchesAsync)
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListBatches")
             .WithSummary("List batches")
+            .WithDescription("With any parameter but client, returns a page instead: an object with batches and nextCursor.")
             .Produces<List<BatchView>>();
         routes.MapGet(
                 "/batches/{name}",
@@ -146,6 +147,12 @@ internal static class JobEndpoints
         return result is not JsonResponse ? result
             : new JsonResponse(new Done($"{HumanFormat.Count(WriteProgress.Of(http).Count, "job")} of batch {name} cancelled."));
     }
+
+    private static Task<IResult> ListBatchesAsync(
+        HttpContext http, string? client, string? limit, string? cursor, string? search, string? unfinished, BatchViews views) =>
+        (limit ?? cursor ?? search ?? unfinished) is null
+            ? views.ListAsync(http, client)
+            : views.ListPageAsync(http, client, BatchScan.Parse(limit, cursor, search, unfinished));
 
     private static async Task<JsonResponse> ListAsync(
         HttpContext http,

@@ -57,6 +57,9 @@ internal static class LegacySpellings
         return name == stored || !NameVariants(name, name).Contains(Query.BatchKey(stored)) ? stored : name;
     }
 
+    /// <summary>Returns the keys of all spellings that are listed under a <see cref="DisplayName"/>.</summary>
+    public static UInt128[] KeysListedAs(string name) => NameVariants(name, name);
+
     /// <returns>The <see cref="BatchKeys"/>.</returns>
     public static UInt128[] AddTo(Pull pull, string? key, string? batch)
     {

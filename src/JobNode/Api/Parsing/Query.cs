@@ -53,8 +53,10 @@ internal static class Query
     /// <summary>Returns null for the first page.</summary>
     public static PageCursor? ParseCursor(string? text) => text is null ? null
         : PageCursor.TryParse(text, out PageCursor cursor) ? cursor
-        : throw new ProblemException(Problems.PageInvalid(
-            "\"cursor\" must be the nextCursor of the previous page; omit it for the first page."));
+        : throw InvalidCursor();
+
+    public static ProblemException InvalidCursor() =>
+        new(Problems.PageInvalid("\"cursor\" must be the nextCursor of the previous page; omit it for the first page."));
 
     /// <summary>Parses how many jobs a sender announces; zero if it does not know.</summary>
     public static ulong ParseFiles(string? text) => string.IsNullOrEmpty(text) ? 0 : ParseCount(
