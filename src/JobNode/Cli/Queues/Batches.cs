@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Jobs.Text;
@@ -6,7 +7,7 @@ using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
 
-/// <summary>Reads and describes one batch.</summary>
+/// <summary>Reads and describes batches.</summary>
 internal static class Batches
 {
     private const string UnknownType = "/problems/batch-unknown";
@@ -26,30 +27,40 @@ internal static class Batches
 
         // A URL cannot have . or .. as a path segment.
         return name is "." or ".."
-            ? await FindInListAsync(client, selection, query, cancellation)
+            ? await FindInListAsync(client, selection, cancellation)
             : await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
     }
 
-    /// <inheritdoc cref="ReadAsync"/>
-    private static async Task<BatchView> FindInListAsync(
-        ApiClient client, JobSelection selection, string query, CancellationToken cancellation)
+    /// <summary>Reads the selected clients' batches, in no particular order. A search may return more than it matches.</summary>
+    public static async IAsyncEnumerable<BatchView> ListAsync(
+        ApiClient client, JobSelection selection, [EnumeratorCancellation] CancellationToken cancellation)
     {
-        string name = Normalize(selection.Batch!);
-
-        // The preference hides a batch in which the caller has no jobs from the list, although not from a read by name.
-        List<BatchView> batches = [];
-        foreach (bool ownJobs in (bool[])[selection.PrefersOwnJobs, false])
+        string path = selection.AppendTo("/batches?limit=1000");
+        string? cursor = null;
+        do
         {
-            batches = await client.GetAsync($"/batches{query}", ApiJson.Default.ListBatchView, cancellation, ownJobs);
-            if (batches.Find(batch => batch.Name == name) is { } found)
+            BatchPage page;
+            try
             {
-                return found;
+                string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
+                page = await client.GetAsync(path + next, ApiJson.Default.BatchPage, cancellation, selection.PrefersOwnJobs);
             }
-        }
+            catch (CliException failure) when (cursor is null && failure.Problem?.Type == "/problems/parameter-invalid")
+            {
+                // Nodes up to 0.16 can only list all batches at once.
+                string whole = (selection with { Search = null }).AppendTo("/batches");
+                page = new BatchPage(
+                    await client.GetAsync(whole, ApiJson.Default.ListBatchView, cancellation, selection.PrefersOwnJobs), null);
+            }
 
-        string detail = $"there is no batch {name}."
-            + (Spelling.FindNearest(name, batches.Select(batch => batch.Name)) is { } near ? $" Did you mean {near}?" : "");
-        throw new CliException(detail) { Problem = new ProblemView(UnknownType, "", 404, detail, client.Node) };
+            foreach (BatchView batch in page.Batches)
+            {
+                yield return batch;
+            }
+
+            cursor = page.NextCursor;
+        }
+        while (cursor is not null);
     }
 
     /// <summary>The number of jobs that were computed, whatever became of their results.</summary>
@@ -79,4 +90,24 @@ internal static class Batches
         + (batch.Paused > 0 ? $", {batch.Paused} paused" : "")
         + (batch.Expired > 0 ? $", {batch.Expired} expired" : "")
         + (batch.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "");
+
+    /// <inheritdoc cref="ReadAsync"/>
+    private static async Task<BatchView> FindInListAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
+    {
+        string name = Normalize(selection.Batch!);
+
+        // The preference hides a batch in which the caller has no jobs from the list, although not from a read by name.
+        foreach (bool isAllClients in (bool[])[selection.IsAllClients, true])
+        {
+            var search = new JobSelection { Search = name, Client = selection.Client, IsAllClients = isAllClients };
+            if (await ListAsync(client, search, cancellation).FirstOrDefaultAsync(each => each.Name == name, cancellation)
+                is { } found)
+            {
+                return found;
+            }
+        }
+
+        string detail = $"there is no batch {name}.";
+        throw new CliException(detail) { Problem = new ProblemView(UnknownType, "", 404, detail, client.Node) };
+    }
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
@@ -21,7 +22,7 @@ internal static class BatchesVerb
         SelectionFlags selection = new SelectionFlags(verb).WithClients("Count only jobs");
         Option<string?> close = verb.Define(
             Flags.Filter("--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."));
-        verb.DefineJson("Print the response of GET /batches, a line of JSON.");
+        verb.DefineJson("Print the array that GET /batches returns, on one line.");
         return verb.WithApiAction((parsed, client, cancellation) => parsed.GetValue(close) is { } name
             ? CloseAsync(parsed, client, name, cancellation)
             : ListAsync(parsed, client, selection.Read(parsed), cancellation));
@@ -60,30 +61,22 @@ internal static class BatchesVerb
         ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
     {
         await client.CheckVersionAsync(cancellation);
-        string json = await client.SendAsync(
-            HttpMethod.Get, selection.AppendTo("/batches"), cancellation, ownJobs: selection.PrefersOwnJobs);
+        selection = await new JobScope(parsed, client, selection).FixAsync(cancellation);
+        List<BatchView> batches = await Batches.ListAsync(client, selection, cancellation)
+            .OrderBy(batch => batch.Name, StringComparer.Ordinal).ToListAsync(cancellation);
         if (parsed.AsJson)
         {
-            await parsed.Out.WriteLineAsync(json);
+            await parsed.Out.WriteLineAsync(JsonSerializer.Serialize(batches, ApiJson.Default.ListBatchView));
             return;
         }
 
-        List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
         Terminal.Open(parsed.Out).Write(BuildTable(batches, isForScript: !Terminal.IsTerminal(parsed.Out)));
         parsed.WriteNotices([.. batches.Where(batch => batch.State == BatchStates.Incomplete).Select(batch =>
             $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name, selection))}")]);
-        if (selection.PrefersOwnJobs
-            && HasMore(await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation), batches))
+        if (selection.MayHideOthers && await Batches.ListAsync(client, selection.OfAllClients, cancellation)
+            .AnyAsync(batch => batch.Owners!.Any(owner => owner != selection.Client), cancellation))
         {
             parsed.WriteNotice("other clients have jobs in batches too; --all-clients counts everybody's.");
         }
-    }
-
-    /// <summary>Compares the totals of shared batches only, because the caller's own may grow between the two requests.</summary>
-    private static bool HasMore(List<BatchView> all, List<BatchView> shown)
-    {
-        return all.Count > shown.Count || SharedJobs(all) > SharedJobs(shown);
-
-        static long SharedJobs(List<BatchView> batches) => batches.Sum(batch => batch.Owners?.Count > 1 ? batch.Total : 0L);
     }
 }
