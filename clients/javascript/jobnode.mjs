@@ -532,11 +532,10 @@ function escapeName(raw) {
   if (/^[!-~][ -~]*$/.test(raw)) return raw;
   const hexOf = (bytes, mark) =>
     Array.from(bytes, byte => mark + byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")).join("");
-  const text = raw.replace(UTF8_UNIT, unit => {
-    const character = unit.length > 1 || unit < "\x80" ? decodeURIComponent(hexOf(unit, "%")) : "␛";
-    return /[\p{Cc}␛]/u.test(character) ? hexOf(unit, "␛") : character;
-  });
-  return /^\p{White_Space}+$/u.test(text) ? hexOf(raw, "␛") : text;
+  const decode = unit => unit.length > 1 || unit < "\x80" ? decodeURIComponent(hexOf(unit, "%")) : "␛";
+  const units = raw.match(UTF8_UNIT) ?? [], characters = units.map(decode);
+  if (/^\p{White_Space}+$/u.test(characters.join(""))) return hexOf(raw, "␛");
+  return characters.map((character, index) => /[\p{Cc}␛]/u.test(character) ? hexOf(units[index], "␛") : character).join("");
 }
 
 /** Cuts off the start of a name that is too long, but not within a character or an escape. @param {string} escaped */

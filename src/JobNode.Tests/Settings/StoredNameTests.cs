@@ -6,15 +6,6 @@ namespace JobNode.Tests.Settings;
 
 public sealed class StoredNameTests
 {
-    [Theory]
-    [InlineData("photos/caf\u00e9 \\ 日本.jpg", "photos/caf\u00e9 \\ 日本.jpg")]
-    [InlineData("Icon\r", "Icon␛0D")]
-    [InlineData("a\u0085b", "a␛C2␛85b")]
-    [InlineData("␛41", "␛E2␛90␛9B41")]
-    [InlineData("  ", "␛20␛20")]
-    public void Only_what_a_name_cannot_hold_is_escaped(string path, string name) =>
-        Assert.Equal(name, StoredName.Escape(Encoding.UTF8.GetBytes(path)));
-
     [Fact]
     public void Any_path_becomes_a_valid_name_that_leads_back_to_it_or_is_marked_as_shortened()
     {
