@@ -18,6 +18,20 @@ public sealed class VerdictTests
         "All is well. No jobs to do. 3 nodes; any one of them can fail.");
 
     [Fact]
+    public void A_cluster_that_lacks_a_voter_although_it_has_a_worker_is_not_well() => AssertVerdict(
+        StatusOf(Node("a", "leader"), Node("b"), Node("c", "worker")),
+        "concern",
+        "Needs attention. No jobs to do. The cluster is available. The cluster has 2 voters, and should have 3. A node becomes a "
+        + "voter once it has copied the jobs. If this lasts, the leader's log says why.");
+
+    [Fact]
+    public void A_node_that_is_too_old_for_this_version_is_named() => AssertVerdict(
+        StatusOf(Node("a", "leader") with { Version = "0.13.0" }),
+        "concern",
+        "Needs attention. No jobs to do. The cluster is available. a is too old: it runs jobnode 0.13.0, which is older than "
+        + "0.14. Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.");
+
+    [Fact]
     public void Five_voters_can_lose_two() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c"), Node("d"), Node("e")),
         "well",

@@ -68,26 +68,6 @@ public sealed class LeadershipTests : IDisposable
     }
 
     [Fact]
-    public async Task A_leader_declines_the_resignation_that_an_older_node_forwards()
-    {
-        await using var cluster = new ClusterUnderTest(1);
-        await cluster.StartAsync();
-        await cluster.WaitForLeaderAsync();
-        CancellationToken leading = await cluster.Get<RaftNode>(0).WaitForLeadershipAsync(default);
-        ClusterNetwork network = cluster.Get<ClusterNetwork>(0);
-        using var client = new HttpMessageInvoker(network.CreateHandler());
-        using var request = new HttpRequestMessage { Method = HttpMethod.Post, Version = HttpVersion.Version20 };
-        request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
-        request.Headers.Add(RaftHeaders.Type, RaftHeaders.Resign);
-        network.AddressToVoter(request, cluster.Get<VoterSet>(0).Self, DotNextSetup.Path);
-
-        using HttpResponseMessage response = await client.SendAsync(request, default);
-
-        Assert.Equal((HttpStatusCode.OK, "False"), (response.StatusCode, await response.Content.ReadAsStringAsync()));
-        Assert.False(leading.IsCancellationRequested);
-    }
-
-    [Fact]
     public async Task Removing_a_voter_after_losing_leadership_asks_for_a_retry_on_the_next_leader()
     {
         await using var cluster = new ClusterUnderTest(3);

@@ -95,7 +95,7 @@ public sealed class PeerReplicatorTests : IDisposable
     private static PeerReplicator StartPeer(LogUnderTest log, EntryConnector connect)
     {
         var peer = new PeerReplicator(
-            "voter", 1, log.Log, connect, (_, _, _, _) => Task.FromResult(true), _ => { }, TimeProvider.System,
+            "voter", 1, log.Log, connect, (_, _, _) => Task.FromResult(true), _ => { }, TimeProvider.System,
             NullLogger.Instance);
         peer.Start();
         return peer;

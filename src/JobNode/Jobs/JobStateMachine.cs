@@ -11,10 +11,10 @@ namespace JobNode.Jobs;
 /// <param name="maxJobs">Capacity, including finished jobs that are still retained. Must be the same on all nodes.</param>
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
-    /// <summary>Events emitted so far by the entry being applied.</summary>
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
     public const uint Protocol = 8;
 
+    /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
 
     /// <summary>The current state. Replaced when a snapshot is installed.</summary>
@@ -155,7 +155,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
         // Only now, because an eviction may have removed the client.
         job = job with { Client = (ushort)Tables.Clients.Register(command) };
-        Tables.LegacyRules.MayHaveSha256Keys |= function == HashKind.Sha256 && key != UInt128.Zero && source == 0;
+        Tables.LegacyRules.OnAdded(function, hasOwnKey: key != UInt128.Zero && source == 0);
         Tables.Jobs.Add(job, key, command.Name, command.Batch, batch, source);
         Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
         return new Outcome();

@@ -12,7 +12,7 @@ internal delegate FramedConnection EntryConnector(string voter, CancellationToke
 
 /// <summary>Waits for the reply to a message (<see cref="MessageProgressTimeout.WatchAsync"/>).</summary>
 /// <returns>False if the transfer has stalled.</returns>
-internal delegate Task<bool> TransferWatch(string voter, Task reply, long bytes, CancellationToken token);
+internal delegate Task<bool> TransferWatch(string voter, Task reply, CancellationToken token);
 
 /// <summary>
 /// The leader's replication stream to one voter in one term, with at most one message in flight. It uses a dedicated connection
@@ -155,7 +155,7 @@ internal sealed partial class PeerReplicator(
 
     private async Task WatchAsync(Message message)
     {
-        if (!await watch(name, message.Completion!.Task, message.Bytes, _stopping.Token))
+        if (!await watch(name, message.Completion!.Task, _stopping.Token))
         {
             message.Connection.Dispose();
         }

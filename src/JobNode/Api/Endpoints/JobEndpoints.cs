@@ -9,7 +9,6 @@ using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
-using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;

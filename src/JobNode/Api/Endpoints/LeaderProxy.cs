@@ -141,7 +141,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     }
 
     /// <returns>Null if the other node is down or is not the leader.</returns>
-    private async Task<IResult?> TryForwardAsync(
+    private static async Task<IResult?> TryForwardAsync(
         HttpContext http, Leader leader, WriteProgress? progress, CancellationToken token)
     {
         try

@@ -1,4 +1,5 @@
 using JobNode.Membership;
+using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
 
@@ -114,6 +115,12 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         {
             yield return $"{string.Join(" and ", nodes)} {(nodes.Skip(1).Any() ? "are" : "is")} unreachable"
                 + (nodes.Key is { } rejection ? $": {rejection}" : ". Restart jobnode there.");
+        }
+
+        // Only a newer CLI sees this, since it words the verdict itself.
+        if (status.Nodes.FirstOrDefault(node => node.Alive && Upgrades.IsTooOld(node.Version)) is { } old)
+        {
+            yield return $"{NameOf(old)} is too old: {Upgrades.DescribeOld(old.Version)}";
         }
 
         foreach (MemberStatus node in status.Nodes)

@@ -43,7 +43,7 @@ internal sealed class LegacyRules
     /// False while no SHA-256 job can have a key that its client chose, as those of 0.13's CLI do. It is not stored, so a
     /// snapshot with any SHA-256 job sets it.
     /// </summary>
-    public bool MayHaveSha256Keys { get; set; }
+    public bool MayHaveSha256Keys { get; private set; }
 
     /// <summary>Whether the state requires a node that supports leases and proofs.</summary>
     public bool UsesLeases => _tables.Deliveries.Leases.Active.Next > 0 || _tables.Jobs.Proofs.Points.Count > 0;
@@ -147,6 +147,10 @@ internal sealed class LegacyRules
     public UInt128? FinishScalars(StateHash hash) => HasFairLimits ? null
         : HasNamedClients ? _tables.Pauses.All.Aggregate(hash.Add(_tables.Queues.Pending.FirstSequence), Pauses.Hash).Finish()
         : PausesOfBuckets.Aggregate(hash, Pauses.Hash).Finish();
+
+    public void OnAdded(HashKind function, bool hasOwnKey) => MayHaveSha256Keys |= function == HashKind.Sha256 && hasOwnKey;
+
+    public void OnRestored() => MayHaveSha256Keys = _tables.Jobs.Functions.Contains(HashKind.Sha256);
 
     /// <summary>
     /// No version with other keys can write to a log whose clients are named. So if the state then holds no key at all, it never

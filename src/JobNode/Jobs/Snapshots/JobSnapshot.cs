@@ -211,7 +211,7 @@ internal sealed class JobSnapshot : IDisposable
         }
 
         tables.Jobs.IndexRestored();
-        tables.LegacyRules.MayHaveSha256Keys = tables.Jobs.Functions.Contains(HashKind.Sha256);
+        tables.LegacyRules.OnRestored();
 
         Dictionary<uint, string> consumers = header.Consumers.ToDictionary(known => known.Client + 1, known => known.Name);
         for (uint remaining = header.Pulls; remaining > 0; remaining--)

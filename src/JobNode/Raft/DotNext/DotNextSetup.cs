@@ -62,14 +62,8 @@ internal static class DotNextSetup
                 // Heartbeats would flood the traces.
                 Activity.Current?.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
 
-                // Nodes up to 0.13 forward a resignation that was meant for themselves, and stop if the reply is an error.
-                IHeaderDictionary headers = http.Request.Headers;
-                if (headers[RaftHeaders.Type] == RaftHeaders.Resign)
-                {
-                    return http.Response.WriteAsync(bool.FalseString, http.RequestAborted);
-                }
-
                 // While the disk hangs, DotNext never replies, and every election and heartbeat would wait for its timeout.
+                IHeaderDictionary headers = http.Request.Headers;
                 if (stalls.IsDiskHung
                     || !follower.Accepts(headers[ClusterHeaders.To].ToString(), headers[ClusterHeaders.ClusterId].ToString()))
                 {
