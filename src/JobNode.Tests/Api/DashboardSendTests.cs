@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
-using JobNode.Api;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using Microsoft.Playwright;

@@ -9,7 +9,6 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Scheduler;
 using JobNode.Tests.Cluster;
-using JobNode.Transport;
 
 namespace JobNode.Tests.Raft;
 
