@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the shell blocks of README.md, the second one in several shells, and fails unless the results are correct.
+# Runs the shell blocks of README.md, the cluster's in several shells, and fails unless the results are correct.
 # Usage: scripts/first-five-minutes.sh [PORTS]    (61 moves the ports from 5000-5031 to 6100-6131)
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -18,8 +18,8 @@ artifacts/jobnode serve --data-dir "$TMPDIR/node" --listen "127.0.0.1:${ports}00
 curl -fs --retry 60 --retry-delay 1 --retry-connrefused "http://127.0.0.1:${ports}00/readyz"
 (
     cd "$TMPDIR"
-    eval "$(block 1)" | tee answers
-    until grep -q '"result"' answers; do eval "$(block 1 | tail -1)" | tee -a answers; done
+    eval "$(block 2)" | tee answers
+    until grep -q '"result"' answers; do eval "$(block 2 | tail -1)" | tee -a answers; done
     right=$(sha512sum <dummy)
     # shellcheck disable=SC2059  # the format string converts hex to bytes
     for _ in 2 3; do right=$(printf "$(sed 's/ .*//; s/../\\x&/g' <<<"$right")" | sha512sum); done
@@ -28,9 +28,9 @@ curl -fs --retry 60 --retry-delay 1 --retry-connrefused "http://127.0.0.1:${port
 kill %1
 wait
 
-# Paste the second block into each shell. 'wait' returns only after all nodes have exited.
+# Paste the cluster's block into each shell. 'wait' returns only after all nodes have exited.
 for shell in "bash --norc" "dash" "zsh -f"; do
     command -v "${shell%% *}" >/dev/null || continue
-    printf '%s\nwait; exit\n' "$(block 2)" | timeout 100 script -qec "$shell -i" "$TMPDIR/answers"
+    printf '%s\nwait; exit\n' "$(block 1)" | timeout 100 script -qec "$shell -i" "$TMPDIR/answers"
     grep -q 'Right:' "$TMPDIR/answers" || { echo "first-five-minutes: wrong result in $shell." >&2; exit 1; }
 done

@@ -58,7 +58,7 @@ jobs:
       - name: The .NET tool
         if: ${{ !cancelled() }}
         run: bash scripts/smoke.sh artifacts/portable
-  # The README's test commands. They have yet to pass on these systems, so a failure is shown but blocks nothing.
+  # The test commands of docs/installing.md. They have yet to pass on these systems, so a failure is shown but blocks nothing.
   source:
     continue-on-error: true
     strategy:

@@ -18,7 +18,7 @@ public sealed class PackageTests
     }
 
     [Fact]
-    public async Task The_readme_commands_install_a_working_jobnode_that_uninstalls_cleanly()
+    public async Task The_documented_commands_install_a_working_jobnode_that_uninstalls_cleanly()
     {
         await s_packages.Value;
         string output = await RunInCopyAsync("""
@@ -32,7 +32,7 @@ public sealed class PackageTests
             chown nobody "$home"
             user() { setpriv --reuid=nobody --regid=nogroup --clear-groups env -C "$home" HOME="$home" "$@"; }
             sh() { user /bin/sh "$@"; }
-            eval "$(grep "install.sh | sh" README.md)"
+            eval "$(grep -m 1 "install.sh | sh" installing.md)"
             user .local/bin/jobnode serve &
             curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:5000/readyz
             "$home/.local/bin/jobnode" enqueue README.md --iterations 1 --wait
@@ -41,12 +41,12 @@ public sealed class PackageTests
             # Install system-wide, then again to upgrade. Like sudo, the stub clears the environment.
             unset -f sh
             sudo() { env -i HOME=/root PATH="$PATH" "$@"; }
-            eval "$(grep "install.sh | sudo sh" README.md)"
+            eval "$(grep "install.sh | sudo sh" installing.md)"
             echo JOBNODE_THREADS=2 >>/etc/jobnode/jobnode.env
             # Simulate a conffile that changed between versions, on a machine where dpkg would prompt about it.
             rm -f $(grep -rl force-conf /etc/apt /etc/dpkg)
             sed -i "s|^\( /etc/jobnode/jobnode.env\) .*|\1 $(printf %032d 0)|" /var/lib/dpkg/status
-            eval "$(grep "install.sh | sudo sh" README.md)"
+            eval "$(grep "install.sh | sudo sh" installing.md)"
             kill %1
             stat -c "%n %U:%G %a" /etc/jobnode
             echo "service: $(systemctl is-enabled jobnode)"
@@ -101,7 +101,7 @@ public sealed class PackageTests
     }
 
     [Fact]
-    public async Task The_docker_command_of_the_readme_runs_with_only_the_files_of_the_image()
+    public async Task The_documented_docker_command_runs_with_only_the_files_of_the_image()
     {
         string output = await Shell.RunAsync("""
             folder=$(mktemp -d)
@@ -109,7 +109,7 @@ public sealed class PackageTests
             bash deploy/image-tree.sh artifacts/jobnode / "$folder/tree"
             chown 65532 "$folder/tree/data"
             export $(grep -o 'JOBNODE_[^"]*' scripts/image.sh)
-            arguments=$(sed -n 's/^ *docker run .* jobnode //p' README.md)
+            arguments=$(sed -n 's/^ *docker run .* jobnode //p' docs/installing.md)
             unshare --mount --net --pid --fork --kill-child bash -euc '
                 ip link set lo up
                 cd "$1"
@@ -140,7 +140,8 @@ public sealed class PackageTests
             mount --rbind /dev "$copy/tree/dev"
             ip link set lo up
             mkdir "$copy/tree/srv/release"
-            cp README.md deploy/install.sh artifacts/jobnode_*.deb artifacts/jobnode-linux-*.tar.gz "$copy/tree/srv/release/"
+            cp README.md docs/installing.md "$copy/tree/srv/release/"
+            cp deploy/install.sh artifacts/jobnode_*.deb artifacts/jobnode-linux-*.tar.gz "$copy/tree/srv/release/"
             (cd "$copy/tree/srv/release" && sha256sum * >SHA256SUMS)
             # Keep man-db from reindexing all man pages on each install.
             rm -f "$copy/tree/var/lib/man-db/auto-update"

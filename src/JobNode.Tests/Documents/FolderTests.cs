@@ -22,15 +22,15 @@ public sealed partial class FolderTests
             .Select(use => $"{file} uses {use.Groups["folder"].Value}")))));
 
     [Fact]
-    public void ARCHITECTURE_has_a_section_for_every_folder()
+    public void ARCHITECTURE_has_a_row_for_every_folder()
     {
         Assert.Equal(
             Folders.Order(),
             Directory.GetDirectories(Root).Select(Path.GetFileName).Except(["bin", "obj", "Properties"]).Order());
         Assert.Equal(
             Folders,
-            File.ReadLines(Repository.PathOf("ARCHITECTURE.md")).Where(line => line.StartsWith("### ", StringComparison.Ordinal))
-                .Select(line => line[4..]).Intersect(Folders));
+            File.ReadLines(Repository.PathOf("ARCHITECTURE.md")).Where(line => line.StartsWith("| `", StringComparison.Ordinal))
+                .Select(line => line.Split('`')[1]).Intersect(Folders));
     }
 
     /// <summary>The files in Storage only implement, read or encode DotNext's log entries.</summary>
