@@ -37,8 +37,8 @@ internal sealed record PulledJob(
 /// <param name="Paused">How many of the pending jobs are paused.</param>
 /// <param name="Client">Token name or address of the client that enqueued the last job; null if unknown.</param>
 /// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
-/// <param name="State">incomplete (a sender has stopped), running, paused (all unfinished jobs are), sending (none is
-/// unfinished, but more are coming), done, or cancelled (the last job to end was).</param>
+/// <param name="State">incomplete (a sender has stopped), running, paused (all unfinished jobs are paused), sending (no job is
+/// unfinished, but more are coming), done, or cancelled (no job is unfinished, and the last one to end was cancelled).</param>
 /// <param name="Owners">The clients that have enqueued jobs into it, sorted. If there are more than 100, a client's part names
 /// only that client.</param>
 /// <param name="Expired">Results that expired without being pulled.</param>

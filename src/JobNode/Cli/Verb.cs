@@ -4,6 +4,9 @@ using JobNode.Cli.Http;
 namespace JobNode.Cli;
 
 /// <summary>A command with examples in its help.</summary>
+/// <remarks>
+/// A flag is an object that the action reads, so a wrong name or type does not compile (<c>TypedFlagTests</c>).
+/// </remarks>
 internal sealed class Verb(string name, string description, params string[] examples) : Command(name, description)
 {
     public IReadOnlyList<string> Examples { get; } = examples;

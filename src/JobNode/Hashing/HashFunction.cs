@@ -10,6 +10,13 @@ namespace JobNode.Hashing;
 /// A function of the SHA-2 family that a chain iterates. Each is defined in a file of its own, such as
 /// <see cref="Hashing.Sha256"/>. Other code asks it for what differs, or goes through <see cref="All"/>.
 /// </summary>
+/// <remarks>
+/// Code that listed the functions itself could overlook one, and silently compute wrong results. A digest is stored in 64 bytes
+/// whatever its length, so the log, checkpoints and proofs have one code path. To add a function, start with
+/// <see cref="HashKind"/>: the compiler then asks for its definition, its length in <see cref="Digest512"/> and its benchmark
+/// rows, and tests ask for the rest. A function outside SHA-2 would need other lanes: these assume eight words of state and
+/// sixteen per block.
+/// </remarks>
 /// <param name="kind">The function's number in the protocol.</param>
 /// <param name="findStream">Returns the fastest kernel for a single message, not yet self-tested.</param>
 internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream)

@@ -11,10 +11,11 @@ namespace JobNode.Hashing;
 /// low while hashing saturates the machine.
 /// </summary>
 /// <remarks>
-/// On a busy machine such a thread can starve for many seconds, so it must not be a managed thread. If the GC tries to suspend it
-/// in managed code, it sends signals faster than the thread can handle them, and the whole node stalls until the machine is idle
-/// (dotnet/runtime#121623). The thread is therefore written in C and exists only in Native AOT builds. Other builds hash on the
-/// calling thread, and lower its priority where that is safe.
+/// <para>On a busy machine such a thread can starve for many seconds, so it must not be a managed thread. If the GC tries to
+/// suspend it in managed code, it sends signals faster than the thread can handle them, and the whole node stalls until the
+/// machine is idle (dotnet/runtime#121623). The thread is therefore written in C and exists only in Native AOT builds. Other
+/// builds hash on the calling thread, and lower its priority where that is safe.</para>
+/// <para>A nice level is not enough: a request then takes 32 ms instead of 3.</para>
 /// </remarks>
 internal sealed unsafe partial class IdleThread : IDisposable
 {

@@ -11,8 +11,11 @@ namespace JobNode.Health;
 /// Detects stalls on this node (<see cref="StallTracker"/>), and makes a leader step down if it is the reason why nothing
 /// commits. Otherwise its heartbeats would keep the healthy voters from electing a new leader.
 /// </summary>
-/// <remarks>Stalls are measured in ticks, not elapsed time, so that a suspended process does not blame its disk or its leader
-/// when it resumes.</remarks>
+/// <remarks>
+/// <para>Stalls are measured in ticks, not elapsed time, so that a suspended process does not blame its disk or its leader when
+/// it resumes.</para>
+/// <para>A leader keeps sending heartbeats during a slow write, or every such write would cause an election.</para>
+/// </remarks>
 internal sealed partial class Watchdog(
     RaftNode raft,
     VoterSet voters,

@@ -6,6 +6,7 @@ namespace JobNode.Membership;
 
 /// <summary>Detects voters whose state or configuration has diverged, which only a bug, faulty hardware or a modified file
 /// can cause.</summary>
+/// <remarks>A diverged state is reported, not repaired: during an upgrade, the majority may be wrong.</remarks>
 internal static class DigestCheck
 {
     /// <summary>The <see cref="Member.Divergence"/> of a voter whose configuration differs.</summary>

@@ -17,6 +17,10 @@ namespace JobNode.Membership;
 /// commits before the next one starts. No other code changes the voters: DotNext rejects concurrent changes, and after an
 /// abandoned one, it would derive the next from an outdated configuration.
 /// </summary>
+/// <remarks>
+/// An orchestrator does not say whether it is restarting a voter or scaling down. So voters that shut down are removed at once
+/// only if the rest then tolerate more failures.
+/// </remarks>
 internal sealed partial class VoterReconciler(
     RaftNode raft,
     VoterSet voters,

@@ -13,6 +13,7 @@ internal enum StandardStream
 }
 
 /// <summary>An unbuffered output that, unlike <see cref="Console"/>, reports a broken pipe instead of dropping data.</summary>
+/// <remarks>A pull has already taken its results out of the queue, so dropping them silently would lose them.</remarks>
 internal abstract class StandardOutput : Stream
 {
     /// <summary>The <see cref="Exception.HResult"/> of a write to a pipe whose reader has exited: EPIPE.</summary>

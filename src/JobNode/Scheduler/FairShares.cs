@@ -7,8 +7,10 @@ namespace JobNode.Scheduler;
 /// a client's use of one does not count against it in the other, where it could never catch up.
 /// </summary>
 /// <remarks>
-/// Clients are ordered by the rank of their next job, then by the fewest lanes (long jobs only), then by start-time fair queuing:
-/// the least work received while waiting. A decision costs O(log clients), because only those that changed are sorted again.
+/// <para>Clients are ordered by the rank of their next job, then by the fewest lanes (long jobs only), then by start-time fair
+/// queuing: the least work received while waiting. A decision costs O(log clients), because only those that changed are sorted
+/// again.</para>
+/// <para>Shares count work rather than turns, since equal turns would favor large jobs.</para>
 /// </remarks>
 internal sealed class FairShares(HashFunction function, bool isShort)
 {

@@ -12,6 +12,7 @@ namespace JobNode.Security;
 /// Authenticates outbound peer connections. A peer receives neither data nor the join token until it has proved that it knows the
 /// token (<see cref="TokenProof"/>), and its connections are closed once that token or its CA is revoked.
 /// </summary>
+/// <remarks>The peer must prove itself first, because a revoked node still answers at its address.</remarks>
 internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certificates, TimeProvider time)
 {
     private const string DifferentToken = "it has a different join token. Use the same --join-token-file on all nodes.";

@@ -9,7 +9,12 @@ namespace JobNode.Storage;
 /// The write-ahead log: an append-only sequence of log entries and votes, split into segment files. Pending records are
 /// group-committed as one block with a single sync. An entry supersedes all earlier ones with the same or a higher index.
 /// </summary>
-/// <remarks>Lock order: <see cref="_diskLock"/>, then <see cref="_lock"/>.</remarks>
+/// <remarks>
+/// <para>Lock order: <see cref="_diskLock"/>, then <see cref="_lock"/>.</para>
+/// <para>A follower must be able to replace its last entries, but rewriting a file is not atomic. With appends alone, truncation
+/// needs no record, and only the last block can be torn. The journal also records the commit index, so a restarted voter knows
+/// its jobs before there is a leader.</para>
+/// </remarks>
 internal sealed class Journal : IDisposable
 {
     /// <summary>The approximate window of the moving average in <see cref="WriteLatency"/>.</summary>

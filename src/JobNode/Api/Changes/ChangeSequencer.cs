@@ -18,6 +18,10 @@ namespace JobNode.Api.Changes;
 /// <item>A completed request's Idempotency-Key is recorded in the log as an empty pull, which makes duplicates no-ops.</item>
 /// </list>
 /// </summary>
+/// <remarks>
+/// Pulls already have a bounded, replicated table of keys. Recording a change as a pull that finds nothing reuses it, and needs
+/// no command of its own.
+/// </remarks>
 internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs, ChangeTickets tickets)
 {
     /// <summary>Carries the ticket. Its name must stay, for the other nodes during an upgrade.</summary>

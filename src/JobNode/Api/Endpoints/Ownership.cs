@@ -23,6 +23,9 @@ internal enum JobAction
 /// Whose jobs a request is about. It first gets the filter that it asks for (<see cref="OwnerFilter"/>), which
 /// <see cref="Authorize"/> then narrows or refuses. The table in docs/concepts.md is the specification, and a test runs it.
 /// </summary>
+/// <remarks>
+/// Clients ask for their own jobs in a header, because nodes ignore an unknown header but reject an unknown parameter.
+/// </remarks>
 internal static class Ownership
 {
     /// <summary>A preference as in RFC 7240.</summary>

@@ -43,7 +43,7 @@ internal sealed class WriteProgress
         }
     }
 
-    /// <summary>Records a change of a pause rule. A count says more, so it is kept.</summary>
+    /// <summary>Records that a pause rule has changed. If jobs were changed too, the message reports those instead.</summary>
     public void AddRule(string clause) => Add(Count == 0 ? clause : _done);
 
     /// <summary>Returns a problem that does not deny or hide what was done.</summary>

@@ -5,6 +5,9 @@ using JobNode.Protocol;
 namespace JobNode.Api.Parsing;
 
 /// <summary>The identity of a file's job. Runs that last for days depend on it, so it must never change.</summary>
+/// <remarks>
+/// The node derives it, because four clients would each need the rule, and a browser without WebCrypto cannot compute it.
+/// </remarks>
 internal static class FileKey
 {
     /// <summary>Returns the idempotency key for a job's client, batch, settings, path and content.</summary>

@@ -14,6 +14,7 @@ namespace JobNode.Api.Parsing;
 /// Hashes request bodies as they stream in. An upload of any size needs one buffer, and the cluster stores only its
 /// digest.
 /// </summary>
+/// <remarks>Every enqueue takes this path, so it avoids allocations. <c>AllocationTests</c> checks that.</remarks>
 internal static class Uploads
 {
     private const int MaxBoundaryLength = 200;

@@ -7,6 +7,7 @@ namespace JobNode.Api.Status;
 /// <summary>
 /// Recent cluster events and per-minute load for the last day. Every node keeps its own copy and merges it with the leader's.
 /// </summary>
+/// <remarks>It is needed most when there is no leader, so it is not in the log.</remarks>
 internal sealed partial class EventHistory
 {
     public const int MaxEvents = 500;

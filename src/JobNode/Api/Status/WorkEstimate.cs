@@ -8,6 +8,10 @@ using JobNode.Settings;
 namespace JobNode.Api.Status;
 
 /// <summary>What the dashboard's form says about jobs before it sends them. Its route is not part of the API.</summary>
+/// <remarks>
+/// The node parses the count that was typed, because a second parser in JavaScript would drift from the first. The estimate also
+/// needs speeds that <c>GET /status</c> does not carry.
+/// </remarks>
 /// <param name="Iterations">The count that was typed, in digits: JavaScript would round a number above 2^53.</param>
 /// <param name="Seconds">How long the jobs take if they have the cluster to themselves; null if no node computes.</param>
 /// <param name="IsBusy">Whether other jobs compete with them.</param>

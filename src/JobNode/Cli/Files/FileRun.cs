@@ -12,7 +12,11 @@ using Spectre.Console;
 namespace JobNode.Cli.Files;
 
 /// <summary>Hashes files on all cores, and submits their digests in bulk while it hashes.</summary>
-/// <remarks>The node identifies each job by its path or key, so any request can be retried on any node.</remarks>
+/// <remarks>
+/// <para>The node identifies each job by its path or key, so any request can be retried on any node.</para>
+/// <para>A pipeline: <see cref="InputFiles"/> lists the files, <see cref="FileHasher"/> hashes them, and <see cref="HashOrder"/>
+/// restores their order.</para>
+/// </remarks>
 /// <param name="parsed">The command line.</param>
 /// <param name="client">The cluster.</param>
 /// <param name="options">The jobs' settings.</param>

@@ -5,6 +5,10 @@ using JobNode.Jobs;
 namespace JobNode.Cli.Queues;
 
 /// <summary>A short ID is the end of a job's ID. Its start is a timestamp, which the jobs of a batch share.</summary>
+/// <remarks>
+/// An index would cost memory for every job, so this uses the search of <c>GET /jobs</c>, which also applies the caller's
+/// permissions.
+/// </remarks>
 internal static class ShortIds
 {
     public const string Advice = "Specify a whole ID, or at least its last 6 digits, as 'jobnode jobs' shows them.";

@@ -10,6 +10,7 @@ namespace JobNode.Hashing.Kernels;
 /// Loads the AVX-512 kernels in Native AOT builds, which target only AVX2. They are embedded as a shared library
 /// (src/JobNode.Kernel512), which is loaded from a memfd and never written to disk.
 /// </summary>
+/// <remarks>The other kernels still work without it, so a failure to load it is only a warning.</remarks>
 /// <param name="load">Returns the library's handle, or null if it is not needed.</param>
 internal sealed class Avx512Library(Func<nint?> load)
 {

@@ -5,6 +5,11 @@ using JobNode.Hashing.Kernels.Generated;
 namespace JobNode.Hashing.Kernels;
 
 /// <summary>The SHA-512 kernels of each instruction set.</summary>
+/// <remarks>
+/// Some kernels run one extra chain in the general-purpose registers, which vector code leaves idle. On Zen 5, that adds 25% with
+/// AVX2 and 7% with AVX-512. Skylake loses 20%, so calibration drops them there. The five-chain kernel also has a compact
+/// variant, because Zen 3 loses 25% with the long one.
+/// </remarks>
 internal static unsafe class Sha512Paths
 {
     /// <summary>The fastest single-message kernel, not yet self-tested.</summary>

@@ -9,6 +9,7 @@ namespace JobNode.Hashing.Kernels;
 /// Bindings for the kernels in sha256-x86.c, which use x86's SHA extensions. The native binary links them, and other builds embed
 /// their machine code (C.targets).
 /// </summary>
+/// <remarks>They compete with the vector kernels in calibration, and are twice as fast on Zen 3.</remarks>
 internal static unsafe partial class X86Sha256
 {
     public const int MaxLanes = 4;

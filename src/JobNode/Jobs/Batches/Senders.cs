@@ -8,6 +8,10 @@ namespace JobNode.Jobs.Batches;
 /// The senders that have begun to fill a batch and have not finished. Whether one is still alive is not replicated: only the
 /// leader hears its heartbeats.
 /// </summary>
+/// <remarks>
+/// Without this record, a batch would look done whenever the cluster computes faster than a client sends, and forever if that
+/// client dies. Keeping the heartbeats out of the log saves entries, and keeps clocks out of the state.
+/// </remarks>
 internal sealed class Senders
 {
     /// <summary>By batch, client and source. The messages are never modified, so a snapshot may share them.</summary>

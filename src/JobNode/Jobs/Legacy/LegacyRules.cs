@@ -15,6 +15,10 @@ namespace JobNode.Jobs.Legacy;
 /// <item>Before UseFairLimits (0.14), all clients share fixed numbers of batches, pauses and empty pulls.</item>
 /// </list>
 /// </summary>
+/// <remarks>
+/// An old log must replay as it did. The differences are gathered here so that other classes need not have two modes. The main
+/// exception is <see cref="Clients"/>, which still branches on whether numbers stand for buckets.
+/// </remarks>
 internal sealed class LegacyRules
 {
     public const int MaxBatches = 10_000;

@@ -6,6 +6,10 @@ namespace JobNode.Jobs.Sharing;
 /// How the job capacity is shared. A client's quota counts only unfinished and unpulled jobs, so its batches and pulled jobs
 /// could still fill the cluster. A part is therefore reserved for clients that use at most half.
 /// </summary>
+/// <remarks>
+/// Batches count against the capacity instead of having their own limit, which one client with a batch per order would exhaust
+/// for everybody. A point of a proof is as large as a job, so it counts as one.
+/// </remarks>
 internal sealed class Capacity(JobTables tables)
 {
     public CapacityPolicy Policy { get; set; } = CapacityPolicy.Fair;

@@ -8,6 +8,7 @@ namespace JobNode.Jobs.Sharing;
 /// The clients that have jobs. A new client gets the lowest free number, so all nodes agree on it whatever their history. A
 /// client is forgotten with its last job.
 /// </summary>
+/// <remarks>A job stores its client's number, because a name would not fit in its 128 bytes.</remarks>
 internal sealed class Clients
 {
     private readonly List<Client?> _byNumber = [];

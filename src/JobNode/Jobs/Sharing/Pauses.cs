@@ -5,6 +5,7 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Sharing;
 
 /// <summary>Pause rules, oldest first. New jobs of a matching client or batch are enqueued in the paused state.</summary>
+/// <remarks>Rules are limited per client, and operators have their own limit, so no client can crowd out the others.</remarks>
 internal sealed class Pauses
 {
     private readonly LinkedList<Pause> _rules = [];

@@ -6,6 +6,7 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Platform.Posix;
 
 /// <summary>What Linux and macOS have in common.</summary>
+/// <remarks>Only Linux runs the tests, so the two share as much code as they can.</remarks>
 [UnsupportedOSPlatform("windows")]
 internal abstract unsafe class PosixFileSystem : FileSystem
 {

@@ -1,6 +1,7 @@
 namespace JobNode.Platform.Windows;
 
 /// <summary>Does for an argument what a POSIX shell would have done. Windows shells leave that to the program.</summary>
+/// <remarks>This includes forward slashes, so that a file's job has the same name on every system.</remarks>
 internal static class Wildcards
 {
     private static readonly EnumerationOptions Visible = new() { MatchType = MatchType.Win32, IgnoreInaccessible = false };

@@ -10,6 +10,7 @@ namespace JobNode.Platform.Windows;
 [SupportedOSPlatform("windows")]
 internal sealed unsafe class WindowsFileSystem : FileSystem
 {
+    /// <summary>Windows cannot delete or rename an open file unless it was opened with this.</summary>
     private const FileShare ShareAll = FileShare.ReadWrite | FileShare.Delete;
     private const string DevicePrefix = @"\\.\";
 
