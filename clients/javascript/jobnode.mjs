@@ -1112,9 +1112,9 @@ export class Cluster {
   /**
    * Waits for `count` results, and yields them as they complete: `for await (const result of cluster.results(10)) …`
    *
-   * A result is acknowledged when the loop asks for the next one, and the last one when the loop ends. If the process dies
-   * before that, the result is redelivered after `lease` seconds; if the loop exits early, after one second. So `ack` the
-   * result before a `break`.
+   * A result counts as processed when the loop asks for the next one. Processed results are acknowledged together: between two
+   * results about once a second, before each pull, and when the loop ends. If the process dies, the unacknowledged ones are
+   * redelivered after `lease` seconds. After a `break`, the current one is redelivered in a second, so `ack` it first.
    *
    * Warns if results may never come: the `batch` is paused, a sender has stopped, or jobs were cancelled and none is left. The
    * loop keeps waiting, because more jobs may be enqueued.
