@@ -3,7 +3,7 @@ using JobNode.Jobs.Snapshots;
 
 namespace JobNode.Jobs;
 
-/// <summary>A retained checkpoint of a chain. A job's points form a linked list, newest first.</summary>
+/// <summary>A point of a job's proof. A job's points form a linked list, newest first.</summary>
 /// <param name="Job">The job ID.</param>
 /// <param name="Position">The number of iterations up to this point.</param>
 /// <param name="Previous">The position of the preceding point, or 0 for the first.</param>
@@ -23,7 +23,7 @@ internal readonly record struct ProofPoint(UInt128 Job, ulong Position, ulong Pr
 }
 
 /// <summary>
-/// Checkpoints retained for jobs that request a proof. Anyone can verify the pieces between them in parallel.
+/// The points that are kept for jobs that request a proof. Anyone can verify the pieces between them in parallel.
 /// </summary>
 internal sealed class Proofs
 {
