@@ -63,7 +63,7 @@ public sealed class CommandLineTests
     [Theory]
     [InlineData("list", "'jobnode jobs' or 'jobnode batches'")]
     [InlineData("LS", "'jobnode jobs' or 'jobnode batches'")]
-    [InlineData("result", "'jobnode pull' or 'jobnode wait'")]
+    [InlineData("result", "'jobnode results' or 'jobnode pull'")]
     [InlineData("logs", "'jobnode events'")]
     [InlineData("statsu", "'jobnode status'")]
     [InlineData("enq file", "'jobnode enqueue'")]

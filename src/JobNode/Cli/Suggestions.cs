@@ -12,7 +12,7 @@ internal static class Suggestions
         ("list ls ps queue", "jobs,batches"),
         ("show get describe inspect find search", "jobs"),
         ("progress eta", "batches,status"),
-        ("result results fetch download receive output", "pull,wait"),
+        ("result fetch download receive output", "results,pull"),
         ("submit add put push send upload create hash", "enqueue"),
         ("run", "enqueue,serve"),
         ("start server daemon up init join", "serve"),
