@@ -1,5 +1,7 @@
 using System.Net;
 using JobNode.Raft;
+using JobNode.Storage;
+using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Membership;
@@ -20,6 +22,36 @@ public sealed class RemovalTests
         // A request that arrives after the removal finds no such member.
         Assert.All(codes, code => Assert.Contains(code, (HttpStatusCode[])[HttpStatusCode.OK, HttpStatusCode.NotFound]));
         await cluster.UntilOneConfigurationAsync(0, 1, 2);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_leader_that_has_only_just_started_removes_a_voter_that_it_has_never_heard_from(bool isById)
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilOneConfigurationAsync(0, 1, 2);
+        await cluster.UntilHealthyAsync();
+        string id = cluster.Get<DataDirectory>(2).NodeId;
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        await cluster.WaitForLeaderAsync();
+
+        if (isById)
+        {
+            using HttpResponseMessage response = await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{id}"));
+            Assert.Equal(HttpStatusCode.OK, response.StatusCode);
+        }
+        else
+        {
+            await ClusterUnderTest.UntilAsync(async () => (await cluster.StatusAsync(0)).Nodes.Count == 3, () => "it is listed");
+            CliRun run = await CliRun.OfAsync(
+                $"members remove {cluster.OptionsOf(2).ClusterListen} --node {cluster.OptionsOf(0).Listen}");
+            Assert.True(run.Code == 0, run.Errors);
+        }
+
+        await cluster.UntilOneConfigurationAsync(0, 1);
     }
 
     [Fact]

@@ -8,11 +8,17 @@ namespace JobNode.Storage;
 /// </summary>
 internal static class VoterName
 {
+    private const string Prefix = "node-";
+
     /// <param name="node">The node ID.</param>
-    public static Uri Of(string node) => new($"http://node-{node}/");
+    public static Uri Of(string node) => new($"http://{Prefix}{node}/");
 
     /// <summary>Whether the name contains a node ID rather than an address.</summary>
-    public static bool HasId(Uri name) => name.IsDefaultPort && name.Host.StartsWith("node-", StringComparison.Ordinal);
+    public static bool HasId(Uri name) => name.IsDefaultPort && name.Host.StartsWith(Prefix, StringComparison.Ordinal);
+
+    /// <summary>Returns the node ID in a node's name, or null if the name has none.</summary>
+    public static string? IdOf(Member node) =>
+        Uri.TryCreate(node.VoterName, UriKind.Absolute, out Uri? name) && HasId(name) ? name.Host[Prefix.Length..] : null;
 
     /// <summary>Returns a node's voter name, whether or not it is a voter yet.</summary>
     public static string Of(Member node) => Of(node.VoterName, node.Address);

@@ -107,7 +107,16 @@ internal static class ClusterEndpoints
     private static async Task<IResult> RemoveAsync(
         HttpContext http, string id, VoterReconciler reconciler, ClusterMonitor monitor, EventLog log)
     {
-        NodeInfo? node = monitor.Nodes.FirstOrDefault(node => node.Member.Id == id || node.Member.Address == id);
+        // A leader that has never heard from a voter knows its ID only as a part of its name.
+        IReadOnlyCollection<NodeInfo> nodes = monitor.Nodes;
+        NodeInfo? node = nodes.FirstOrDefault(
+            node => node.Member.Id == id || node.Member.Address == id || VoterName.IdOf(node.Member) == id);
+        if (nodes.Count == 0 || node is { IsConnected: false, IsUnreachable: false })
+        {
+            // Within seconds, this leader will know its nodes, and whether that one is down. The proxy asks again.
+            throw new LeaderLostException(mayBeLogged: false);
+        }
+
         if (node is null)
         {
             // The previous leader may have removed it, and failed before it could say so.

@@ -109,7 +109,10 @@ internal static class MemberVerbs
             ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
             MemberStatus node = FindMember(status.Nodes, parsed.GetRequiredValue(id));
             string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
-            await client.ChangeAsync(parsed, method, string.Format(path, node.Id), cancellation, key);
+
+            // The status has no ID for a voter that has been down since before the leader started.
+            string member = node.Id.Length > 0 ? node.Id : Uri.EscapeDataString(node.Address);
+            await client.ChangeAsync(parsed, method, string.Format(path, member), cancellation, key);
         });
     }
 
