@@ -2,9 +2,11 @@ using Google.Protobuf;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Storage.Legacy;
 
 namespace JobNode.Tests.Membership;
 
@@ -13,40 +15,38 @@ public sealed class StaleVoterTests
 {
     private const int Stale = 2;
 
+    /// <summary>Node 0 is the only other one running, and the stale voter would win an election of three.</summary>
     [Fact]
-    public async Task A_stale_voter_takes_the_committed_list_and_forms_no_quorum_with_one_other_voter()
+    public async Task A_stale_voter_takes_the_committed_list_before_it_can_lead_with_one_other_voter()
     {
-        MembershipChange growth = MembershipChange.All["snapshot"]();
-        await using ClusterUnderTest cluster = growth.CreateCluster();
-        await growth.PrepareAsync(cluster);
-        string list = Path.Combine(cluster.OptionsOf(Stale).DataDirectory, "voters");
-        byte[] three = await File.ReadAllBytesAsync(list);
-        await cluster.StartAsync(Stale);
-        await cluster.UntilOneConfigurationAsync(growth.Voters);
-        await cluster.AssertConvergedAsync();
-        VoterConfiguration five = cluster.Get<VoterSet>(0).Configuration;
+        await using ClusterUnderTest cluster = CreateStaleCluster();
+        await cluster.StartAsync(0);
+        long term = cluster.Get<RaftLog>(0).Term;
+        await cluster.Get<RaftNode>(0).EnterStandbyAsync(default);
 
-        // It returns as a follower.
-        await cluster.StopAsync(Stale);
-        await File.WriteAllBytesAsync(list, three);
         await cluster.StartAsync(Stale);
-        await UntilRepairedAsync();
 
-        // It returns with the newest log, and only a voter that it knows is running. It would win an election of three.
-        await cluster.AssertConvergedAsync();
-        await Task.WhenAll(growth.Voters.Select(cluster.StopAsync));
-        await File.WriteAllBytesAsync(list, three);
-        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(Stale));
-        long term = cluster.Running.Max(node => cluster.Get<RaftLog>(node).Term);
-        await UntilRepairedAsync();
-        await cluster.UntilCampaignedAsync(candidate: Stale, voter: 0, elections: 2);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(Stale).Count == 5, "it knows all five voters");
+        await cluster.UntilCampaignedAsync(candidate: Stale, voter: 0, elections: 3);
         Assert.All(cluster.Running, node => Assert.InRange(cluster.Get<RaftLog>(node).Term, 0, term));
+    }
 
-        async Task UntilRepairedAsync()
-        {
-            await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(Stale).Count == 5, "it knows all five voters");
-            Assert.Equal(five.Bytes.ToArray(), (await File.ReadAllBytesAsync(list))[..five.Bytes.Length]);
-        }
+    [Fact]
+    public async Task A_stale_voter_takes_the_committed_list_from_its_leader_and_keeps_it()
+    {
+        await using ClusterUnderTest cluster = CreateStaleCluster();
+        await Task.WhenAll(((int[])[0, 1, 3, 4]).Select(cluster.StartAsync));
+        await cluster.WaitForLeaderAsync();
+
+        await cluster.StartAsync(Stale);
+
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(Stale).Count == 5, "it knows all five voters");
+        await cluster.UntilOneConfigurationAsync(0, 1, 2, 3, 4);
+        Assert.Equal(17, (await cluster.PullAsync(Stale, 100)).Count);
+        await cluster.CrashAsync(Stale);
+        using var directory = new DataDirectory(cluster.OptionsOf(Stale).DataDirectory);
+        directory.ReadVoters();
+        Assert.Equal(cluster.Get<VoterSet>(0).Names, directory.Voters.Names);
     }
 
     [Fact]
@@ -102,6 +102,15 @@ public sealed class StaleVoterTests
         DigestCheck.Compare(voters);
 
         Assert.Equal([ofLeader, ofFollower, ""], voters.Select(voter => voter.Divergence));
+    }
+
+    /// <summary>The data of five voters of 0.16, with 17 results. The stale one has the list of the first three, because a sync
+    /// failed while it received a snapshot.</summary>
+    private static ClusterUnderTest CreateStaleCluster()
+    {
+        var cluster = new ClusterUnderTest(5);
+        FormatTests.Unpack("0.16-stale-voter", Path.GetDirectoryName(cluster.OptionsOf(0).DataDirectory)!);
+        return cluster;
     }
 
     private static Member VoterWith(long version, string names, long appliedIndex) => new()

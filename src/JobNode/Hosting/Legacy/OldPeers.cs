@@ -41,7 +41,8 @@ internal sealed class OldPeers(IServiceProvider node)
         }
 
         string[] voters = [.. _addresses.VoterAddresses.Where(address => address != _self.Cluster)];
-        using var timeout = new CancellationTokenSource(ProbeTimeout, node.GetRequiredService<TimeProvider>());
+        var time = node.GetRequiredService<TimeProvider>();
+        using var timeout = new CancellationTokenSource(ProbeTimeout, time);
         string? old = null;
         await foreach (Task<(string, Peer)> probe in Task.WhenEach(voters.Union(_self.Peers)
             .Where(address => address != _self.Cluster)
