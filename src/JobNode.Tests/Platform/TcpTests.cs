@@ -44,5 +44,14 @@ public sealed class TcpTests
         await ClusterUnderTest.UntilAsync(() => Tcp.IsClosedByPeer(server), "the close arrives");
     }
 
+    [Fact]
+    public void A_socket_that_the_server_has_already_disposed_counts_as_closed()
+    {
+        Socket socket = CreateSocket();
+        socket.Dispose();
+
+        Assert.True(Tcp.IsClosedByPeer(socket));
+    }
+
     private static Socket CreateSocket() => new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
 }

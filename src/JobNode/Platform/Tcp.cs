@@ -27,7 +27,22 @@ internal static class Tcp
     }
 
     /// <summary>Whether the peer has closed or reset the connection, even if some of its data is still unread.</summary>
-    public static bool IsClosedByPeer(Socket socket)
+    /// <remarks>Kestrel disposes such a socket before it cancels the request. The poll then sees an invalid descriptor, or one
+    /// that has been reused, so the handle is checked after it.</remarks>
+    public static bool IsClosedByPeer(Socket socket) => HasHangUp(socket) || socket.SafeHandle.IsClosed;
+
+    /// <summary>Names the usual reason on this system why a port cannot be bound. Null if there is none.</summary>
+    public static string? FindPortOwner(int port, bool isWildcard, SocketError error) => error switch
+    {
+        // AirPlay listens on all addresses. With SO_REUSEADDR, which .NET sets, xnu lets a specific one be bound beside it.
+        SocketError.AddressAlreadyInUse when OperatingSystem.IsMacOS() && isWildcard && port is 5000 or 7000 =>
+            "macOS uses this port for its AirPlay Receiver. Turn that off in System Settings",
+        SocketError.AccessDenied when OperatingSystem.IsWindows() =>
+            "Windows has reserved this port, usually for Hyper-V or WSL, or another program has. Free it",
+        _ => null,
+    };
+
+    private static bool HasHangUp(Socket socket)
     {
         if (OperatingSystem.IsWindows())
         {
@@ -43,15 +58,4 @@ internal static class Tcp
         int events = Libc.Poll(socket.SafeHandle, OperatingSystem.IsMacOS() ? Libc.PollIn : ReadHangUp, timeoutMs: 0);
         return (events & (ReadHangUp | Libc.PollHangUp | Libc.PollError)) != 0;
     }
-
-    /// <summary>Names the usual reason on this system why a port cannot be bound. Null if there is none.</summary>
-    public static string? FindPortOwner(int port, bool isWildcard, SocketError error) => error switch
-    {
-        // AirPlay listens on all addresses. With SO_REUSEADDR, which .NET sets, xnu lets a specific one be bound beside it.
-        SocketError.AddressAlreadyInUse when OperatingSystem.IsMacOS() && isWildcard && port is 5000 or 7000 =>
-            "macOS uses this port for its AirPlay Receiver. Turn that off in System Settings",
-        SocketError.AccessDenied when OperatingSystem.IsWindows() =>
-            "Windows has reserved this port, usually for Hyper-V or WSL, or another program has. Free it",
-        _ => null,
-    };
 }
