@@ -35,6 +35,25 @@ public sealed class ShortIdTests(SharedNode node) : IClassFixture<SharedNode>
     }
 
     [Theory]
+    [InlineData("results photos", "photos")]
+    [InlineData("pull photos", "photos")]
+    [InlineData("wait photos", "photos")]
+    [InlineData("wait 20261227", "20261227")]
+    [InlineData("jobs photos", "photos")]
+    [InlineData("cancel photos", "photos")]
+    [InlineData("pause photos", "photos")]
+    [InlineData("results --batch photos more", null)]
+    [InlineData("results --bach photos", null)]
+    [InlineData("status photos", null)]
+    [InlineData($"wait {First}", null)]
+    public async Task A_word_that_may_name_a_batch_suggests_the_flag(string line, string? batch)
+    {
+        CliRun run = await node.RunAsync("ana", line);
+        Assert.NotEqual(0, run.Code);
+        Assert.Equal(batch is not null, run.Errors.Contains($"Did you mean --batch {batch}", StringComparison.Ordinal));
+    }
+
+    [Theory]
     [InlineData("123456", $"2 jobs have an ID that ends in 123456. Specify more of it: {First}, {Second}.", null)]
     [InlineData("b123456", "", Second)]
     [InlineData("a123456", "", First)]

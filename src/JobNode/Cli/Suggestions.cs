@@ -1,4 +1,6 @@
 using System.CommandLine;
+using JobNode.Jobs;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli;
@@ -50,6 +52,13 @@ internal static class Suggestions
             [.. command.Options.Where(option => !option.Hidden).Select(option => option.Name.TrimStart('-'))])
             .Select(name => $"--{name}"),
     ]);
+
+    /// <summary>For a word that may be the name of a batch, if the command could select one.</summary>
+    public static string ForBatch(string word, ParseResult parsed) =>
+        parsed.CommandResult.Command.Options.FirstOrDefault(option => option.Name == "--batch") is { } batch
+        && parsed.GetResult(batch) is not { Tokens.Count: > 0 } && !JobId.TryParse(word, out _)
+            ? Ask([$"--batch {Shell.Quote(Printable.WithoutPassword(word))}"])
+            : "";
 
     /// <summary>Finds the names that the word abbreviates, or else the one that it misspells.</summary>
     private static string[] FindSimilar(string word, string[] names)

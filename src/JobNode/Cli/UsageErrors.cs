@@ -27,6 +27,7 @@ internal static class UsageErrors
                 error.Message, (message, token) => message.Replace($"'{token}'", $"'{Echo(token)}'", StringComparison.Ordinal))),
             .. parsed.UnmatchedTokens.Where(token => token.StartsWith('-'))
                 .Select(flag => Suggestions.ForFlag(flag, command).TrimStart())
+                .Append(parsed.UnmatchedTokens is [[not '-', ..] name] ? Suggestions.ForBatch(name, parsed).TrimStart() : "")
                 .Where(hint => hint.Length > 0),
         ];
         if (arguments.UsedVariables is { Count: > 0 } variables)

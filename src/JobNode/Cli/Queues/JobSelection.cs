@@ -76,6 +76,12 @@ internal sealed record JobSelection
             {
                 await action(id, index);
             }
+            catch (CliException failure) when (
+                failure is { Code: ExitCode.Failed, Problem: null or { Type: "/problems/job-id-invalid" } }
+                && Ids.Count == 1 && Suggestions.ForBatch(id, parsed) is { Length: > 0 } hint)
+            {
+                throw new CliException(failure.Message + hint);
+            }
             catch (CliException failure) when (failure.Code == ExitCode.Failed && Ids.Count > 1)
             {
                 parsed.WriteNotice(
