@@ -69,12 +69,10 @@ public sealed class VerifyVerbTests : IDisposable
         Assert.Equal(2, run.Code);
         Assert.EndsWith("\"error\":\"line 8 of the proof: proves 41000 iterations, not 50000\"}\n", run.Output);
 
+        await File.AppendAllTextAsync(_file, "other data");
         run = await CliRun.OfAsync($"verify {_file} --iterations 3 --result {Result}");
         Assert.Equal(1, run.Code);
         Assert.StartsWith($"WRONG: SHA-512 applied 3 times to {_file} does not give {Result}.\n", run.Output);
-        Assert.EndsWith("The chain has that result at iteration 50000. Check --iterations.\n", run.Output);
-
-        await File.AppendAllTextAsync(_file, "other data");
         run = await CliRun.OfAsync($"{verify}good.txt");
         Assert.Equal(1, run.Code);
         Assert.StartsWith("WRONG: line 2 of the proof: this chain does not start with the data.\nEither the job", run.Output);
@@ -125,10 +123,70 @@ public sealed class VerifyVerbTests : IDisposable
             "line 2 of the list: 32 iterations after line 1, but the step is 5",
             await CliRun.OfAsync($"verify {_file} --step 5"));
 
-        // With --iterations, the step is a claim about the chain, and no longer a possible typo.
-        run = await CliRun.OfAsync($"verify {_file} --step 31 --iterations 124 --json");
+        chain.FlipBit(1);
+        await File.WriteAllLinesAsync(_file, chain.Points);
+        run = await CliRun.OfAsync($"{verify} --iterations 128 --json");
         Assert.Equal(1, run.Code);
         Assert.EndsWith("\"piece\":1,\"lines\":\"1-5\"}\n", run.Output);
+    }
+
+    [Theory]
+    [InlineData(10)]
+    [InlineData(1000)]
+    public async Task A_digest_that_is_found_at_another_count_gets_no_verdict(int count)
+    {
+        var chain = new TestChain("sha256", pieces: 1, step: 100);
+        CliRun run = await CliRun.OfAsync($"verify {chain.SaveSeed(_file)} --iterations {count} --result {chain.Points[1]}");
+        AssertNoVerdict($"the expected result: found at iteration 100, not {count}", run);
+        Assert.EndsWith("use --iterations 100.\n", run.Errors);
+
+        string proof = chain.ToProof().Replace("\n100 ", $"\n{count} ", StringComparison.Ordinal);
+        await File.WriteAllTextAsync($"{_file}.proof", proof);
+        run = await CliRun.OfAsync($"verify {_file} --iterations {count} --proof-file {_file}.proof");
+        File.Delete($"{_file}.proof");
+        AssertNoVerdict($"line 3 of the proof: found at iteration 100, not {count}", run);
+
+        await File.WriteAllLinesAsync(_file, chain.Points);
+        AssertNoVerdict(
+            $"line 2 of the list: 100 iterations after line 1, but the step is {count}",
+            await CliRun.OfAsync($"verify {_file} --step {count} --iterations {count}"));
+    }
+
+    [Theory]
+    [InlineData("sha256", false, "", "lowercase hex text.")]
+    [InlineData("sha512", true, "", "uppercase hex text.")]
+    [InlineData("sha512", false, "\n", "lowercase hex text with a newline.")]
+    [InlineData("sha256", true, "\n", "uppercase hex text with a newline.")]
+    [InlineData("sha256", true, "\r\n", "uppercase hex text with CRLF.")]
+    [InlineData("sha256", false, "  -\n", "hex text followed by")]
+    public async Task A_chain_that_hashes_hex_text_gets_no_verdict(string hash, bool isUpper, string suffix, string form)
+    {
+        const int Step = 1500;
+        string Hash(string text) => Convert.ToHexString(TestChain.Iterate(hash, Encoding.ASCII.GetBytes(text), 1));
+        string first = Hash(Data);
+        string last = Enumerable.Range(0, Step)
+            .Aggregate(first, (hex, _) => Hash((isUpper ? hex : hex.ToLowerInvariant()) + suffix));
+        string reason = $"made by hashing each digest as {form}";
+        AssertNoVerdict(
+            $"the expected result: {reason}", await CliRun.OfAsync($"verify {_file} --iterations {Step + 1} --result {last}"));
+
+        await File.WriteAllTextAsync($"{_file}.proof", $"jobnode-proof 1 {hash}\n1 {first}\n{Step + 1} {last}\n");
+        CliRun run = await CliRun.OfAsync($"verify {_file} --iterations {Step + 1} --proof-file {_file}.proof");
+        File.Delete($"{_file}.proof");
+        AssertNoVerdict($"line 3 of the proof: {reason}", run);
+
+        await File.WriteAllLinesAsync(_file, [first, last]);
+        AssertNoVerdict($"line 2 of the list: {reason}", await CliRun.OfAsync($"verify {_file} --step {Step}"));
+        await File.WriteAllLinesAsync(_file, [last, first]);
+        AssertNoVerdict($"line 1 of the list: {reason}", await CliRun.OfAsync($"verify {_file} --step {Step}"));
+    }
+
+    [Fact]
+    public async Task A_verdict_on_a_piece_too_long_to_try_as_hex_text_says_what_it_assumes()
+    {
+        CliRun run = await CliRun.OfAsync($"verify {_file} --iterations 2e5 --result {0:x64}");
+        Assert.Equal(1, run.Code);
+        Assert.EndsWith("and not its hex text.\n", run.Output);
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
@@ -10,10 +11,16 @@ namespace JobNode.Cli.Chains;
 
 /// <summary>
 /// Looks for an innocent cause when a chain differs from its very start. A correct chain does that too if its length is mistyped,
-/// or its list is misread, and only computing can tell.
+/// if its list is misread, or if it hashes each digest as hex text. Only computing can tell.
 /// </summary>
 internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
 {
+    /// <summary>The longest piece that is tried as hex text, which has no kernel: all forms take about a second.</summary>
+    public const ulong MaxTextLength = 1 << 17;
+
+    /// <summary>Hex text is tried at least this far, in case the length is mistyped too.</summary>
+    private const ulong MinTextLength = 1000;
+
     /// <summary>Every length up to this is tried. Comparing is slower than hashing, so only round ones follow.</summary>
     private const ulong DenseLengths = 1 << 20;
 
@@ -23,22 +30,48 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
     /// <summary>A longer search is announced, with the mismatch that caused it.</summary>
     private const double NoticeSeconds = 3;
 
-    /// <summary>Returns the length at which a piece has the expected end, if a search of a few seconds finds one.</summary>
-    public Task<ulong?> FindLengthAsync(ChainPiece piece, Digest512 expected, CancellationToken cancellation) =>
-        FindAsync(piece, expected, LengthsUpTo(QuickReach(piece.Iterations), piece.Iterations), cancellation);
+    /// <summary>How scripts write a digest before they hash it again.</summary>
+    private static readonly (bool IsUpper, string Suffix, string Name)[] TextForms =
+    [
+        (false, "", "lowercase hex text"),
+        (true, "", "uppercase hex text"),
+        (false, "\n", "lowercase hex text with a newline"),
+        (true, "\n", "uppercase hex text with a newline"),
+        (false, "\r\n", "lowercase hex text with CRLF"),
+        (true, "\r\n", "uppercase hex text with CRLF"),
+        (false, "  -\n", "hex text followed by \"  -\" and a newline"),
+    ];
 
-    /// <summary>Tries other readings of a list whose first piece differs: in reverse, unwrapped, and with other steps.</summary>
-    /// <param name="list">The list as it was read.</param>
-    /// <param name="isStepCertain">Whether anything but --step says how far apart the points are.</param>
+    /// <summary>Searches for a few seconds for a piece's expected end, which is in this line of what the noun names.</summary>
+    /// <exception cref="ProofException">The chain has that end at another length, or if it hashes hex text.</exception>
+    public async Task RejectOtherChainsAsync(
+        ChainPiece piece, Digest512 end, int line, string noun, CancellationToken cancellation)
+    {
+        await RejectTextAsync(piece, end, line, noun, cancellation);
+        if (await FindAsync(piece, end, LengthsUpTo(QuickReach(piece.Iterations), piece.Iterations), cancellation) is { } length)
+        {
+            string advice = line > 0 ? $"Check the counts in the {noun}."
+                : $"If that is the intended count, use --iterations {length}.";
+            throw new ProofException(line, $"found at iteration {length}, not {piece.Iterations}", advice, noun);
+        }
+    }
+
+    /// <summary>Tries other readings of a list whose first piece differs: as text, reversed, unwrapped, other steps.</summary>
+    /// <param name="digests">The list as it was read.</param>
+    /// <param name="isStepCertain">Whether anything but --step confirms the step, which shortens the search.</param>
     /// <param name="cancellation">Stops the search.</param>
     /// <exception cref="ProofException">The first piece is right in one of these readings.</exception>
-    public async Task RejectMisreadingsAsync(ChainProof list, bool isStepCertain, CancellationToken cancellation)
+    public async Task RejectMisreadingsAsync(DigestList digests, bool isStepCertain, CancellationToken cancellation)
     {
+        ChainProof list = digests.Proof;
         ProofLine[] points = [.. list.Points.Take(4)];
         ChainPiece first = list.GetPiece(0);
         ulong step = first.Iterations;
-        ulong reach = isStepCertain ? step : Math.Max(QuickReach(step), (ulong)UInt128.Min(2 * (UInt128)step, ulong.MaxValue));
-        if (reach / kernel.CreateLanes(list.Function).ChainIterationsPerSecond is > NoticeSeconds and var seconds)
+        await RejectTextAsync(first, points[1].Digest, points[1].Number, DigestList.Noun, cancellation);
+        await RejectTextAsync(
+            first with { Digest = points[1].Digest }, points[0].Digest, points[0].Number, DigestList.Noun, cancellation);
+        ulong reach = Math.Max(QuickReach(step), isStepCertain ? 0 : (ulong)UInt128.Min(2 * (UInt128)step, ulong.MaxValue));
+        if (Math.Max(reach, step) / kernel.CreateLanes(list.Function).ChainIterationsPerSecond is > NoticeSeconds and var seconds)
         {
             parsed.WriteNotice($"line {points[0].Number} does not lead to line {points[1].Number}. Trying other readings of the "
                 + $"list before the verdict, which takes {HumanFormat.Estimate(seconds)}.");
@@ -59,13 +92,11 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
         [
             TryAsync(first with { Digest = points[1].Digest }, points[0].Digest, [step], _ =>
                 ($"this leads to line {points[0].Number}", "Reverse the list, so that it starts with the input.")),
-        ];
-        if (!isStepCertain)
-        {
-            readings.Add(TryAsync(first, points[1].Digest, LengthsUpTo(reach, step), length => (
+            TryAsync(first, points[1].Digest, LengthsUpTo(reach, step), length => (
                 $"{HumanFormat.Count((long)length, "iteration")} after line {points[0].Number}, but the step is {step}",
-                $"If that is the step that was announced, use --step {length}.")));
-        }
+                digests.StatesStep ? "Check the counts in the list."
+                    : $"If that is the step that was announced, use --step {length}.")),
+        ];
 
         string Join(int i) => list.Function.Format(points[i].Digest) + list.Function.Format(points[i + 1].Digest);
         if (list.Points.Count is >= 4 and var count && count % 2 == 0 && HashFunction.OfDigest(Join(0)) is { } wide
@@ -78,6 +109,29 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
         // A failure takes precedence over the cancellations that it caused.
         await Task.WhenAll(readings);
     }
+
+    /// <exception cref="ProofException">The piece reaches this end if each digest is hashed as hex text.</exception>
+    private static Task RejectTextAsync(ChainPiece piece, Digest512 end, int line, string noun, CancellationToken cancellation) =>
+        Parallel.ForEachAsync(TextForms, cancellation, (form, stop) =>
+        {
+            var function = HashFunction.Of(piece.Hash);
+            Digest512 digest = piece.Digest;
+
+            // One more, since some do not count the hash of the input.
+            for (ulong left = Math.Max(MinTextLength, piece.Left <= MaxTextLength ? piece.Left + 1 : 0); left > 0; left--)
+            {
+                stop.ThrowIfCancellationRequested();
+                string hex = function.Format(digest);
+                digest = function.Hash(Encoding.ASCII.GetBytes((form.IsUpper ? hex.ToUpperInvariant() : hex) + form.Suffix));
+                if (digest == end)
+                {
+                    const string Advice = "jobnode hashes the bytes of each digest, and cannot check such a chain.";
+                    throw new ProofException(line, $"made by hashing each digest as {form.Name}", Advice, noun);
+                }
+            }
+
+            return ValueTask.CompletedTask;
+        });
 
     /// <summary>Covers a missing zero, within a few seconds of one core.</summary>
     private static ulong QuickReach(ulong length) => (ulong)Math.Clamp(10.0 * length, 1 << 22, 2e7);

@@ -29,9 +29,9 @@ internal static class VerifyReport
         computed  {computed}
         """;
 
-    /// <summary>For a result that the chain has at another length than the claimed one.</summary>
-    public static string OfOtherLength(ulong? length) =>
-        length is null ? "" : $"\nThe chain has that result at iteration {length}. Check --iterations.";
+    /// <summary>For a first piece that differs. Empty if it is short enough to have been tried as hex text.</summary>
+    public static string OfUntriedText(ChainPiece piece) => piece.Left <= MismatchSearch.MaxTextLength ? ""
+        : "\nThis assumes that each iteration hashes the bytes of the previous digest, and not its hex text.";
 
     /// <summary>Describes the wrong piece at this index. If the cluster found it, says how to get a second opinion.</summary>
     public static string OfPiece(ChainProof proof, int index, Digest512 computed, bool isFromCluster)

@@ -137,7 +137,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
                 await parsed.WriteAsync("", claim with { Error = unreadable.Message }, CliJson.Default.VerifiedFile);
             }
 
-            string advice = options.Step is null ? VerifyReport.AdviceFor(claim) : "";
+            string advice = options.Step is null && text is not null ? VerifyReport.AdviceFor(claim) : "";
             throw new CliException(ExitCode.Usage, $"cannot verify: {unreadable.Message}. {unreadable.Advice}{advice}");
         }
     }
@@ -219,10 +219,14 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         }
 
         VerifiedFile verified = claim with { Computed = function.Format(end), Equal = function.Format(end) == claim.Result };
-        ulong? length = verified is { Equal: false, Id: null }
-            ? await new MismatchSearch(parsed, Kernel).FindLengthAsync(whole, expected, cancellation)
-            : null;
-        return (verified, VerifyReport.OfResult(verified, function, options.File) + VerifyReport.OfOtherLength(length));
+        string report = VerifyReport.OfResult(verified, function, options.File);
+        if (verified is { Equal: false, Id: null })
+        {
+            await new MismatchSearch(parsed, Kernel).RejectOtherChainsAsync(whole, expected, 0, "expected result", cancellation);
+            report += VerifyReport.OfUntriedText(whole);
+        }
+
+        return (verified, report);
     }
 
     private async Task<(VerifiedFile, string Report)> CheckProofAsync(
@@ -240,6 +244,13 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
 
         var check = new ChainCheck(proof);
         (claim, string report) = Judge(claim, check, await ComputeAsync(check, cancellation), options.File);
+        if (claim is { Piece: 1, Id: null })
+        {
+            await new MismatchSearch(parsed, Kernel).RejectOtherChainsAsync(
+                proof.GetPiece(0), proof.Points[1].Digest, proof.Points[1].Number, ChainProof.Noun, cancellation);
+            report += VerifyReport.OfUntriedText(proof.GetPiece(0));
+        }
+
         return (claim, claim.Equal ? report : report + VerifyReport.AdviceFor(claim));
     }
 
@@ -261,7 +272,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         bool isStepCertain = list.StatesStep || options.Iterations is not null;
         if (wrong == 0)
         {
-            await new MismatchSearch(parsed, Kernel).RejectMisreadingsAsync(proof, isStepCertain, cancellation);
+            await new MismatchSearch(parsed, Kernel).RejectMisreadingsAsync(list, isStepCertain, cancellation);
         }
 
         if (wrong is { } piece && list.FindDoubt(piece) is { } doubt)
@@ -271,6 +282,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
 
         (claim, string report) = Judge(claim, check, wrong, proof.Function.Format(proof.Points[0].Digest));
         report += wrong == 0 && !isStepCertain ? VerifyReport.OfUnconfirmedStep(proof) : "";
+        report += wrong == 0 ? VerifyReport.OfUntriedText(proof.GetPiece(0)) : "";
         return (claim, lines is null ? report : $"{report}\n{lines}");
     }
 
