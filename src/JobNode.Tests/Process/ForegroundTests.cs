@@ -48,6 +48,7 @@ public sealed class ForegroundTests
     [InlineData("unlock -")]
     [InlineData("verify - --iterations 1 --result $(printf %0128d 0)")]
     [InlineData("verify file --iterations 1 --proof-file -")]
+    [InlineData("verify --check - --iterations 1")]
     public async Task Local_commands_can_be_interrupted_while_they_wait_for_standard_input(string command)
     {
         Needs.Binary();

@@ -12,6 +12,13 @@ internal static class TextFile
     /// <exception cref="IOException">The file cannot be read, or is too large. The message names the remedy.</exception>
     public static string Read(string path, FileLimit limit) => Decode(ReadBytes(path, limit));
 
+    /// <summary>Like <see cref="Read"/>, but converts only UTF-16, and leaves invalid UTF-8 as it is.</summary>
+    public static byte[] ReadUtf8(string path, FileLimit limit)
+    {
+        byte[] bytes = ReadBytes(path, limit);
+        return FindUtf16(bytes) is { } encoding ? Encoding.Convert(encoding, Encoding.UTF8, bytes) : bytes;
+    }
+
     /// <inheritdoc cref="Read"/>
     public static byte[] ReadBytes(string path, FileLimit limit)
     {
@@ -40,19 +47,20 @@ internal static class TextFile
     /// </summary>
     public static string Decode(byte[] bytes)
     {
-        Encoding encoding = bytes switch
-        {
-            [0xff, 0xfe, ..] or [not 0, 0, ..] => Encoding.Unicode,
-            [0xfe, 0xff, ..] or [0, not 0, ..] => Encoding.BigEndianUnicode,
-            _ => StrictUtf8,
-        };
         try
         {
-            return encoding.GetString(bytes).TrimStart('\uFEFF');
+            return (FindUtf16(bytes) ?? StrictUtf8).GetString(bytes).TrimStart('\uFEFF');
         }
         catch (DecoderFallbackException)
         {
             return Encoding.Latin1.GetString(bytes);
         }
     }
+
+    private static Encoding? FindUtf16(byte[] bytes) => bytes switch
+    {
+        [0xff, 0xfe, ..] or [not 0, 0, ..] => Encoding.Unicode,
+        [0xfe, 0xff, ..] or [0, not 0, ..] => Encoding.BigEndianUnicode,
+        _ => null,
+    };
 }

@@ -15,7 +15,7 @@ using Spectre.Console;
 
 namespace JobNode.Cli.Chains;
 
-/// <summary>Computes a chain's pieces on the cluster, as one batch of ordinary jobs whose bodies are the points.</summary>
+/// <summary>Computes pieces of chains on the cluster, as one batch of ordinary jobs whose bodies are the points.</summary>
 /// <remarks>
 /// The batch name and the idempotency keys follow from the client and the pieces, so a repeated command finds the same jobs.
 /// Results are read by ID, which works whoever has pulled them. They are also pulled as they complete, only to keep them away
@@ -35,7 +35,7 @@ internal sealed class ClusterHasher
     private readonly ParseResult _parsed;
     private readonly ApiClient _client;
     private readonly Retries _retries;
-    private readonly ChainCheck _check;
+    private readonly ChainCheck? _check;
 
     /// <summary>The whole pieces, as they are sent.</summary>
     private readonly ChainPiece[] _pieces;
@@ -43,26 +43,35 @@ internal sealed class ClusterHasher
     private readonly string _batch;
     private bool _hasAnnounced;
 
-    private ClusterHasher(ParseResult parsed, ApiClient client, ChainCheck check, string caller)
+    private ClusterHasher(ParseResult parsed, ApiClient client, ChainPiece[] pieces, ChainCheck? check, string caller)
     {
-        (_parsed, _client, _check, _pieces, _function) = (parsed, client, check, [.. check.Pieces], check.Proof.Function);
+        (_parsed, _client, _check, _pieces, _function) = (parsed, client, check, [.. pieces], HashFunction.Of(pieces[0].Hash));
         _retries = Retries.ForWait(parsed);
         string chain = string.Join(' ', _pieces.Select(piece => $"{_function.Format(piece.Digest)} {piece.Left}"));
         _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{chain}"):x16}";
     }
 
-    /// <summary>Computes all pieces, or those up to the first wrong one.</summary>
+    /// <summary>
+    /// Updates the pieces in order, and calls <paramref name="report"/> after each. If they belong to a
+    /// <paramref name="check"/>, the first wrong one ends the work.
+    /// </summary>
     /// <returns>The index of the first wrong piece, if any.</returns>
-    public static async Task<int?> CheckAsync(
-        ParseResult parsed, ApiClient client, ChainCheck check, ProgressTask bar, CancellationToken cancellation)
+    public static async Task<int?> ComputeAsync(
+        ParseResult parsed,
+        ApiClient client,
+        ChainPiece[] pieces,
+        ChainCheck? check,
+        Action? report,
+        ProgressTask bar,
+        CancellationToken cancellation)
     {
         await client.ConnectAsync(cancellation);
         CallerView caller = await Retries.ForWait(parsed).RunAsync(
             () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
-        return await new ClusterHasher(parsed, client, check, caller.Name).RunAsync(bar, cancellation);
+        return await new ClusterHasher(parsed, client, pieces, check, caller.Name).RunAsync(pieces, report, bar, cancellation);
     }
 
-    private async Task<int?> RunAsync(ProgressTask bar, CancellationToken cancellation)
+    private async Task<int?> RunAsync(ChainPiece[] pieces, Action? report, ProgressTask bar, CancellationToken cancellation)
     {
         _parsed.WriteNotice($"checking {HumanFormat.Count(_pieces.Length, "piece")} on the cluster, as the batch {_batch}.");
         using var stopPulling = new CancellationTokenSource();
@@ -74,8 +83,9 @@ internal sealed class ClusterHasher
             for (bool isRight = true; isRight && finished < _pieces.Length; finished++)
             {
                 Digest512 end = await WaitAsync(waiter, finished, cancellation);
-                _check.Pieces[finished] = _pieces[finished] with { Digest = end, Done = _pieces[finished].Iterations };
-                isRight = _check.IsRightEnd(finished, end);
+                pieces[finished] = _pieces[finished] with { Digest = end, Done = _pieces[finished].Iterations };
+                isRight = _check?.IsRightEnd(finished, end) != false;
+                report?.Invoke();
             }
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
@@ -91,7 +101,7 @@ internal sealed class ClusterHasher
         }
 
         await CleanUpAsync(cancelsRest: finished < _pieces.Length, cancellation);
-        return _check.WrongPiece;
+        return _check?.WrongPiece;
     }
 
     /// <returns>The job ID of each piece.</returns>
@@ -157,11 +167,11 @@ internal sealed class ClusterHasher
         try
         {
             Task<ListedResult> waiting = waiter.WaitAsync(index, cancellation);
-            while (!waiting.IsCompleted && !_hasAnnounced)
+            while (!waiting.IsCompleted && !_hasAnnounced && _check is not null)
             {
                 if (await Task.WhenAny(waiting, Task.Delay(LookAheadInterval, _client.Time, CancellationToken.None)) != waiting)
                 {
-                    AnnounceWrongPiece(waiter, after: index);
+                    AnnounceWrongPiece(_check, waiter, after: index);
                 }
             }
 
@@ -179,13 +189,13 @@ internal sealed class ClusterHasher
             : throw new CliException($"piece {index + 1} was not checked: job {job.Id} has another function or length.");
     }
 
-    private void AnnounceWrongPiece(JobPoller waiter, int after)
+    private void AnnounceWrongPiece(ChainCheck check, JobPoller waiter, int after)
     {
         for (int i = after + 1; i < _pieces.Length && !_hasAnnounced; i++)
         {
-            if (_function.TryParse(waiter.ResultOf(i), out Digest512 end) && !_check.IsRightEnd(i, end))
+            if (_function.TryParse(waiter.ResultOf(i), out Digest512 end) && !check.IsRightEnd(i, end))
             {
-                _parsed.WriteNotice(VerifyReport.OfEarlyPiece(_check.Proof, i));
+                _parsed.WriteNotice(VerifyReport.OfEarlyPiece(check.Proof, i));
                 _hasAnnounced = true;
             }
         }

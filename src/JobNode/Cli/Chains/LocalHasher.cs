@@ -78,7 +78,8 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
         progress.Description = Markup.Escape(double.IsFinite(seconds) ? $"{label}, {HumanFormat.Duration(seconds)} left" : label);
     }
 
-    private async Task RunAsync(PieceScheduler scheduler, Action report, CancellationToken cancellation)
+    /// <summary>Like <see cref="ComputeAsync"/>, in the scheduler's order.</summary>
+    public async Task RunAsync(PieceScheduler scheduler, Action report, CancellationToken cancellation)
     {
         Task threads = Task.WhenAll(Enumerable.Range(0, scheduler.Threads).Select(_ => Task.Factory.StartNew(
             () => Compute(scheduler, cancellation),

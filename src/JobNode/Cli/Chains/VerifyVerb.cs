@@ -44,14 +44,15 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
     {
         var verb = new Verb(
             "verify",
-            "Verify a result or a chain, here or on the cluster.",
+            "Verify a result, a chain or a list of sums.",
             "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000",
             "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000 --json",
             "jobnode verify file.bin --iterations 1e9 --proof-file proof.txt   # offline",
-            "jobnode verify beacon.txt --step 2^32 --cluster     # a list of digests");
+            "jobnode verify beacon.txt --step 2^32 --cluster     # a list of digests",
+            "jobnode verify --check sums --iterations 1000       # as sha512sum -c");
         Argument<string> file = verb.Define(new Argument<string>("FILE")
         {
-            Description = "The file that was sent, or with --step the list; - is standard input.",
+            Description = "The file that was sent, or with --step or --check the list; - is standard input.",
         });
         Argument<string?> id = verb.Define(
             new Argument<string?>("ID") { Description = "The job ID, whole or short.", Arity = ArgumentArity.ZeroOrOne });
@@ -60,7 +61,11 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         Option<ulong?> step = verb.Define(
             Flags.Iterations("--step", "Read FILE as a list of hex digests, one per line, this many iterations apart, "
             + "such as 2^32. The first is the input of the chain. Headings and prose are skipped."));
-        Option<ulong?> iterations = verb.Define(Flags.Iterations("--iterations", "Without an ID: how many iterations to check."));
+        Option<bool> check = verb.Define(Flags.Switch(
+            "--check", "Read FILE as a list of sums, check the files that it names, and report as 'sha512sum -c' does.")
+            .Alias("-c"));
+        Option<ulong?> iterations = verb.Define(
+            Flags.Iterations("--iterations", "Without an ID: how many iterations to check.").Alias("-i"));
         Option<string?> result = verb.Define(
             Flags.Text("--result", "HEX", "Without an ID: the expected result (default: the proof's result)."));
         Option<HashFunction?> hash = verb.Define(
@@ -72,7 +77,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
             "--progress-file", "FILE", "Where a local check saves its progress (default: in the user's data directory)."));
         Option<string?> isa = verb.Define(
             Flags.Choice("--isa", "Hash kernel to use (default: the fastest).", KernelCatalog.Names));
-        verb.DefineJson("Print a line of JSON: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
+        Option<bool> quiet = verb.Define(Flags.Switch("--quiet", "With --check: print no line for a file that matches."));
+        Option<bool> status = verb.Define(Flags.Switch("--status", "With --check: report only by the exit code."));
+        Option<bool> strict = verb.Define(Flags.Switch("--strict", "With --check: fail if a line is improperly formatted."));
+        Option<bool> warn = verb.Define(Flags.Switch("--warn", "With --check: name each improperly formatted line.").Alias("-w"));
+        Option<bool> ignoreMissing = verb.Define(Flags.Switch("--ignore-missing", "With --check: skip files that do not exist."));
+        verb.DefineJson("Print a line of JSON per file: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
             + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong or unreadable, the number of its first wrong "
             + "\"piece\", and the \"lines\" of a list that were used.");
         return verb.WithApiAction((parsed, client, cancellation) =>
@@ -88,7 +98,22 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
                 UsesCluster: parsed.GetValue(cluster),
                 ProgressFile: parsed.GetValue(progressFile),
                 Isa: parsed.GetValue(isa));
-            return new VerifyVerb(parsed, client, options).RunAsync(cancellation);
+            bool checks = parsed.GetValue(check);
+            Option[] others = checks ? [proofFile, step, result, progressFile] : [quiet, status, strict, warn, ignoreMissing];
+            if (Array.Find(others, flag => parsed.GetResult(flag) is { Implicit: false } && !parsed.IsFromVariable(flag))
+                is { } other)
+            {
+                throw new CliException(ExitCode.Usage, $"{other.Name} {(checks ? "cannot be used with" : "needs")} --check.");
+            }
+
+            SumFlags flags = new(
+                parsed.GetValue(quiet), parsed.GetValue(status), parsed.GetValue(strict), parsed.GetValue(warn),
+                parsed.GetValue(ignoreMissing));
+            return !checks ? new VerifyVerb(parsed, client, options).RunAsync(cancellation)
+                : options is { Id: null, Iterations: { } count }
+                    ? new SumCheck(parsed, client, options, flags, count).RunAsync(cancellation)
+                : throw new CliException(
+                    ExitCode.Usage, "--check takes one list, and the --iterations that it was made with: 1 for plain checksums.");
         });
     }
 
@@ -174,7 +199,8 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         {
             throw new CliException(
                 ExitCode.Usage,
-                "specify a job ID, or --iterations with --proof-file, --result or both, or --step for a list of digests.");
+                "specify a job ID, or --iterations with --proof-file, --result or both, or --step for a list of digests. "
+                + "For a list of sums, add --check.");
         }
 
         HashFunction? named = options.Function;
@@ -329,5 +355,8 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         check.Pieces.Length == 0 ? null
         : !options.UsesCluster ? await LocalCheck.RunAsync(parsed, options, Kernel, check, cancellation)
         : await parsed.WithProgressAsync(
-            options.File, check.Total, bar => ClusterHasher.CheckAsync(parsed, client, check, bar, cancellation), showEta: false);
+            options.File,
+            check.Total,
+            bar => ClusterHasher.ComputeAsync(parsed, client, check.Pieces, check, report: null, bar, cancellation),
+            showEta: false);
 }

@@ -1,0 +1,180 @@
+using System.Text;
+using System.Text.Json;
+using JobNode.Cli.Chains;
+using JobNode.Cli.Output;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary>Tests <c>jobnode verify --check</c>. The expected output is that of sha512sum from GNU coreutils 9.1.</summary>
+public sealed class SumCheckTests : IDisposable
+{
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName.Replace('\\', '/');
+
+    private string List => $"{_directory}/sums";
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    [Theory]
+    [InlineData("HEX  a b", "a b")]
+    [InlineData("HEX *a", "a")]
+    [InlineData("HEX a", "a")]
+    [InlineData("HEX\ta", "a")]
+    [InlineData("HEX  *a ", "*a ")]
+    [InlineData("HEX (a)", "(a)")]
+    [InlineData(" \tHEX  a\r\n", "a")]
+    [InlineData("# HEX  a\n\nHEX  b", "b")]
+    [InlineData("\uFEFFHEX  a\n\uFEFFHEX  b", "a|b")]
+    [InlineData("SHA256 (a (1) = b) = HEX", "a (1) = b")]
+    [InlineData("SHA256(a)= HEX", "a")]
+    [InlineData(@"HEX  a\nb", @"a\nb")]
+    [InlineData(@"\HEX  a\nb\\c\r", "a\nb\\c\r")]
+    [InlineData(@"\SHA256 (a\nb) = HEX", "a\nb")]
+    [InlineData("HEX a\nHEX  b", "a| b")]
+    [InlineData("HEX  a\nHEX b", "a", 2)]
+    [InlineData("HEX\nHEX \nHEX0  a\nHEX(a)\n \n # a", "", 1, 2, 3, 4, 5, 6)]
+    [InlineData("SHA512 (a) = HEX\nSHA256 (a) HEX\nSHA256 (a) = HEX \nMD5 (a) = HEX", "", 1, 2, 3, 4)]
+    [InlineData("\\HEX  a\\t\n\\HEX  a\\", "", 1, 2)]
+    [InlineData("HEX  a\0HEX  b\0", "", 1)]
+    [InlineData("HEX  -", "", 1)]
+    public void Lines_are_read_as_sha256sum_reads_them(string text, string names, params int[] malformed)
+    {
+        byte[] bytes = Encoding.UTF8.GetBytes(text.Replace("HEX", new string('A', 64), StringComparison.Ordinal));
+        var list = new SumList(bytes, function: null, isStandardInput: true);
+        Assert.Equal(names, string.Join('|', list.Lines.Select(line => Encoding.UTF8.GetString(line.Path))));
+        Assert.Equal(malformed, list.Malformed);
+    }
+
+    [Fact]
+    public void A_name_that_is_not_UTF8_keeps_its_bytes() => Assert.Equal(
+        [0xff, 0xe9], new SumList(Encoding.Latin1.GetBytes($"{0:x128}  ÿé"), null, isStandardInput: false).Lines[0].Path);
+
+    [Theory]
+    [InlineData("utf-8")]
+    [InlineData("utf-16")]
+    [InlineData("utf-16BE")]
+    [InlineData("latin1")]
+    public async Task A_list_may_be_saved_on_Windows(string encoding)
+    {
+        await File.WriteAllTextAsync(List, $"{Sum("café", 5)}\r\n{Sum("b", 5)}\r\n", Encoding.GetEncoding(encoding));
+        Assert.Equal((0, "café: OK\nb: OK\n", ""), await CheckAsync("-i 5"));
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(1000)]
+    public async Task Damaged_and_missing_files_and_malformed_lines_are_reported(int iterations)
+    {
+        string[] names = ["a", "missing", "damaged", "b"];
+        await File.WriteAllLinesAsync(List, [.. names.Select(name => Sum(name, iterations)), "junk", "junk"]);
+        File.Delete($"{_directory}/missing");
+        await File.AppendAllTextAsync($"{_directory}/damaged", "!");
+        (int code, string output, string errors) = await CheckAsync($"-i {iterations}");
+        Assert.Equal((1, "a: OK\nmissing: FAILED open or read\ndamaged: FAILED\nb: OK\n"), (code, output));
+        Assert.StartsWith("jobnode: missing: ", errors);
+        Assert.EndsWith(
+            "jobnode: WARNING: 2 lines are improperly formatted\njobnode: WARNING: 1 listed file could not be read\n"
+            + "jobnode: WARNING: 1 computed checksum did NOT match\n",
+            errors);
+
+        Assert.Equal("damaged: FAILED\n", (await CheckAsync($"-i {iterations} --quiet --ignore-missing")).Output);
+        Assert.Equal((1, "", ""), await CheckAsync($"-i {iterations} --status --ignore-missing"));
+        Assert.Equal(
+            [("a", true, false), ("missing", false, true), ("damaged", false, false), ("b", true, false)],
+            (await CheckAsync($"-i {iterations} --json")).Output.TrimEnd().Split('\n')
+                .Select(line => JsonSerializer.Deserialize(line, CliJson.Default.VerifiedFile)!)
+                .Select(file => (file.File, file.Equal, file.Error is not null)));
+    }
+
+    [Fact]
+    public async Task Each_line_has_its_own_function_unless_one_is_named()
+    {
+        await File.WriteAllLinesAsync(List, [Sum("a", 3, "sha256"), Sum("b", 3)]);
+        Assert.Equal((0, "a: OK\nb: OK\n", ""), await CheckAsync("-i 3 --strict"));
+        Assert.Equal(
+            (0, "b: OK\n",
+                "jobnode: sums: 1: improperly formatted checksum line\njobnode: WARNING: 1 line is improperly formatted\n"),
+            await CheckAsync("-i 3 --hash sha512 --warn"));
+        Assert.Equal(1, (await CheckAsync("-i 3 --hash sha512 --strict")).Code);
+    }
+
+    [Fact]
+    public async Task A_check_of_no_file_fails()
+    {
+        await File.WriteAllTextAsync(List, "junk\n");
+        Assert.Equal((1, "", "jobnode: sums: no properly formatted checksum lines found\n"), await CheckAsync("-i 2"));
+        await File.WriteAllTextAsync(List, $"{0:x128}  {_directory}/missing\n");
+        Assert.Equal((1, "", "jobnode: sums: no file was verified\n"), await CheckAsync("-i 2 --ignore-missing"));
+        Assert.EndsWith("Is this the directory in which the list was made?\n", (await CheckAsync("-i 2")).Errors);
+    }
+
+    [Fact]
+    public async Task A_name_with_a_line_feed_is_reported_on_one_line()
+    {
+        Needs.Unix();
+        await File.WriteAllTextAsync(List, @"\" + Sum("a\nb", 2).Replace("\n", @"\n", StringComparison.Ordinal));
+        Assert.Equal((0, "\\a\\nb: OK\n", ""), await CheckAsync("-i 2"));
+    }
+
+    [Fact]
+    public async Task If_every_line_fails_the_count_is_questioned_and_searched()
+    {
+        await File.WriteAllLinesAsync(List, [Sum("a", 1000), Sum("b", 1000)]);
+        (int code, string output, string errors) = await CheckAsync("-i 100");
+        Assert.Equal((1, "a: FAILED\nb: FAILED\n"), (code, output));
+        Assert.Contains("Is --iterations 100 the count that the list was made with?", errors);
+        Assert.EndsWith("use --iterations 1000.\n", errors);
+    }
+
+    [Fact]
+    public async Task A_list_of_several_chunks_is_reported_in_order()
+    {
+        string[] sums = [Sum("a", 2), Sum("b", 2), Sum("c", 2)];
+        await File.WriteAllLinesAsync(List, Enumerable.Range(0, 66_000).Select(i => sums[i % 3]));
+        Assert.Equal((0, string.Concat(Enumerable.Repeat("a: OK\nb: OK\nc: OK\n", 22_000)), ""), await CheckAsync("-i 2"));
+    }
+
+    [Fact]
+    public async Task The_cluster_goes_on_after_a_damaged_file_and_leaves_nothing_to_pull()
+    {
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        await File.WriteAllLinesAsync(List, [Sum("damaged", 49), Sum("missing", 50), Sum("a", 50), Sum("b", 50, "sha256")]);
+        File.Delete($"{_directory}/missing");
+        (int code, string output, string errors) = await CheckAsync($"-i 50 --cluster --node {cluster.Api(0, "/").Authority}");
+        Assert.Equal((1, "damaged: FAILED\nmissing: FAILED open or read\na: OK\nb: OK\n"), (code, output));
+        Assert.Contains("checking 2 pieces on the cluster", errors);
+        Assert.Empty(await cluster.PullAsync(0, 10));
+    }
+
+    [Theory]
+    [InlineData("--check sums", "the --iterations that it was made with")]
+    [InlineData("--check sums other -i 1", "takes one list")]
+    [InlineData("--check sums -i 1 --step 1", "--step cannot be used with --check")]
+    [InlineData("sums -i 1 --status", "--status needs --check")]
+    [InlineData("sums -i 1", "For a list of sums, add --check")]
+    public async Task Flags_that_do_not_fit_are_refused(string flags, string hint)
+    {
+        CliRun run = await CliRun.OfAsync($"verify {flags}");
+        Assert.Equal(2, run.Code);
+        Assert.Contains(hint, run.Errors);
+    }
+
+    /// <summary>Creates a file, and returns its line.</summary>
+    private string Sum(string name, int iterations, string hash = "sha512")
+    {
+        File.WriteAllText($"{_directory}/{name}", name);
+        byte[] sum = TestChain.Iterate(hash, Encoding.UTF8.GetBytes(name), iterations);
+        return $"{Convert.ToHexStringLower(sum)}  {_directory}/{name}";
+    }
+
+    /// <summary>Omits the directory from the names in the output.</summary>
+    private async Task<(int Code, string Output, string Errors)> CheckAsync(string flags)
+    {
+        CliRun run = await CliRun.OfAsync($"verify --check {List} {flags}");
+        string Shorten(string text) => text.Replace($"{_directory}/", "", StringComparison.Ordinal).ReplaceLineEndings("\n");
+        return (run.Code, Shorten(run.Output), Shorten(run.Errors));
+    }
+}
