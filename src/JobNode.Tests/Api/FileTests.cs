@@ -54,7 +54,7 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
 
     [Fact]
     public void The_key_of_a_file_never_changes() => Assert.Equal(
-        "file-59457013ca04b38bc95c3dd19fe1fcd8",
+        Query.ParseKey("file-59457013ca04b38bc95c3dd19fe1fcd8", "enqueue"),
         FileKey.Of(new Job
         {
             ClientName = "ana",
@@ -135,6 +135,31 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
             ["0 completed 128", "1 pulled 128", "2 cancelled ", "3 completed 128", "4 pending "],
             first.Jobs.Concat(last.Jobs).Select(job => $"{job.Name} {job.State} {job.Result?.Length}"));
     }
+
+    [Fact]
+    public async Task The_last_page_says_whether_the_pages_were_the_whole_list()
+    {
+        await SendRunAsync("one", "a", "b", "c");
+        ResultPage first = await ListAsync("batch=pages&limit=2");
+        Assert.Equal((null, true), (first.Complete, (await ListAsync($"batch=pages&cursor={first.NextCursor}")).Complete));
+
+        await SendRunAsync("two", "b", "c", "d");
+        Assert.False((await ListAsync($"batch=pages&cursor={first.NextCursor}")).Complete);
+        Assert.True((await ListAsync("batch=pages")).Complete);
+
+        async Task SendRunAsync(string run, params string[] files)
+        {
+            string query = $"batch=pages&source=d&run={run}";
+            await SendAsync(HttpMethod.Post, $"/senders?{query}&files={files.Length}");
+            await OneNode.AssertProblemAsync(await node.Http.DeleteAsync($"/senders?{query}"), 409, "run-incomplete", "only 0");
+            await PostAsync($"{query}&iterations=1", string.Concat(files.Select(file => $$"""{"text":"","name":"{{file}}"}""")));
+            await SendAsync(HttpMethod.Delete, $"/senders?{query}");
+        }
+    }
+
+    [Fact]
+    public async Task A_made_up_run_gives_nobody_the_name_of_another_client() => await OneNode.AssertProblemAsync(
+        await node.PutAsync(new StringContent("x"), "iterations=1&batch=b&run=guess@ana"), 409, "run-ended");
 
     [Theory]
     [InlineData("GET", "/results", 400, "name-invalid")]

@@ -36,8 +36,8 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         ["hash"] = ("sha256", true),
     };
 
-    /// <summary>These only derive a file's key, which FileTests covers.</summary>
-    private static readonly string[] OfFiles = ["source", "path", "legacyKey"];
+    /// <summary>These only identify a file and its run, which FileTests covers.</summary>
+    private static readonly string[] OfFiles = ["source", "path", "legacyKey", "run"];
 
     private static readonly string[] Ways =
         ["query", "form", "URL-encoded form", "bulk query", "bulk form", "line", "digest", "file", "CLI"];

@@ -96,7 +96,8 @@ public sealed class BatchTests
             double unsaved = _machine.Tables.Jobs
                 .GroupByBatch(running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))[key]
                 .Sum(job => job.Iterations);
-            return (batch.Totals.IterationsDone + unsaved) / batch.Totals.Iterations;
+            var listing = new Listing(batch.Totals, Runs: null);
+            return (listing.IterationsDone + unsaved) / listing.Iterations;
         }
     }
 

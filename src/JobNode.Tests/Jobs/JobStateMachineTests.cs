@@ -274,7 +274,7 @@ public sealed class JobStateMachineTests
     {
         const int Commands = 120;
         var random = new Random(seed);
-        var commands = new RandomCommands(seed);
+        var commands = new RandomCommands(seed) { HasRuns = false };
         int maxJobs = (seed % 3) switch { 0 => 10, 1 => 70, _ => 1_000 };
         var model = new ReferenceModel(maxJobs);
         var machine = new JobStateMachine(maxJobs);
@@ -370,8 +370,7 @@ public sealed class JobStateMachineTests
         var state = (JobState)random.Next(5);
         int batch = random.Next(4);
         BatchTotals? totals = tables.Labels.FindBatch((UInt128)batch)?.Totals;
-        EvictedJobs evicted = totals?.Evicted ?? new();
-        long total = (totals?.Retained ?? 0) + evicted.Pulled + evicted.Cancelled + evicted.Unpulled;
+        long total = totals?.Retained + totals?.Evicted.Count ?? 0;
         Assert.True(model.HasResent || model.TotalOf(Number(batch)) == total, where);
         Assert.True(
             !tables.LegacyRules.HasNamedClients || tables.Clients.Count == jobs.DistinctBy(job => job.Client).Count(), where);

@@ -11,12 +11,16 @@ internal sealed class RandomCommands(int seed)
     private readonly Random _random = new(seed);
     private readonly int _ids = new Random(seed).Next(4, 60);
     private long _timeMs = 1_000;
+    private int _lastRun;
 
     /// <summary>The most recent nonzero <see cref="Outcome.EmptyPull"/>.</summary>
     public ulong LastEmptyPull { get; set; }
 
     /// <summary>Returns the key of the batch named "batchN".</summary>
     public Func<int, ByteString> BatchKeyOf { get; init; } = Number;
+
+    /// <summary>Whether there are runs and jobs with results, which <see cref="ReferenceModel"/> does not know.</summary>
+    public bool HasRuns { get; init; } = true;
 
     /// <summary>Returns a timestamp that occasionally goes backward, as it can after a leader change.</summary>
     public long NextTimeMs()
@@ -32,6 +36,7 @@ internal sealed class RandomCommands(int seed)
         {
             0 => NameClients(),
             1 => new Command { UseFairLimits = true },
+            < 20 when HasRuns => NextOfRun(),
             _ => NextKind(),
         };
         (command.Caller, command.IsConfined) = (AnyClient(), _random.Next(4) == 0 && command.KindCase
@@ -47,6 +52,46 @@ internal sealed class RandomCommands(int seed)
             Names = { Enumerable.Range(0, 3).Select(i => new ClientName { Client = (uint)i, Name = $"client{i}" }) },
         },
     };
+
+    /// <summary>Uses one of the latest few runs, which have one of two clients, sources and counts.</summary>
+    private Command NextOfRun()
+    {
+        int kind = _random.Next(12);
+        int run = kind < 2 ? ++_lastRun : Math.Max(1, _lastRun - _random.Next(3));
+        var traits = new Random(run);
+        (string client, int source, int count, int file) =
+            ($"client{traits.Next(2)}", traits.Next(1, 3), traits.Next(1, 3), _random.Next(4));
+        var sender = new Sender
+        {
+            Batch = "batch1",
+            BatchKey = BatchKeyOf(1),
+            Client = client,
+            Source = $"{source}",
+            SourceKey = (ulong)source,
+            Files = (ulong)traits.Next(3),
+            Run = Number(run),
+        };
+        var job = new Job(AnyJob(batch: 1))
+        {
+            Key = Number(100 + (10 * file) + count),
+            Digest = Digest(0),
+            Iterations = (ulong)count,
+            Priority = 0,
+            ClientName = client,
+            SourceKey = sender.SourceKey,
+            Run = sender.Run,
+            Result = count > 1 && _random.Next(2) == 0 ? AnyDigest() : ByteString.Empty,
+            ComputedBy = AnyNode(),
+        };
+        return kind switch
+        {
+            < 2 => new Command { BeginRun = sender },
+            < 4 => new Command { FinishRun = sender },
+            < 5 when file < 2 => new Command { RemoveSender = sender },
+            < 5 => new Command { Supersede = new Leftovers { Run = sender.Run, Jobs = { AnyId(), AnyId(), AnyId() } } },
+            _ => new Command { EnqueueFile = job },
+        };
+    }
 
     private Command NextKind() => _random.Next(100) switch
     {

@@ -99,6 +99,7 @@ public sealed class ReplicaTests
         {
             yield return $"{Describe(job)} {tables.Labels.Of(job.Id)} {tables.Clients.NameOf(job.Client)} "
                 + $"{Join(tables.Jobs.Proofs.Read(job))} {tables.Deliveries.Leases.DeliveriesOf(job.Id)} "
+                + $"{tables.Labels.IsSuperseded(job.Id)} "
                 + (job.State == JobState.Cancelled ? tables.Queues.Cancellations.CallerOf(job.Sequence) : "")
                 + (tables.Deliveries.FindPull(job) is { } pull
                     ? $"{pull.TimeMs} {pull.Kind} {tables.Deliveries.Pulls.Consumers.NameOf(pull.Client)}"
@@ -130,7 +131,7 @@ public sealed class ReplicaTests
             yield return $"{new JobPages(tables, filter with { IsChronological = false }).Read(3, default).Next}";
             foreach (string? client in clients.Append(null))
             {
-                yield return Join(tables.Labels.TotalsOf(key, client).Select(Describe));
+                yield return Join(tables.Labels.ListingsOf(key, client).Select(Describe));
                 Owner? owner = client is null ? null : new Owner { Name = client };
                 yield return $"{new PullPreview(tables, nowMs: 0).HasResults([key], owner)}";
             }
@@ -139,9 +140,9 @@ public sealed class ReplicaTests
 
     private static string Describe(JobRecord job) => $"{job.Id} {job.Hash()}";
 
-    private static string Describe(BatchTotals totals) =>
-        $"{PropertiesOf(totals)} {totals.Evicted?.Pulled ?? 0} {totals.Evicted?.Cancelled ?? 0} "
-        + Join(Enum.GetValues<JobState>().Select(state => totals[state]));
+    private static string Describe(Listing listing) =>
+        $"{PropertiesOf(listing)} {PropertiesOf(listing.All)} {listing.Evicted} {listing.Superseded.Retained} "
+        + Join(Enum.GetValues<JobState>().Select(state => listing[state]));
 
     /// <summary>By reflection, so that a new counter is compared too.</summary>
     private static string PropertiesOf(object item) => Join(item.GetType().GetProperties()

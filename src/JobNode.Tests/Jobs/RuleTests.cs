@@ -52,9 +52,9 @@ public sealed partial class RuleTests
 
     [Fact]
     public void Nodes_get_only_commands_that_they_understand() => Assert.Equal(
-        (3U, 4U, 5U, 6U, 7U, 8U),
+        (3U, 4U, 5U, 6U, 7U, 8U, 9U, 9U),
         (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps, LogProtocol.NamedClients,
-            LogProtocol.HashFunctions, LogProtocol.Files));
+            LogProtocol.HashFunctions, LogProtocol.Files, LogProtocol.Runs, LogProtocol.CheapChains));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)
@@ -182,7 +182,7 @@ public sealed partial class RuleTests
 
     private static object Read(FieldDescriptor field, string value) => field.FieldType switch
     {
-        FieldType.Bytes when field.Name == "digest" => RandomCommands.Digest(int.Parse(value)),
+        FieldType.Bytes when field.Name is "digest" or "result" => RandomCommands.Digest(int.Parse(value)),
         FieldType.Bytes => RandomCommands.Number(int.Parse(value)),
         FieldType.Bool => value == "1",
         FieldType.UInt32 => uint.Parse(value),

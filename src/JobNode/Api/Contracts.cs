@@ -7,8 +7,11 @@ namespace JobNode.Api;
 /// <summary>The response to an enqueue, and to each line of <c>POST /jobs</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
 /// <param name="Replayed">Present, in a line for a request with a source, if the cluster already had the job.</param>
+/// <param name="Result">Present, in a line for a request with "Prefer: return=representation", if the result is known.</param>
 internal sealed record EnqueuedJob(
-    string Id, [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Replayed = false);
+    string Id,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Replayed = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Result = null);
 
 /// <summary>One result of a pull.</summary>
 /// <param name="Id">The job's UUID.</param>
@@ -44,6 +47,7 @@ internal sealed record PulledJob(
 /// <param name="Expired">Results that expired without being pulled.</param>
 /// <param name="EnqueuedAt">When its latest job was enqueued: ISO 8601, UTC, milliseconds.</param>
 /// <param name="Senders">Those that have more jobs for it.</param>
+/// <param name="Superseded">Retained jobs that a later run has superseded. No other figure counts them.</param>
 internal sealed record BatchView(
     string Name,
     int Pending,
@@ -58,9 +62,10 @@ internal sealed record BatchView(
     IReadOnlyList<string>? Owners = null,
     long Expired = 0,
     string? EnqueuedAt = null,
-    IReadOnlyList<SenderView>? Senders = null)
+    IReadOnlyList<SenderView>? Senders = null,
+    long Superseded = 0)
 {
-    /// <summary>All jobs that were ever enqueued into the batch.</summary>
+    /// <summary>All jobs that were ever enqueued into the batch, and are not superseded.</summary>
     public long Total => Pending + Completed + Pulled + Cancelled + Expired;
 }
 
@@ -71,16 +76,37 @@ internal sealed record BatchView(
 /// <param name="Stopped">Whether it has given up, or its lease has run out.</param>
 internal sealed record SenderView(string Client, string Source, long Files, bool Stopped);
 
-/// <summary>
-/// A page of <c>GET /results</c>. The list is complete if every job has a result, and the last page has neither expired jobs nor
-/// senders.
-/// </summary>
+/// <summary>The response to a request that begins or finishes a run. Fields that do not apply are left out.</summary>
+/// <param name="Detail">Human-readable summary.</param>
+/// <param name="Run">Pass as <c>run</c> in the run's other requests.</param>
+/// <param name="Client">The owner of the run's jobs. When the run finishes, only if that is not the caller's name.</param>
+/// <param name="Warning">Something that the user should be told.</param>
+/// <param name="Superseded">How many jobs of earlier runs have left the batch's list.</param>
+/// <param name="SupersededPending">How many of the client's superseded jobs in the batch are unfinished.</param>
+/// <param name="LeftInOtherRun">If a run of another source had sent some of the same files: how many others it still lists.
+/// </param>
+internal sealed record RunView(
+    string Detail,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Run = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Client = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Warning = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? Superseded = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? SupersededPending = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? LeftInOtherRun = null);
+
+/// <summary>A page of <c>GET /results</c>.</summary>
 /// <param name="Jobs">The batch's jobs, in the order sent.</param>
 /// <param name="NextCursor">Pass as <c>cursor</c> to get the next page; null on the last page.</param>
 /// <param name="Expired">How many jobs are no longer retained, and so cannot be listed.</param>
 /// <param name="Senders">Those that have more jobs for the batch.</param>
+/// <param name="Complete">On a batch's last page: whether the pages have listed each of its results once, and nothing is missing
+/// or yet to come. Otherwise null.</param>
 internal sealed record ResultPage(
-    IReadOnlyList<ListedResult> Jobs, string? NextCursor, long Expired = 0, IReadOnlyList<SenderView>? Senders = null);
+    IReadOnlyList<ListedResult> Jobs,
+    string? NextCursor,
+    long Expired = 0,
+    IReadOnlyList<SenderView>? Senders = null,
+    bool? Complete = null);
 
 /// <summary>A job in <c>GET /results</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
@@ -118,6 +144,7 @@ internal sealed record ClientView(string? Name, int Pending, int Completed, doub
 /// <param name="Paused">Whether the job is paused.</param>
 /// <param name="StartsInSeconds">Estimated seconds until it starts running; null if unknown or if it is not waiting.</param>
 /// <param name="Hash">The function, as in the parameter "hash".</param>
+/// <param name="Superseded">Present if a later run has taken the job off its batch's list.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -135,7 +162,8 @@ internal sealed record JobView(
     string? Node = null,
     bool Paused = false,
     double? StartsInSeconds = null,
-    string Hash = "sha512");
+    string Hash = "sha512",
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Superseded = false);
 
 /// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>
@@ -338,6 +366,7 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(ClusterStatus))]
 [JsonSerializable(typeof(EventHistoryView))]
 [JsonSerializable(typeof(Done))]
+[JsonSerializable(typeof(RunView))]
 [JsonSerializable(typeof(CallerView))]
 [JsonSerializable(typeof(WorkEstimate))]
 [JsonSerializable(typeof(MemberList))]

@@ -20,9 +20,12 @@ internal static class JobStates
     public const string Pulled = "pulled";
     public const string Cancelled = "cancelled";
 
+    /// <summary>Only a filter and a label. Such a job has left its batch's list, and is reported in its state, with a flag.</summary>
+    public const string Superseded = "superseded";
+
     public static string[] Unfinished => [Pending, Running, Paused];
 
-    public static string[] All => [.. Unfinished, Completed, Pulled, Cancelled];
+    public static string[] All => [.. Unfinished, Completed, Pulled, Cancelled, Superseded];
 
     public static string Of(JobState state) => state switch
     {

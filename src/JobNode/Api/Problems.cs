@@ -149,6 +149,11 @@ internal static class Problems
     public static Problem NotCompleted(string id) => new("not-completed", 409, "Job not completed",
         $"Job {id} has no result to prove: wait for it with GET /jobs/{id}?wait=30s, unless it was cancelled.");
 
+    public static Problem RunEnded() => new("run-ended", 409, "Run ended",
+        "This run has finished, or the batch has forgotten it, for example because it was closed: begin a new run.");
+
+    public static Problem RunIncomplete(string detail) => new("run-incomplete", 409, "Run incomplete", detail);
+
     public static Problem DryRunExpired() => new("dry-run-expired", 409, "Dry run expired",
         "The leader no longer knows this dry run, because it is over ten minutes old, many newer ones have replaced it, or the "
         + "leader has changed: repeat it.");

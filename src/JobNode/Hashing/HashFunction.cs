@@ -188,5 +188,13 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
             && Convert.FromHexString(hex, digest.Bytes, out _, out _) == System.Buffers.OperationStatus.Done;
     }
 
+    /// <inheritdoc cref="TryParse(ReadOnlySpan{char}, out Digest512)"/>
+    public bool TryParse(ReadOnlySpan<byte> utf8, out Digest512 digest)
+    {
+        digest = default;
+        return utf8.Length == 2 * DigestBytes
+            && Convert.FromHexString(utf8, digest.Bytes, out _, out _) == System.Buffers.OperationStatus.Done;
+    }
+
     public override string ToString() => Name;
 }

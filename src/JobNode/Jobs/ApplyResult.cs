@@ -15,7 +15,7 @@ internal enum JobEventKind
     /// <summary>One or more pending jobs were enqueued.</summary>
     Added,
 
-    /// <summary>A single-iteration job was enqueued, and is therefore already completed.</summary>
+    /// <summary>A job was enqueued with its result.</summary>
     AddedCompleted,
 
     /// <summary>A job was completed or cancelled.</summary>

@@ -53,11 +53,13 @@ internal readonly record struct JobId(UInt128 Value) : IComparable<JobId>
     public ByteString ToBytes() => Value.ToBytes();
 
     /// <summary>Returns the canonical text form, 8-4-4-4-12 lowercase hex digits.</summary>
-    public override string ToString()
+    public override string ToString() => ToGuid().ToString("D");
+
+    public Guid ToGuid()
     {
         Span<byte> bytes = stackalloc byte[16];
         BinaryPrimitives.WriteUInt128BigEndian(bytes, Value);
-        return new Guid(bytes, bigEndian: true).ToString("D");
+        return new Guid(bytes, bigEndian: true);
     }
 }
 

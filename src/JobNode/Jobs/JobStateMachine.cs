@@ -1,3 +1,4 @@
+using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -12,10 +13,13 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 8;
+    public const uint Protocol = 9;
 
     /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
+
+    /// <summary>Set for the entry being applied.</summary>
+    private EnqueueRules? _enqueues;
 
     /// <summary>The current state. Replaced when a snapshot is installed.</summary>
     public JobTables Tables { get; set; } = new();
@@ -24,6 +28,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     {
         var outcomes = new Outcome[entry.Commands.Count];
         _events = new List<JobEvent>(outcomes.Length);
+        _enqueues = new EnqueueRules(Tables, maxJobs);
         for (int i = 0; i < outcomes.Length; i++)
         {
             outcomes[i] = Apply(Tables.LegacyRules.Restrict(entry.Commands[i]), entry.TimeMs);
@@ -50,8 +55,11 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
                 Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof, command.EnqueueWithHash.Hash),
             Command.KindOneofCase.EnqueueFile => Enqueue(
                 command.EnqueueFile, command.EnqueueFile.HasProof, command.EnqueueFile.Hash, command.EnqueueFile.SourceKey),
-            Command.KindOneofCase.AddSender => Result(AddSender(command.AddSender)),
-            Command.KindOneofCase.RemoveSender => Result(Tables.Senders.Remove(command.RemoveSender)),
+            Command.KindOneofCase.AddSender => Result(Tables.SenderRules.Add(command.AddSender)),
+            Command.KindOneofCase.RemoveSender => Result(Tables.SenderRules.Remove(command.RemoveSender)),
+            Command.KindOneofCase.BeginRun => Result(Tables.SenderRules.BeginRun(command.BeginRun)),
+            Command.KindOneofCase.FinishRun => Tables.SenderRules.FinishRun(command.FinishRun),
+            Command.KindOneofCase.Supersede => LeftoverFiles.Supersede(Tables, command.Supersede),
             Command.KindOneofCase.Complete => Result(Complete(command.Complete)),
             Command.KindOneofCase.Checkpoint => Result(SetProgress(command.Checkpoint, isRecall: false)),
             Command.KindOneofCase.Recall => Result(SetProgress(command.Recall, isRecall: true)),
@@ -76,100 +84,16 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
     private static Outcome Result(Code code) => new() { Code = code };
 
-    /// <summary>
-    /// Adds a job. A known ID or idempotency key yields Duplicate with the original job's ID, or KeyReused if the key matches but
-    /// the body, iterations, priority, proof or function do not. A single-iteration job completes immediately, since its body has
-    /// already been hashed. A job with a source is a file, and replaces its earlier job if that was cancelled.
-    /// </summary>
     private Outcome Enqueue(Job command, bool hasProof, HashKind function, ulong source = 0)
     {
-        Invariant.That(Enum.IsDefined(function), "the function is known");
-        Invariant.That(command.Iterations is >= 1 and <= Limits.MaxIterations, "iterations are within bounds");
-        Invariant.That(command.Priority <= Limits.MaxPriority, "the priority is within bounds");
-        string owner = Tables.Clients.Identify(command);
-        bool isComplete = command.Iterations == 1;
-        UInt128 batch = command.BatchKey.ToUInt128();
-        var job = new JobRecord
+        Outcome outcome = _enqueues!.Apply(command, hasProof, function, source);
+        if (outcome.Code == Code.Ok)
         {
-            Id = command.Id.ToUInt128(),
-            Digest = Digest512.From(command.Digest.Span),
-            Done = 1,
-            Iterations = command.Iterations,
-            EnqueuedMs = Tables.LastTimeMs,
-            FinishedMs = isComplete ? Tables.LastTimeMs : 0,
-            State = isComplete ? JobState.Completed : JobState.Pending,
-            Priority = (int)command.Priority,
-            IsGlobalPriority = command.IsGlobalPriority,
-            HasProof = hasProof,
-            Function = function,
-            PauseLevel = isComplete ? PauseLevel.None : Tables.Pauses.LevelFor(owner, batch),
-        };
-        if (Tables.Jobs.Records.Find(job.Id) >= 0)
-        {
-            return new Outcome { Code = Code.Duplicate, Id = command.Id };
+            bool isComplete = command.Iterations == 1 || !outcome.Result.IsEmpty;
+            Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, command.Id.ToUInt128());
         }
 
-        UInt128 key = command.Key.ToUInt128();
-        int keySlot = key == UInt128.Zero ? -1 : Tables.Jobs.Keys.Find(key);
-        int replaced = -1;
-        if (keySlot >= 0)
-        {
-            KeyRecord original = Tables.Jobs.Keys[keySlot];
-            if (original.Fingerprint != KeyRecord.FingerprintOf(job))
-            {
-                return Result(Code.KeyReused);
-            }
-
-            replaced = source == 0 ? -1 : Tables.Jobs.Records.Find(original.Job);
-            if (replaced < 0 || Tables.Jobs[replaced].State != JobState.Cancelled)
-            {
-                return new Outcome { Code = Code.Duplicate, Id = original.Job.ToBytes() };
-            }
-        }
-
-        Client? client = Tables.Clients.Find(command);
-        if (command.ClientJobsMax > 0 && client?.Outstanding >= command.ClientJobsMax)
-        {
-            return Result(Code.ClientFull);
-        }
-
-        if (client is null && Tables.Clients.Count >= Limits.MaxClients)
-        {
-            return new Outcome { Code = Code.QueueFull, TooManyClients = true };
-        }
-
-        if (batch != UInt128.Zero && Tables.Capacity.RefusesNewBatches && Tables.Labels.FindBatch(batch) is null)
-        {
-            return Result(Code.TooManyBatches);
-        }
-
-        if (replaced >= 0)
-        {
-            Tables.Jobs.Evict(replaced, isReplaced: true);
-        }
-
-        if (!Tables.Capacity.TryMakeRoom(command, job.Weight, maxJobs))
-        {
-            return Result(Code.QueueFull);
-        }
-
-        // Only now, because an eviction may have removed the client.
-        job = job with { Client = (ushort)Tables.Clients.Register(command) };
-        Tables.LegacyRules.OnAdded(function, hasOwnKey: key != UInt128.Zero && source == 0);
-        Tables.Jobs.Add(job, key, command.Name, command.Batch, batch, source);
-        Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
-        return new Outcome();
-    }
-
-    private Code AddSender(Sender sender)
-    {
-        Code code = Tables.Senders.Add(sender);
-        if (code == Code.Ok && Tables.Clients.Find(sender.Client) is { } client)
-        {
-            Tables.Labels.Resend(sender.BatchKey.ToUInt128(), client.Number, sender.SourceKey);
-        }
-
-        return code;
+        return outcome;
     }
 
     /// <summary>

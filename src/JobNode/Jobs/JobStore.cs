@@ -55,18 +55,13 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
 
     /// <summary>Groups by batch the iterations that running jobs have computed since their last checkpoint.</summary>
     public ILookup<UInt128, (int Client, double Iterations)> GroupByBatch(IEnumerable<(JobId Id, double Iterations)> running) =>
-        running.Where(job => Find(job.Id) is { State: JobState.Pending })
+        running.Where(job => Find(job.Id) is { State: JobState.Pending } && !labels.IsSuperseded(job.Id.Value))
             .ToLookup(job => labels.BatchOf(job.Id.Value), job => ((int)Find(job.Id)!.Value.Client, job.Iterations));
 
     /// <summary>Adds a new job, which is pending or already completed.</summary>
-    public void Add(JobRecord job, UInt128 key, string name = "", string batch = "", UInt128 batchKey = default, ulong source = 0)
+    public void Add(JobRecord job, KeyRecord key, NewLabel label)
     {
-        if (key != UInt128.Zero)
-        {
-            job = job with { KeySlot = Keys.Add(new KeyRecord(key, KeyRecord.FingerprintOf(job), job.Id)) + 1 };
-        }
-
-        job = job with { Sequence = queues.QueueOf(job).Next };
+        job = job with { KeySlot = key.Key == UInt128.Zero ? 0 : Keys.Add(key) + 1, Sequence = queues.QueueOf(job).Next };
         int slot = records.Add(job);
         Index(slot, job);
         if (job.HasProof)
@@ -74,7 +69,7 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
             Proofs.Add(job, previous: 0);
         }
 
-        labels.Add(slot, job, name, batchKey, batch, source);
+        labels.Add(slot, job, label);
         queues.Append(slot, job);
     }
 

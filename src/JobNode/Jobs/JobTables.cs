@@ -18,6 +18,7 @@ internal sealed class JobTables
         Queues = new JobQueues(records, Clients, Labels);
         Jobs = new JobStore(records, Queues, Clients, Labels);
         Deliveries = new Deliveries(Jobs, Queues, Labels);
+        SenderRules = new SenderRules(this);
         Capacity = new Capacity(this);
         LegacyRules = new LegacyRules(this);
     }
@@ -35,6 +36,8 @@ internal sealed class JobTables
     public Pauses Pauses { get; } = new();
 
     public Senders Senders { get; } = new();
+
+    public SenderRules SenderRules { get; }
 
     public Quarantines Quarantines { get; } = new();
 
@@ -125,7 +128,7 @@ internal sealed class JobTables
     private UInt128 HashScalars()
     {
         StateHash hash = new StateHash(StateHash.ItemKind.Scalars).Add((ulong)LastTimeMs).Add(DifferentResults);
-        hash = Quarantines.AddTo(hash);
+        hash = Quarantines.AddTo(Labels.Runs.LastNumber == 0 ? hash : hash.Add(Labels.Runs.LastNumber));
         return LegacyRules.FinishScalars(hash) ?? hash.Add(Queues.Pending.FirstSequence).Add(Pauses.Digest).Finish();
     }
 

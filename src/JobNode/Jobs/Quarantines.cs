@@ -13,7 +13,7 @@ internal sealed class Quarantines
     /// <summary>Oldest first.</summary>
     public IReadOnlyList<Quarantine> All => _nodes;
 
-    public bool Contains(string node) => _nodes.Exists(existing => existing.Node == node);
+    public bool Contains(string node) => _nodes.Count > 0 && _nodes.Exists(existing => existing.Node == node);
 
     /// <returns>False if the node is already quarantined. It then keeps its original reason.</returns>
     public bool Add(Quarantine command, long nowMs)

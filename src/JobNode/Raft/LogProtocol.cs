@@ -42,6 +42,12 @@ internal static class LogProtocol
     /// <summary>Command.use_fair_limits.</summary>
     public const uint FairLimits = 8;
 
+    /// <summary>Command.begin_run, finish_run and supersede, and Job.run.</summary>
+    public const uint Runs = 9;
+
+    /// <summary>Job.result.</summary>
+    public const uint CheapChains = 9;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
@@ -83,13 +89,19 @@ internal static class LogProtocol
         Kind.EnqueueWithHash => Math.Max(HashFunctions, RequiredBy(command.EnqueueWithHash)),
         Kind.EnqueueFile => Math.Max(Files, RequiredBy(command.EnqueueFile)),
         Kind.AddSender or Kind.RemoveSender => Files,
+        Kind.BeginRun or Kind.FinishRun or Kind.Supersede => Runs,
         Kind.UseFairLimits => FairLimits,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
     };
 
     /// <summary>The protocol that a new job needs: that of the newest field that it sets.</summary>
     public static uint RequiredBy(Job job) => Math.Max(
-        HashFunction.Of(job.Hash).Protocol, job.SourceKey != 0 ? Files : job.HasProof ? LeasesAndProofs : 0);
+        HashFunction.Of(job.Hash).Protocol,
+        !job.Run.IsEmpty ? Runs
+            : !job.Result.IsEmpty ? CheapChains
+            : job.SourceKey != 0 ? Files
+            : job.HasProof ? LeasesAndProofs
+            : 0);
 
     /// <summary>
     /// Returns the oldest command that carries all of a job. The last two read every field, so a new field needs a protocol, but
@@ -105,7 +117,8 @@ internal static class LogProtocol
 
     /// <summary>The protocol that a state already uses.</summary>
     public static uint RequiredBy(JobTables tables) => tables.Jobs.Functions.Select(kind => HashFunction.Of(kind).Protocol)
-        .Append(tables.LegacyRules.HasFairLimits ? FairLimits
+        .Append(tables.Labels.Runs.LastNumber > 0 ? Runs
+            : tables.LegacyRules.HasFairLimits ? FairLimits
             : tables.Senders.Count > 0 ? Files
             : tables.LegacyRules.HasNamedClients ? NamedClients
             : tables.LegacyRules.UsesPauses ? BulkChanges

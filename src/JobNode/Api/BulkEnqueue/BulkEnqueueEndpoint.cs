@@ -16,6 +16,9 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     /// <summary>Enough to fill a log entry. Larger chunks would delay other clients.</summary>
     public const int MaxChunkJobs = 128;
 
+    /// <summary>While this node has no single enqueues to delay, fewer syncs make a bulk enqueue faster.</summary>
+    private const int MaxUncontendedChunkJobs = 512;
+
     private const int MaxInvalidLines = 10;
 
     /// <summary>
@@ -80,13 +83,20 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     {
         await foreach (Job[] chunk in form.ReadChunksAsync())
         {
-            await SendAsync([.. chunk.Select(RequireSupportAsync)]);
+            await SendAsync(await Task.WhenAll(chunk.Select(RequireSupportAsync)));
         }
 
-        async Task<Job> RequireSupportAsync(Job job)
+        async Task<JobLine> RequireSupportAsync(Job job)
         {
-            await enqueuer.RequireSupportAsync(job, http);
-            return job;
+            try
+            {
+                await enqueuer.RequireSupportAsync(job, http);
+                return new JobLine(job);
+            }
+            catch (ProblemException unsupported)
+            {
+                return new JobLine(Job: null, unsupported.Problem);
+            }
         }
     }
 
@@ -94,7 +104,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     {
         int invalidLines = 0;
         bool isRejected = false;
-        while (!isRejected && await lines.ReadChunkAsync() is { Length: > 0 } chunk)
+        while (!isRejected
+            && await lines.ReadChunkAsync(backpressure.HasSingleJobs ? MaxChunkJobs : MaxUncontendedChunkJobs) is [_, ..] chunk)
         {
             long startedAt = time.GetTimestamp();
             foreach (Problem problem in await SendAsync(chunk))
@@ -124,36 +135,34 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         }
     }
 
-    /// <summary>Enqueues the valid jobs, responds with a line for each task, and returns the problems among them.</summary>
-    private async Task<List<Problem>> SendAsync(Task<Job>[] chunk)
+    /// <summary>Enqueues the valid jobs, responds to each line, and returns the problems among them.</summary>
+    private async Task<List<Problem>> SendAsync(JobLine[] chunk)
     {
-        await Task.WhenAll((IEnumerable<Task>)chunk).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        Job[] valid = await Task.WhenAll(chunk.Where(job => job.IsCompletedSuccessfully));
-        Task<(EnqueuedJob? Job, Problem? Problem)[]> results = enqueuer.EnqueueAsync(valid, http);
+        Job[] valid = [.. chunk.Select(line => line.Job).OfType<Job>()];
+        Enqueued[] results;
+        try
+        {
+            results = await enqueuer.EnqueueAsync(valid, http);
+        }
+        catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
+        {
+            results = Array.ConvertAll(valid, _ => new Enqueued(problem));
+        }
+
         var problems = new List<Problem>();
         int next = 0;
-        foreach (Task<Job> job in chunk)
+        foreach (JobLine line in chunk)
         {
-            (EnqueuedJob? Job, Problem? Problem) result;
-            try
-            {
-                await job;
-                result = (await results)[next++];
-            }
-            catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
-            {
-                result = (null, problem);
-            }
-
-            if (result.Job is { } enqueued)
+            Enqueued result = line.Job is null ? new Enqueued(line.Problem) : results[next++];
+            if (result.Problem is null)
             {
                 // Without a source, the response to a retry is the same as the first.
-                response.Write(fields.SourceKey == 0 && enqueued.Replayed ? new EnqueuedJob(enqueued.Id) : enqueued);
+                response.Write(result with { IsReplay = result.IsReplay && fields.SourceKey != 0 });
             }
             else
             {
-                response.Write(result.Problem!);
-                problems.Add(result.Problem!);
+                response.Write(result.Problem);
+                problems.Add(result.Problem);
             }
         }
 

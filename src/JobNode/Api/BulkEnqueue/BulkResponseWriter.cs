@@ -1,7 +1,8 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Text;
-using System.Text.Json;
+using System.Text.Unicode;
+using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
@@ -11,6 +12,9 @@ namespace JobNode.Api.BulkEnqueue;
 /// <summary>Writes a line per job. It buffers them, because many clients send the whole body before they read anything.</summary>
 internal sealed class BulkResponseWriter
 {
+    /// <summary>The preference (RFC 7240) that adds each job's result to its line, if that is already known.</summary>
+    public const string WithResults = "return=representation";
+
     private const int ChunkBytes = 1 << 16;
 
     private readonly HttpContext _http;
@@ -19,6 +23,7 @@ internal sealed class BulkResponseWriter
 
     /// <summary>Clients that accept only JSON get an array.</summary>
     private readonly bool _isArray;
+    private readonly bool _wantsResults;
     private readonly Pipe _buffer;
     private readonly Task _sending;
     private long _bytesSent;
@@ -27,6 +32,7 @@ internal sealed class BulkResponseWriter
     {
         (_http, _idleTimeout, _time) = (http, options.IdleTimeout, time);
         _isArray = http.Request.Headers.Accept == "application/json";
+        _wantsResults = Ownership.Prefers(http.Request, WithResults);
         http.Response.ContentType = _isArray ? "application/json" : "application/x-ndjson";
         _buffer = new Pipe(new PipeOptions(
             pauseWriterThreshold: options.MaxResponseBufferBytes, resumeWriterThreshold: options.MaxResponseBufferBytes / 2));
@@ -35,9 +41,25 @@ internal sealed class BulkResponseWriter
 
     public bool HasLines { get; private set; }
 
-    public void Write(EnqueuedJob job) => WriteLine(JsonSerializer.Serialize(job, ApiJson.Default.EnqueuedJob));
+    /// <summary>Writes an <see cref="EnqueuedJob"/>. No field needs escaping, so this skips the serializer and its strings.</summary>
+    public void Write(Enqueued job)
+    {
+        const int MaxBytes = 256;
+        Span<byte> line = stackalloc byte[MaxBytes];
+        Utf8.TryWrite(line, $"{{\"id\":\"{job.Id.ToGuid()}\"{(job.IsReplay ? ",\"replayed\":true" : "")}", out int length);
+        if (_wantsResults && !job.Result.IsEmpty)
+        {
+            Span<byte> hex = stackalloc byte[2 * job.Result.Length];
+            Convert.TryToHexStringLower(job.Result.Span, hex, out _);
+            Utf8.TryWrite(line[length..], $",\"result\":\"{hex}\"", out int more);
+            length += more;
+        }
 
-    public void Write(Problem problem) => WriteLine(problem.ToJson(_http.Response));
+        line[length] = (byte)'}';
+        WriteLine(line[..(length + 1)]);
+    }
+
+    public void Write(Problem problem) => WriteLine(Encoding.UTF8.GetBytes(problem.ToJson(_http.Response)));
 
     /// <summary>Releases the lines so far, and waits while the buffer is full.</summary>
     public async ValueTask FlushAsync() =>
@@ -73,10 +95,11 @@ internal sealed class BulkResponseWriter
         await _sending;
     }
 
-    private void WriteLine(string line)
+    private void WriteLine(ReadOnlySpan<byte> line)
     {
-        string separator = HasLines ? ",\n" : "[";
-        _buffer.Writer.Write(Encoding.UTF8.GetBytes(_isArray ? separator + line : line + "\n"));
+        _buffer.Writer.Write(!_isArray ? default : HasLines ? ",\n"u8 : "["u8);
+        _buffer.Writer.Write(line);
+        _buffer.Writer.Write(_isArray ? default : "\n"u8);
         HasLines = true;
     }
 

@@ -52,8 +52,8 @@ internal sealed class JobLineReader(
     }
 
     /// <summary>Waits for at least one complete job, then hashes all that have arrived.</summary>
-    /// <returns>A finished task per line, which has failed if the line is invalid. None at the end of the body.</returns>
-    public async Task<Task<Job>[]> ReadChunkAsync()
+    /// <returns>No lines at the end of the body.</returns>
+    public async Task<JobLine[]> ReadChunkAsync(int maxJobs)
     {
         var lines = new List<(byte[] Text, int Number)>();
         long firstAt = 0;
@@ -66,8 +66,7 @@ internal sealed class JobLineReader(
             ReadOnlySequence<byte> rest = read.Buffer;
             isEnd = read.IsCompleted;
             firstAt = lines.Count == 0 ? time.GetTimestamp() : firstAt;
-            while (lines.Count < BulkEnqueueEndpoint.MaxChunkJobs
-                && _parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
+            while (lines.Count < maxJobs && _parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
             {
                 lines.Add((job, line));
             }
@@ -80,12 +79,14 @@ internal sealed class JobLineReader(
                     .AtLine(_parser.Line));
             }
 
-            body.AdvanceTo(rest.Start, lines.Count == BulkEnqueueEndpoint.MaxChunkJobs ? rest.Start : rest.End);
+            body.AdvanceTo(rest.Start, lines.Count == maxJobs ? rest.Start : rest.End);
         }
 
-        Task<Job>[] hashed = [.. lines.Select(line => HashAsync(line.Text, line.Number, ++_jobCount))];
-        await Task.WhenAll((IEnumerable<Task>)hashed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return hashed;
+        // All are started first, so that their data shares the lanes.
+        var chunk = new JobLine[lines.Count];
+        await Task.WhenAll(lines.Select((line, i) => ParseAsync(line.Text, line.Number, chunk, i))
+            .Where(task => !task.IsCompletedSuccessfully));
+        return chunk;
     }
 
     /// <summary>
@@ -99,17 +100,24 @@ internal sealed class JobLineReader(
         && lines.Count < 4 * lanes.Lanes
         && time.GetElapsedTime(firstAt) < ReadAheadTimeout;
 
-    private async Task<Job> HashAsync(byte[] text, int line, int part)
+    private async Task ParseAsync(byte[] text, int line, JobLine[] chunk, int index)
     {
-        (Job job, ReadOnlyMemory<byte> data) = JsonJobParser.Parse(text, line, fields, part, options.MaxIterations);
-        await enqueuer.RequireSupportAsync(job, http);
-        if (job.Digest.IsEmpty)
+        try
         {
-            var hasher = new BodyHasher(HashFunction.Of(job.Hash));
-            job.Digest = (await lanes.AppendAsync(hasher, new(data), mayBlock: false)).Finish().ToBytes();
-        }
+            (Job job, ReadOnlyMemory<byte> data) = JsonJobParser.Parse(text, line, fields, ++_jobCount, options.MaxIterations);
+            await enqueuer.RequireSupportAsync(job, http);
+            if (job.Digest.IsEmpty)
+            {
+                var hasher = new BodyHasher(HashFunction.Of(job.Hash));
+                job.Digest = (await lanes.AppendAsync(hasher, new(data), mayBlock: false)).Finish().ToBytes();
+            }
 
-        return job;
+            chunk[index] = new JobLine(job);
+        }
+        catch (ProblemException invalid)
+        {
+            chunk[index] = new JobLine(Job: null, invalid.Problem);
+        }
     }
 
     /// <summary>Reads with a timeout. On expiry, returns whatever is buffered, which may be nothing new.</summary>
@@ -128,3 +136,6 @@ internal sealed class JobLineReader(
         return await reading;
     }
 }
+
+/// <summary>A job of a bulk enqueue, or why its line is invalid.</summary>
+internal readonly record struct JobLine(Job? Job, Problem? Problem = null);

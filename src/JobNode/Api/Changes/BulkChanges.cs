@@ -47,7 +47,8 @@ internal sealed class BulkChanges(
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order: null, http.RequestAborted);
         if (reader.Filter.State is not (JobState.None or JobState.Pending))
         {
-            return Problems.PageInvalid("Finished jobs cannot be changed: \"state\" must be pending, running or paused.");
+            return Problems.PageInvalid(
+                "Finished jobs cannot be changed: \"state\" must be pending, running, paused or superseded.");
         }
 
         reader = reader with { Filter = reader.Filter with { State = JobState.Pending } };
@@ -136,7 +137,7 @@ internal sealed class BulkChanges(
     /// <summary>The rule for jobs that are enqueued later, if the selection is a client, a batch, or everything paused.</summary>
     private static Pause? CreateRule(Selection selection, JobFilter filter, Change change)
     {
-        if (selection.Search is not null || selection.Id is not null
+        if (selection.Search is not null || selection.Id is not null || selection.IsSuperseded
             || (change.Kind == ChangeKind.Pause ? selection.State is not null : change.Kind != ChangeKind.Resume))
         {
             return null;

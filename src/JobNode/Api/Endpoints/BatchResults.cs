@@ -1,6 +1,8 @@
+using System.Globalization;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
@@ -9,9 +11,18 @@ using JobNode.Scheduler;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary><c>GET /results</c>: lists a batch's jobs with their results, and says what the list lacks.</summary>
+/// <summary><c>GET /results</c>: lists a batch's jobs with their results, and decides whether that list is complete.</summary>
+/// <remarks>
+/// The batch may change between two pages, so the cursor counts the results so far. A run that moves or supersedes jobs
+/// meanwhile makes that count differ from the batch's.
+/// </remarks>
 internal static class BatchResults
 {
+    private const char CountSeparator = '.';
+
+    /// <summary>The count once a listed job has lacked its result. It never adds up to a batch's.</summary>
+    private const long Spoiled = -Limits.MaxJobs - 1L;
+
     public static void MapBatchResults(this IEndpointRouteBuilder routes) =>
         routes.MapGet("/results", ListAsync)
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
@@ -33,26 +44,49 @@ internal static class BatchResults
     {
         string name = id is null ? Query.RequireBatch(batch) : Query.ParseBatch(batch);
         int count = Query.ParseLimit(limit, defaultLimit: 1000, Limits.MaxJobsPerCommand);
-        PageCursor? from = Query.ParseCursor(cursor);
+        (PageCursor? from, long? results) = ParseCursor(cursor);
         Selection selection = new Selection { Batch = batch, Client = client, Id = id }.WithOwner(http, jobs);
         UInt128[] keys = selection.ParseBatch() ?? [];
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order: null, http.RequestAborted);
+        reader = id is null ? reader.OfList() : reader;
 
         // One read, so that the last page cannot miss the jobs of a sender that has just finished.
-        (List<(JobRecord Job, string Name)> page, PageCursor? next, long[] expired, Sender[] senders) = jobs.Read(tables =>
+        (List<(JobRecord Job, string Name)> page, PageCursor? next, (long Expired, int Retained)[] parts, Sender[] senders) =
+            jobs.Read(tables =>
+            {
+                (List<JobRecord> found, PageCursor? rest) = reader.Read(tables, count, from ?? reader.Start);
+                IEnumerable<Listing> listings = keys.SelectMany(key => tables.Labels.ListingsOf(key, selection.Client));
+                return (
+                    found.ConvertAll(job => (job, tables.Labels.NameOf(job.Id))),
+                    rest,
+                    listings.Select(part => (part.Evicted.Count, part.Retained)).ToArray(),
+                    tables.Senders.Of(Query.BatchKey(name), selection.Client).ToArray());
+            });
+        if (keys.Length > 0 && parts.Length + senders.Length == 0)
         {
-            (List<JobRecord> found, PageCursor? rest) = reader.Read(tables, count, from ?? reader.Start);
-            return (
-                found.ConvertAll(job => (job, tables.Labels.Of(job.Id).Name)),
-                rest,
-                keys.SelectMany(key => tables.Labels.TotalsOf(key, selection.Client)).Select(part => part.EvictedCount).ToArray(),
-                tables.Senders.Of(Query.BatchKey(name), selection.Client).ToArray());
-        });
-        return keys.Length > 0 && expired.Length + senders.Length == 0
-            ? Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, selection.Client))
-            : new JsonResponse(new ResultPage(
-                page.ConvertAll(each => ToView(each.Job, each.Name)), next?.ToString(), expired.Sum(), leases.ToViews(senders)));
+            return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, selection.Client));
+        }
+
+        List<ListedResult> views = page.ConvertAll(each => ToView(each.Job, each.Name));
+        results = views.Exists(job => job.Result is null) ? Spoiled : results + views.Count;
+        long expired = parts.Sum(part => part.Expired);
+        return new JsonResponse(new ResultPage(
+            views,
+            next is null ? null : string.Create(CultureInfo.InvariantCulture, $"{next}{CountSeparator}{results}"),
+            expired,
+            leases.ToViews(senders),
+            next is not null || id is not null || results is null ? null
+                : results == parts.Sum(part => part.Retained) && expired + senders.Length == 0));
     }
+
+    /// <returns>No count if the cursor is from a leader up to 0.17.</returns>
+    private static (PageCursor? From, long? Results) ParseCursor(string? text) => text?.Split(CountSeparator) switch
+    {
+        null => (null, 0),
+        [var position, var count] when long.TryParse(count, CultureInfo.InvariantCulture, out long results) =>
+            (Query.ParseCursor(position), results),
+        var parts => (Query.ParseCursor(parts is [var position, ""] ? position : text), null),
+    };
 
     private static ListedResult ToView(in JobRecord job, string name)
     {

@@ -1,6 +1,7 @@
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -105,7 +106,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     private BatchView Merge(string name, Part[] parts)
     {
         (int pending, int paused) = (parts.Sum(part => part.View.Pending), parts.Sum(part => part.View.Paused));
-        long lastCancelledMs = parts.Max(part => part.LastCancelledMs);
+        long lastCancelledMs = parts.Max(part => part.View.Cancelled > 0 ? part.LastCancelledMs : 0);
         List<SenderView> senders = leases.ToViews(parts.SelectMany(part => part.Senders));
         var batch = new BatchView(
             name,
@@ -126,7 +127,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             [.. parts.SelectMany(part => part.View.Owners!).Distinct().Order(StringComparer.Ordinal)],
             parts.Sum(part => part.View.Expired),
             parts.Max(part => part.LastEnqueuedMs) is { } enqueuedMs ? Query.ToIso(enqueuedMs) : null,
-            senders);
+            senders,
+            parts.Sum(part => part.View.Superseded));
         long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));
         double progress = batch.Progress * (batch.Total - batch.Cancelled) / expected;
         return batch with { Progress = senders.Count > 0 ? Math.Min(progress, MaxProgressWhileSending) : progress };
@@ -189,20 +191,22 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
 
         IEnumerable<int> owners =
             client is { } own && (hideOthers || batch.Parts.Count > MaxOwnersOfPart) ? [own] : batch.Parts.Keys;
+        var listed = new Listing(totals, tables.Labels.Runs.TotalsOf(key, client is null ? null : tables.Clients[client.Value].Name));
         var view = new BatchView(
             tables.Labels.BatchNameOf(key),
-            totals[JobState.Pending],
-            totals[JobState.Completed],
-            totals[JobState.Pulled] + (totals.Evicted?.Pulled ?? 0),
-            totals[JobState.Cancelled] + (totals.Evicted?.Cancelled ?? 0),
+            listed[JobState.Pending],
+            listed[JobState.Completed],
+            listed[JobState.Pulled] + listed.Evicted.Pulled,
+            listed[JobState.Cancelled] + listed.Evicted.Cancelled,
             Progress: 1,
-            totals.Paused,
+            listed.Paused,
             client is null ? tables.Jobs.LastClientOf(batch) : tables.Clients.NameOf(client.Value),
             Owners: [.. owners.Select(tables.Clients.NameOf).OfType<string>()],
-            Expired: totals.Evicted?.Unpulled ?? 0);
-        double done = totals.IterationsDone
+            Expired: listed.Evicted.Unpulled,
+            Superseded: listed.Superseded.Retained);
+        double done = listed.IterationsDone
             + unsaved.Where(job => (client ?? job.Client) == job.Client).Sum(job => job.Iterations);
-        return new Part(view, done, totals.Iterations, totals.LastCompletedMs, totals.LastCancelledMs)
+        return new Part(view, done, listed.Iterations, totals.LastCompletedMs, totals.LastCancelledMs)
         {
             Key = key,
             Client = client,

@@ -12,7 +12,7 @@ namespace JobNode.Api.Endpoints;
 
 /// <summary>Submits jobs to the leader once their bodies are hashed.</summary>
 internal sealed class Enqueuer(
-    CommandRouter router, ProtocolGate gate, LegacyFields legacy, NodeOptions options, TimeProvider time)
+    CommandRouter router, ProtocolGate gate, CheapChains cheapChains, LegacyFields legacy, NodeOptions options, TimeProvider time)
 {
     /// <summary>Reads the fields of a request's query and headers.</summary>
     public async ValueTask<JobFields> ReadFieldsAsync(HttpContext http, Places query)
@@ -20,7 +20,8 @@ internal sealed class Enqueuer(
         var fields = JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
 
         // Fails the whole request rather than each job, which is what clients expect.
-        await gate.RequireAsync(fields.SourceKey == 0 ? 0 : LogProtocol.Files, http.RequestAborted);
+        await gate.RequireAsync(
+            fields.HasRun ? LogProtocol.Runs : fields.SourceKey == 0 ? 0 : LogProtocol.Files, http.RequestAborted);
         return fields;
     }
 
@@ -30,18 +31,18 @@ internal sealed class Enqueuer(
 
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<EnqueuedJob> EnqueueAsync(Job job, HttpContext http)
+    public async ValueTask<Enqueued> EnqueueAsync(Job job, HttpContext http)
     {
         await RequireSupportAsync(job, http);
         Caller caller = Caller.Of(http);
         Command command = ToCommand(job, Query.BatchKey(job.Batch).ToBytes(), caller, legacy.BucketOf(caller));
-        (EnqueuedJob? enqueued, Problem? problem) = ToResult(job, (await router.SendAsync([command], http.RequestAborted))[0]);
-        return enqueued ?? throw new ProblemException(problem!);
+        Enqueued enqueued = ToResult(job, (await router.SendAsync([command], http.RequestAborted))[0]);
+        return enqueued.Problem is { } problem ? throw new ProblemException(problem) : enqueued;
     }
 
     /// <summary>Enqueues jobs in order, in one log entry. The caller has checked that the voters support them.</summary>
     /// <exception cref="NoQuorumException">They were not all committed in time.</exception>
-    public async Task<(EnqueuedJob? Job, Problem? Problem)[]> EnqueueAsync(Job[] jobs, HttpContext http)
+    public async Task<Enqueued[]> EnqueueAsync(Job[] jobs, HttpContext http)
     {
         Caller caller = Caller.Of(http);
         uint bucket = legacy.BucketOf(caller);
@@ -56,15 +57,21 @@ internal sealed class Enqueuer(
         return jobs.Length == 0 ? [] : [.. jobs.Zip(await router.SendAsync(commands, http.RequestAborted), ToResult)];
     }
 
-    private static (EnqueuedJob?, Problem?) ToResult(Job job, Outcome outcome) => outcome.Code switch
+    private static Enqueued ToResult(Job job, Outcome outcome) => outcome.Code switch
     {
-        Code.KeyReused => (null, Problems.IdempotencyKeyReused()),
-        Code.TooManyBatches => (null, Problems.TooManyBatches()),
-        Code.QueueFull when outcome.TooManyClients => (null, Problems.TooManyClients()),
-        Code.QueueFull => (null, Problems.QueueFull()),
-        Code.ClientFull => (null, Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true)),
-        Code.Duplicate when outcome.Id != job.Id => (new EnqueuedJob(JobId.From(outcome.Id).ToString(), Replayed: true), null),
-        _ => (new EnqueuedJob(JobId.From(job.Id).ToString()), null),
+        Code.KeyReused => new(Problems.IdempotencyKeyReused()),
+        Code.TooManyBatches => new(Problems.TooManyBatches()),
+        Code.QueueFull when outcome.TooManyClients => new(Problems.TooManyClients()),
+        Code.QueueFull => new(Problems.QueueFull()),
+        Code.ClientFull => new(Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true)),
+        Code.RunEnded => new(Problems.RunEnded()),
+        var code => new(
+            Problem: null,
+            JobId.From(code == Code.Duplicate ? outcome.Id : job.Id),
+            IsReplay: code == Code.Duplicate && outcome.Id != job.Id,
+            (job.Iterations == 1 ? job.Digest : outcome.Result) is { IsEmpty: false } result
+                ? result.Memory[..Digest512.LengthOf(job.Hash)]
+                : default),
     };
 
     private Command ToCommand(Job job, ByteString batchKey, Caller caller, uint bucket)
@@ -72,15 +79,16 @@ internal sealed class Enqueuer(
         job.Id = JobId.Create(time.GetUtcNow()).ToBytes();
         job.BatchKey = batchKey;
         job.Client = bucket;
-        job.ClientName = caller.Name;
+        job.ClientName = job.Run.IsEmpty ? caller.Name : job.ClientName;
         job.IsGlobalPriority = caller.HasGlobalPriority && job.Priority > 0;
         job.ClientJobsMax = (uint)options.ClientQuota;
+        cheapChains.TryFinish(job);
 
         // A key of the client's own choice identifies the job instead of its path.
         if (job.SourceKey != 0 && job.Key.IsEmpty)
         {
             job.Path = job.Path.Length > 0 ? job.Path : job.Name;
-            job.Key = Query.ParseKey(FileKey.Of(job), "enqueue").ToBytes();
+            job.Key = FileKey.Of(job).ToBytes();
             return LogProtocol.ToEnqueue(job);
         }
 
@@ -90,3 +98,11 @@ internal sealed class Enqueuer(
         return command;
     }
 }
+
+/// <summary>The outcome of an enqueue.</summary>
+/// <param name="Problem">Why it was refused, or null.</param>
+/// <param name="Id">Its job.</param>
+/// <param name="IsReplay">Whether the cluster already had that job.</param>
+/// <param name="Result">Empty unless it is known.</param>
+internal readonly record struct Enqueued(
+    Problem? Problem, JobId Id = default, bool IsReplay = false, ReadOnlyMemory<byte> Result = default);

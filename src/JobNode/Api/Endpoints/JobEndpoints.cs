@@ -101,8 +101,9 @@ internal static class JobEndpoints
         job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
         job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
         job.Name = fields.Name is null ? Query.SanitizeFileName(file) : job.Name;
-        (string id, bool isDuplicate) = await enqueuer.EnqueueAsync(job, http);
-        if (isDuplicate)
+        Enqueued enqueued = await enqueuer.EnqueueAsync(job, http);
+        string id = enqueued.Id.ToString();
+        if (enqueued.IsReplay)
         {
             http.Response.Headers[ReplayedHeader] = "true";
         }
@@ -173,6 +174,7 @@ internal static class JobEndpoints
         Selection selection = new Selection { State = state, Batch = batch, Search = search, Client = client, Id = id }
             .WithOwner(http, jobs);
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order, http.RequestAborted);
+        reader = id is null ? reader.OfList() : reader;
         var found = new List<LabeledJob>();
         PageCursor? next = from ?? reader.Start;
         for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)
@@ -242,7 +244,7 @@ internal static class JobEndpoints
         + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
     private static LabeledJob WithLabels(JobTables tables, in JobRecord job) =>
-        new(job, tables.Labels.Of(job.Id), tables.Clients.NameOf(job.Client));
+        new(job, tables.Labels.Of(job.Id), tables.Clients.NameOf(job.Client), tables.Labels.IsSuperseded(job.Id));
 
     private static async Task<List<JobView>> ToViewsAsync(
         List<LabeledJob> jobs, SchedulerService scheduler, EtaService eta, CancellationToken token)
@@ -258,7 +260,7 @@ internal static class JobEndpoints
 
     private static JobView View(LabeledJob labeled, JobProgress? running, JobEta estimate)
     {
-        (JobRecord job, JobLabel label, string? client) = labeled;
+        (JobRecord job, JobLabel label, string? client, bool isSuperseded) = labeled;
         ulong done = Math.Max(job.Done, running?.Done ?? 0);
         string state = running is null ? JobStates.Of(job.State) : JobStates.Running;
         var function = HashFunction.Of(job.Function);
@@ -280,9 +282,10 @@ internal static class JobEndpoints
             running?.Node,
             job.IsPaused,
             running is null ? estimate.SecondsToStart : null,
-            function.Name);
+            function.Name,
+            isSuperseded);
     }
 
     /// <summary>A job with its label and its client's name, which is null if unknown.</summary>
-    private sealed record LabeledJob(JobRecord Job, JobLabel Label, string? Client);
+    private sealed record LabeledJob(JobRecord Job, JobLabel Label, string? Client, bool IsSuperseded);
 }

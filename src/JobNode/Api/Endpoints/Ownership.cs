@@ -89,8 +89,10 @@ internal static class Ownership
         return client;
     }
 
-    public static bool PrefersOwnJobs(HttpRequest request) =>
-        request.Headers.GetCommaSeparatedValues(PreferHeader).Contains(OwnJobs, StringComparer.OrdinalIgnoreCase);
+    public static bool PrefersOwnJobs(HttpRequest request) => Prefers(request, OwnJobs);
+
+    public static bool Prefers(HttpRequest request, string preference) =>
+        request.Headers.GetCommaSeparatedValues(PreferHeader).Contains(preference, StringComparer.OrdinalIgnoreCase);
 
     private static Owner? Parse(HttpContext http, string? client, bool ignorePreference) =>
         !string.IsNullOrEmpty(client) ? new Owner { Name = Client.Normalize(client) }

@@ -31,8 +31,11 @@ internal sealed record Selection
     [FromQuery(Name = "id")]
     public string? Id { get; init; }
 
+    public bool IsSuperseded => JobStates.Superseded.Equals(State, StringComparison.OrdinalIgnoreCase);
+
     /// <summary>A phrase to follow a job count, such as " of client a in batch b".</summary>
-    public string Describe() => (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
+    public string Describe() => (IsSuperseded ? " from superseded runs" : "")
+        + (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
         + (string.IsNullOrEmpty(Batch) ? "" : $" in batch {Batch}")
         + (string.IsNullOrEmpty(Search) ? "" : JobId.TryParse(Search, out _) ? $" {Search}" : $" with \"{Search}\" in the name")
         + (ParseIds() is [var only] ? $" with the ID {only}" : "");
@@ -69,13 +72,13 @@ internal sealed record Selection
         string? state = State?.ToLowerInvariant();
         JobState jobState = state switch
         {
-            null => JobState.None,
+            null or JobStates.Superseded => JobState.None,
             JobStates.Pending or JobStates.Running or JobStates.Paused => JobState.Pending,
             JobStates.Completed => JobState.Completed,
             JobStates.Pulled => JobState.Pulled,
             JobStates.Cancelled => JobState.Cancelled,
             _ => throw new ProblemException(
-                Problems.PageInvalid("\"state\" must be pending, running, paused, completed, pulled or cancelled.")),
+                Problems.PageInvalid("\"state\" must be pending, running, paused, completed, pulled, cancelled or superseded.")),
         };
         (bool isNewestFirst, bool isOneList) = Query.ParseListOrder(order);
         UInt128[]? batches = ParseBatch();
@@ -86,7 +89,8 @@ internal sealed record Selection
             Client is null ? null : jobs.Read(tables => tables.Clients.NumbersOf(Client)),
             isNewestFirst,
             state == JobStates.Paused,
-            isOneList);
+            isOneList,
+            IsSuperseded ? true : null);
         JobId[]? ids = ParseIds();
         if (state == JobStates.Running)
         {
@@ -105,6 +109,11 @@ internal sealed record Selection
 internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client)
 {
     public PageCursor Start => Ids is null ? Filter.Start : default;
+
+    /// <summary>A batch's list leaves out superseded jobs, unless they are asked for. Changes and pulls include them.</summary>
+    public JobReader OfList() => Filter is { Batches: not null, IsSuperseded: null }
+        ? this with { Filter = Filter with { IsSuperseded = false } }
+        : this;
 
     public JobReader IgnoringPauses() => this with { Filter = Filter with { IsPausedOnly = false } };
 

@@ -25,7 +25,7 @@ internal static class SenderEndpoints
             .WithName("BeginSending")
             .WithSummary("Announce more jobs for a batch")
             .WithDescription("The batch is not completed until the sender finishes, and is incomplete if its lease runs out.")
-            .Produces<Done>();
+            .Produces<RunView>();
         group.MapPut("/senders", Renew)
             .WithName("RenewSender")
             .WithSummary("Renew a sender's lease")
@@ -34,8 +34,8 @@ internal static class SenderEndpoints
         group.MapDelete("/senders", FinishAsync)
             .WithName("FinishSending")
             .WithSummary("Declare that a sender has sent everything")
-            .WithDescription("Without a source, accepts the batch as it is, whichever senders have not finished.")
-            .Produces<Done>();
+            .WithDescription("With a run, supersedes the earlier runs of its source. Without a source, accepts the batch as it is.")
+            .Produces<RunView>();
     }
 
     private static async Task<IResult> BeginAsync(
@@ -44,36 +44,36 @@ internal static class SenderEndpoints
         string? source,
         string? files,
         string? lease,
+        string? run,
+        string? machine,
         [FromServices] CommandRouter router,
+        [FromServices] RunEndpoints runs,
         [FromServices] SenderLeases leases,
         [FromServices] Backpressure backpressure)
     {
-        string name = Query.RequireBatch(batch);
-        var sender = new Sender
-        {
-            BatchKey = Query.BatchKey(name).ToBytes(),
-            Batch = name,
-            Client = Caller.Of(http).Name,
-            Source = Query.ParseSource(source ?? ""),
-            Files = Query.ParseFiles(files),
-            LeaseMs = (uint)(string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease)).TotalMilliseconds,
-        };
+        Sender sender = Identify(http, batch, source, run: null);
         sender.SourceKey = Query.SourceKey(sender.Source);
+        sender.Files = Query.ParseFiles(files);
+        sender.LeaseMs = (uint)(string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease)).TotalMilliseconds;
         backpressure.Check();
-        if (await router.SendAsync(new Command { AddSender = sender }, http.RequestAborted) is { Code: Code.TooManySenders })
+        string? warning = run is null ? null : await runs.PrepareAsync(http, sender, run, machine);
+        Command command = run is null ? new Command { AddSender = sender } : new Command { BeginRun = sender };
+        if ((await router.SendAsync(command, http.RequestAborted)).Code is not (Code.Ok or Code.Duplicate) and Code refusal)
         {
-            return Problems.TooManySenders();
+            return refusal == Code.TooManySenders ? Problems.TooManySenders() : Problems.RunEnded();
         }
 
         leases.Renew(sender, TimeSpan.FromMilliseconds(sender.LeaseMs));
-        return new JsonResponse(new Done($"Batch {name} waits for the jobs of {sender.Source}."));
+        string detail = $"Batch {sender.Batch} waits for the jobs of {sender.Source}.";
+        return new JsonResponse(
+            run is null ? new RunView(detail) : new RunView(detail, RunId.Format(run, sender.Client), sender.Client, warning));
     }
 
     private static JsonResponse Renew(
-        HttpContext http, string? batch, string? source, string? lease, ReplicatedJobs jobs, SenderLeases leases)
+        HttpContext http, string? batch, string? source, string? lease, string? run, ReplicatedJobs jobs, SenderLeases leases)
     {
         TimeSpan? duration = string.IsNullOrEmpty(lease) ? null : lease is "0" or "0s" ? TimeSpan.Zero : Query.ParseLease(lease);
-        Sender[] senders = Find(http, jobs, batch, source ?? "");
+        Sender[] senders = run is null ? Find(http, jobs, batch, source ?? "") : Find(jobs, Identify(http, batch, source, run));
         Array.ForEach(senders, sender => leases.Renew(sender, duration ?? TimeSpan.FromMilliseconds(sender.LeaseMs)));
         return new JsonResponse(new Done(senders.Length == 0 ? "The batch does not wait for this sender."
             : duration == TimeSpan.Zero ? "The sender has stopped, so the batch is incomplete."
@@ -81,8 +81,13 @@ internal static class SenderEndpoints
     }
 
     private static async Task<IResult> FinishAsync(
-        HttpContext http, string? batch, string? source, ReplicatedJobs jobs, CommandRouter router)
+        HttpContext http, string? batch, string? source, string? run, ReplicatedJobs jobs, CommandRouter router, RunEndpoints runs)
     {
+        if (run is not null)
+        {
+            return new JsonResponse(await runs.FinishAsync(http, Identify(http, batch, source, run)));
+        }
+
         Sender[] senders = Find(http, jobs, batch, source);
         foreach (Sender[] chunk in senders.Chunk(Limits.MaxSendersPerClient))
         {
@@ -94,6 +99,26 @@ internal static class SenderEndpoints
             ? $"Batch {batch} was not waiting for any sender{(Caller.Of(http).IsOperator ? "" : " of yours")}."
             : $"Batch {batch} no longer waits for {HumanFormat.Count(senders.Length, "sender")}."));
     }
+
+    private static Sender Identify(HttpContext http, string? batch, string? source, string? run)
+    {
+        string name = Query.RequireBatch(batch);
+        RunId id = run is null ? new RunId(0, Caller.Of(http).Name) : RunId.Parse(run, Caller.Of(http));
+        return new Sender
+        {
+            BatchKey = Query.BatchKey(name).ToBytes(),
+            Batch = name,
+            Client = id.Client,
+            Source = Query.ParseSource(source ?? ""),
+            Run = id.Key.ToBytes(),
+        };
+    }
+
+    /// <summary>Finds the sender of a run, unless a later run has replaced it.</summary>
+    private static Sender[] Find(ReplicatedJobs jobs, Sender named) => jobs.Read<Sender[]>(tables =>
+        tables.Senders.Find(named.BatchKey.ToUInt128(), named.Client, named.Source) is { } found && found.Run == named.Run
+            ? [found]
+            : []);
 
     /// <summary>
     /// Finds the caller's senders, or an operator's choice of anybody's. Without tokens everybody is an operator, and a client is

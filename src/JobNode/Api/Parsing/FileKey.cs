@@ -1,4 +1,8 @@
+using System.Buffers;
+using System.Buffers.Text;
 using System.Globalization;
+using System.Text;
+using System.Text.Unicode;
 using JobNode.Hashing;
 using JobNode.Protocol;
 
@@ -10,13 +14,27 @@ namespace JobNode.Api.Parsing;
 /// </remarks>
 internal static class FileKey
 {
-    /// <summary>Returns the idempotency key for a job's client, batch, settings, path and content.</summary>
-    public static string Of(Job job)
+    /// <summary>For the numbers, the digest and the separators.</summary>
+    private const int MaxOtherBytes = 256;
+
+    /// <summary>
+    /// Hashes a job's client, batch, settings, path and content. Returns what <see cref="Query.ParseKey"/> would for the
+    /// idempotency key "file-HASH", but without creating strings.
+    /// </summary>
+    public static UInt128 Of(Job job)
     {
-        string identity = string.Create(
+        byte[] text = ArrayPool<byte>.Shared.Rent(
+            Encoding.UTF8.GetMaxByteCount(job.ClientName.Length + job.Batch.Length + job.Path.Length) + MaxOtherBytes);
+        Utf8.TryWrite(
+            text,
             CultureInfo.InvariantCulture,
-            $"{job.ClientName}\0{job.Batch}\0{(int)job.Hash} {job.Iterations} {job.Priority} {(job.HasProof ? 1 : 0)}\0"
-            + $"{job.Path}\0{Convert.ToBase64String(job.Digest.Span)}");
-        return $"file-{TextKey.Of(identity):x32}";
+            $"{job.ClientName}\0{job.Batch}\0{(int)job.Hash} {job.Iterations} {job.Priority} {(job.HasProof ? 1 : 0)}\0{job.Path}\0",
+            out int length);
+        Base64.EncodeToUtf8(job.Digest.Span, text.AsSpan(length), out _, out int digestLength);
+        UInt128 hash = TextKey.Of(text.AsSpan(0, length + digestLength));
+        Utf8.TryWrite(text, CultureInfo.InvariantCulture, $"enqueue\0file-{(ulong)(hash >> 64):x16}{(ulong)hash:x16}", out length);
+        UInt128 key = TextKey.Of(text.AsSpan(0, length));
+        ArrayPool<byte>.Shared.Return(text);
+        return key;
     }
 }

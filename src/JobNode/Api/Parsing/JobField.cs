@@ -1,4 +1,5 @@
 using System.Collections.Frozen;
+using System.Text;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
 using JobNode.Jobs;
@@ -82,6 +83,8 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
             (job, text, context) => job.Path = ParsePath(text, "path", context)),
         new("legacyKey", FieldType.Text, Places.Json, "With a source: the key that an older CLI gave the file.",
             (job, text, context) => job.LegacyKey = ParsePath(text, "legacyKey", context)) { IsHidden = true },
+        new("run", FieldType.Text, Places.Query | Places.BulkQuery, "With a batch: the run that POST /senders has begun.",
+            (job, _, context) => (job.Run, job.ClientName) = (context.Run.Key.ToBytes(), context.Run.Client ?? "")),
     ];
 
     private static readonly FrozenDictionary<string, int> Indexes =
@@ -96,6 +99,8 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
     public static FieldNames JsonNames { get; } = new([.. In(Places.Json).Select(known => known.Name)]);
 
     public string Name => name;
+
+    public byte[] Utf8Name { get; } = Encoding.UTF8.GetBytes(name);
 
     public FieldType Type => type;
 
@@ -133,6 +138,7 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
         job.Key = Query.ParseKey(text, "enqueue", context.Part).ToBytes();
         if (context.MayHaveOldKeys)
         {
+            job.OldKeys.Clear();
             job.OldKeys.Add(LegacySpellings.KeyVariants(text, "enqueue", context.Part));
         }
     }
@@ -150,4 +156,5 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
 /// <param name="Part">The job's 1-based position if the jobs of a request share one idempotency key; otherwise 0.</param>
 /// <param name="SourceKey">Derived from the request's "source"; zero if its jobs are not files.</param>
 /// <param name="MayHaveOldKeys">See <see cref="LegacyFields.MayHaveOldKeys"/>.</param>
-internal readonly record struct JobContext(ulong MaxIterations, int Part, ulong SourceKey, bool MayHaveOldKeys);
+/// <param name="Run">The request's "run", or the default value.</param>
+internal readonly record struct JobContext(ulong MaxIterations, int Part, ulong SourceKey, bool MayHaveOldKeys, RunId Run);

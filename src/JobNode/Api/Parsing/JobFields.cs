@@ -10,9 +10,13 @@ internal sealed class JobFields
     private static readonly int KeyIndex = JobField.IndexOf("idempotencyKey");
     private static readonly int HashIndex = JobField.IndexOf("hash");
     private static readonly int SourceIndex = JobField.IndexOf("source");
+    private static readonly int RunIndex = JobField.IndexOf("run");
 
     private readonly string?[] _texts = new string?[JobField.All.Length];
-    private bool _mayHaveOldKeys;
+    private JobContext _context;
+
+    /// <summary>Of a request: its first valid line, and that line's job.</summary>
+    private (string?[] Texts, Job Job)? _firstLine;
 
     public string? Iterations => _texts[IterationsIndex];
 
@@ -22,16 +26,18 @@ internal sealed class JobFields
 
     public string? Hash => _texts[HashIndex];
 
+    public bool HasRun => _context.Run.Key != UInt128.Zero;
+
     /// <summary>Nonzero if the jobs are files, which are identified by their path and content.</summary>
-    public ulong SourceKey { get; private set; }
+    public ulong SourceKey => _context.SourceKey;
 
     public string? this[string field] => _texts[JobField.IndexOf(field)];
 
     /// <summary>Reads the query and the headers.</summary>
-    /// <exception cref="ProblemException">The source is invalid.</exception>
+    /// <exception cref="ProblemException">The source or the run is invalid.</exception>
     public static JobFields Of(HttpRequest request, Places query, bool mayHaveOldKeys)
     {
-        var fields = new JobFields { _mayHaveOldKeys = mayHaveOldKeys };
+        var fields = new JobFields();
         IQueryCollection parameters = request.Query;
         for (int i = 0; i < JobField.All.Length; i++)
         {
@@ -41,7 +47,12 @@ internal sealed class JobFields
             }
         }
 
-        fields.SourceKey = fields._texts[SourceIndex] is { } source ? Query.SourceKey(Query.ParseSource(source)) : 0;
+        fields._context = new JobContext
+        {
+            SourceKey = fields._texts[SourceIndex] is { } source ? Query.SourceKey(Query.ParseSource(source)) : 0,
+            Run = fields._texts[RunIndex] is { } run ? RunId.Parse(run, Caller.Of(request.HttpContext)) : default,
+            MayHaveOldKeys = mayHaveOldKeys,
+        };
         return fields;
     }
 
@@ -53,24 +64,36 @@ internal sealed class JobFields
             $"\"{field}\" appears twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
     }
 
-    /// <summary>Takes whatever a line does not say from its request.</summary>
-    public void Inherit(JobFields request)
+    /// <summary>Validates the fields and builds a job without its digest.</summary>
+    public Job ToJob(ulong maxIterations, int part = 0) =>
+        Parse(new Job(), _context with { MaxIterations = maxIterations, Part = part }, parsed: null);
+
+    /// <summary>Builds the job of a line, which takes whatever it does not say from this request.</summary>
+    public Job ToJob(JobFields line, ulong maxIterations, int part)
     {
-        (SourceKey, _mayHaveOldKeys) = (request.SourceKey, request._mayHaveOldKeys);
+        JobContext context = _context with { MaxIterations = maxIterations, Part = line.Key is null ? part : 0 };
         for (int i = 0; i < _texts.Length; i++)
         {
-            _texts[i] ??= request._texts[i];
+            line._texts[i] ??= _texts[i];
         }
+
+        // Lines share most of their fields, so only those that differ from the first line's are parsed.
+        _firstLine ??= (line._texts, line.Parse(new Job(), context, parsed: null));
+        return line.Parse(new Job(_firstLine.Value.Job), context, _firstLine.Value.Texts);
     }
 
-    /// <summary>Validates the fields and builds a job without its digest.</summary>
-    public Job ToJob(ulong maxIterations, int part = 0)
+    /// <param name="job">Receives the values.</param>
+    /// <param name="context">See <see cref="JobField.Parser"/>.</param>
+    /// <param name="parsed">The texts whose values the job already has, or null.</param>
+    private Job Parse(Job job, JobContext context, string?[]? parsed)
     {
-        var job = new Job();
-        var context = new JobContext(maxIterations, part, SourceKey, _mayHaveOldKeys);
         for (int i = 0; i < _texts.Length; i++)
         {
-            JobField.All[i].Parse?.Invoke(job, _texts[i], context);
+            // A key also depends on the line's position.
+            if (parsed is null || parsed[i] != _texts[i] || (i == KeyIndex && _texts[i] is not null))
+            {
+                JobField.All[i].Parse?.Invoke(job, _texts[i], context);
+            }
         }
 
         return job;

@@ -98,8 +98,7 @@ internal sealed class JsonJobParser
 
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
-            string property = reader.GetString()!;
-            JobField field = JobField.Named(JobField.JsonNames.Find(property, "field"));
+            (JobField field, string property) = FindField(ref reader);
             reader.Read();
             if (reader.TokenType == JsonTokenType.Null)
             {
@@ -135,18 +134,34 @@ internal sealed class JsonJobParser
         // Throws if anything follows the object.
         reader.Read();
 
-        part = fields.Key is null ? part : 0;
-        fields.Inherit(defaults);
-        Job job = fields.ToJob(maxIterations, part);
+        Job job = defaults.ToJob(fields, maxIterations, part);
         ReadOnlyMemory<byte> content = data ?? throw new ProblemException(Problems.LineInvalid(
             $"The job has no data: put it in \"text\", in \"data\" as base64, or its hash in \"digest\", {Example}."));
         if (isDigest)
         {
-            job.Digest = ParseDigest(Encoding.UTF8.GetString(content.Span).Trim(), HashFunction.Of(job.Hash)).ToBytes();
+            job.Digest = ParseDigest(content.Span, HashFunction.Of(job.Hash)).ToBytes();
         }
 
         return (job, content);
     }
+
+    /// <returns>The field, and its name as the line spells it.</returns>
+    private static (JobField, string) FindField(ref Utf8JsonReader reader)
+    {
+        foreach (JobField field in JobField.All)
+        {
+            if (field.IsIn(Places.Json) && reader.ValueSpan.SequenceEqual(field.Utf8Name))
+            {
+                return (field, field.Name);
+            }
+        }
+
+        string property = reader.GetString()!;
+        return (JobField.Named(JobField.JsonNames.Find(property, "field")), property);
+    }
+
+    private static Digest512 ParseDigest(ReadOnlySpan<byte> hex, HashFunction function) =>
+        function.TryParse(hex, out Digest512 digest) ? digest : ParseDigest(Encoding.UTF8.GetString(hex).Trim(), function);
 
     private static Digest512 ParseDigest(string hex, HashFunction function) => function.TryParse(hex, out Digest512 digest)
         ? digest

@@ -25,6 +25,9 @@ internal readonly struct Label : ITableItem
     /// </summary>
     public int LongNameSlot { get; init; }
 
+    /// <summary>One-based slot of the job's <see cref="Run"/>, or 0 if it has none. Excluded from the hash too.</summary>
+    public int RunSlot { get; init; }
+
     UInt128 ITableItem.Key => Job;
 
     public UInt128 Hash() =>
@@ -63,7 +66,7 @@ internal readonly struct BatchRecord : ITableItem
     }
 }
 
-/// <summary>In-memory index of a batch: its jobs in enqueue order, its totals, and those of each owner.</summary>
+/// <summary>In-memory index of a batch: its jobs in the order last sent, its totals, and those of each owner.</summary>
 internal sealed class Batch
 {
     public SequenceQueue Jobs { get; } = new();
@@ -99,21 +102,21 @@ internal sealed class Batch
     /// </summary>
     public void Resend(int client, ulong source)
     {
-        if (Parts.GetValueOrDefault(client) is { Evicted: { } evicted } part && part.Source == source)
+        if (Parts.GetValueOrDefault(client) is { } part && part.Source == source)
         {
-            Totals.RemoveEvicted(evicted);
-            part.Evicted = null;
+            Totals.Evicted += part.Evicted * -1;
+            part.Evicted = default;
         }
     }
 
-    /// <summary>Removes a job that has been subtracted from the counts. The totals keep it, unless another replaces it.</summary>
-    public void Evict(in JobRecord job, ulong sequence, int slot, bool isReplaced)
+    /// <summary>Removes a job that has been subtracted from the counts. The totals keep it if it is to be counted.</summary>
+    public void Evict(in JobRecord job, ulong sequence, int slot, bool isCounted)
     {
         Jobs.Remove(sequence, slot);
-        if (!isReplaced)
+        if (isCounted)
         {
-            Totals.AddEvicted(job);
-            Parts[job.Client].AddEvicted(job);
+            Totals.Evicted += Evictions.Of(job);
+            Parts[job.Client].Evicted += Evictions.Of(job);
         }
 
         if (Parts[job.Client].Retained == 0)
@@ -126,7 +129,7 @@ internal sealed class Batch
     {
         foreach (EvictedJobs evicted in snapshot.Evicted)
         {
-            (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
+            (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = Evictions.From(evicted);
         }
 
         foreach (BatchTimes times in snapshot.Times)

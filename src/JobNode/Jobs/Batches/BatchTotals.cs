@@ -10,8 +10,6 @@ namespace JobNode.Jobs.Batches;
 internal sealed class BatchTotals
 {
     private CountByState _counts;
-    private Int128 _iterations;
-    private Int128 _iterationsDone;
 
     /// <summary>The number of jobs that are retained, in any state.</summary>
     public int Retained { get; private set; }
@@ -19,19 +17,17 @@ internal sealed class BatchTotals
     /// <summary>The number of pending jobs that are paused.</summary>
     public int Paused { get; private set; }
 
-    /// <summary>Null until a job is evicted.</summary>
-    public EvictedJobs? Evicted { get; set; }
-
-    public long EvictedCount => Evicted is null ? 0 : Evicted.Pulled + Evicted.Unpulled + Evicted.Cancelled;
+    /// <summary>The evicted jobs that no run counts.</summary>
+    public Evictions Evicted { get; set; }
 
     /// <summary>Of a client's part: the source key that all its jobs were sent with, or zero if there is no such key.</summary>
     public ulong Source { get; set; }
 
-    /// <summary>Total iterations, excluding cancelled jobs.</summary>
-    public double Iterations => (double)_iterations + (Evicted?.Iterations ?? 0);
+    /// <summary>Total iterations of the retained jobs, excluding cancelled ones.</summary>
+    public Int128 Iterations { get; private set; }
 
     /// <summary>The part of <see cref="Iterations"/> completed as of the latest checkpoints.</summary>
-    public double IterationsDone => (double)_iterationsDone + (Evicted?.Iterations ?? 0);
+    public Int128 IterationsDone { get; private set; }
 
     public long LastEnqueuedMs { get; private set; }
 
@@ -56,29 +52,24 @@ internal sealed class BatchTotals
         else
         {
             LastCompletedMs = Math.Max(LastCompletedMs, job.FinishedMs);
-            _iterations += delta * (Int128)job.Iterations;
-            _iterationsDone += delta * (Int128)(job.State == JobState.Pending ? job.Done : job.Iterations);
+            Iterations += delta * (Int128)job.Iterations;
+            IterationsDone += delta * (Int128)(job.State == JobState.Pending ? job.Done : job.Iterations);
         }
     }
 
-    /// <summary>Keeps counting a job that <see cref="UpdateCounts"/> has subtracted for good.</summary>
-    public void AddEvicted(in JobRecord job)
+    /// <summary>Adds the retained jobs of other totals (delta = 1) or subtracts them (delta = -1).</summary>
+    public void Add(BatchTotals other, int delta)
     {
-        Evicted ??= new EvictedJobs();
-        Evicted.Unpulled += job.State == JobState.Completed ? 1 : 0;
-        Evicted.Pulled += job.State == JobState.Pulled ? 1 : 0;
-        Evicted.Cancelled += job.State == JobState.Cancelled ? 1 : 0;
-        Evicted.Iterations += job.State == JobState.Cancelled ? 0 : job.Iterations;
-    }
+        for (JobState state = JobState.Pending; state <= JobState.Cancelled; state++)
+        {
+            _counts[(int)state] += delta * other[state];
+        }
 
-    /// <summary>Stops counting some of the evicted jobs.</summary>
-    public void RemoveEvicted(EvictedJobs jobs) => Evicted = new EvictedJobs
-    {
-        Unpulled = Evicted!.Unpulled - jobs.Unpulled,
-        Pulled = Evicted.Pulled - jobs.Pulled,
-        Cancelled = Evicted.Cancelled - jobs.Cancelled,
-        Iterations = Evicted.Iterations - jobs.Iterations,
-    };
+        Retained += delta * other.Retained;
+        Paused += delta * other.Paused;
+        Iterations += delta * other.Iterations;
+        IterationsDone += delta * other.IterationsDone;
+    }
 
     public void Restore(BatchTimes times) =>
         (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) = (times.LastEnqueuedMs, times.LastCompletedMs, times.LastCancelledMs);

@@ -21,17 +21,20 @@ internal sealed class Labels(Clients clients)
 
     public Table<SavedTotals> Saved { get; } = new();
 
+    public Runs Runs => field ??= new Runs(this);
+
     /// <summary>The batches that have jobs, by client number.</summary>
     public BatchIndex<int> BatchIndex { get; } = new();
 
     /// <summary>The number of <see cref="Batch.Parts"/> in all batches.</summary>
     public int PartCount { get; private set; }
 
-    public UInt128 Digest => Records.Digest + LongNames.Digest + Batches.Digest;
+    public UInt128 Digest => Records.Digest + LongNames.Digest + Batches.Digest + Runs.Records.Digest;
 
     public long FreeBytes => Records.FreeBytes + LongNames.FreeBytes;
 
-    public UInt128 RecomputeDigest() => Records.RecomputeDigest() + LongNames.RecomputeDigest() + Batches.RecomputeDigest();
+    public UInt128 RecomputeDigest() =>
+        Records.RecomputeDigest() + LongNames.RecomputeDigest() + Batches.RecomputeDigest() + Runs.Records.RecomputeDigest();
 
     public IReadOnlyDictionary<UInt128, Batch> BatchesByKey => _batches;
 
@@ -43,6 +46,13 @@ internal sealed class Labels(Clients clients)
 
     /// <summary>Returns the key of a job's batch, or zero if it has none.</summary>
     public UInt128 BatchOf(UInt128 job) => Records.Find(job) is >= 0 and int slot ? Records[slot].Batch : UInt128.Zero;
+
+    /// <summary>Returns the slot of a job's run, or -1.</summary>
+    public int RunOf(UInt128 job) => Records.Find(job) is >= 0 and int slot ? Records[slot].RunSlot - 1 : -1;
+
+    public bool IsSuperseded(UInt128 job) => Runs.Records.Count > 0 && RunOf(job) is >= 0 and int run && Runs[run].IsSuperseded;
+
+    public string NameOf(UInt128 job) => Records.Find(job) is >= 0 and int slot ? NameOf(Records[slot]) : "";
 
     public JobLabel Of(UInt128 job) => Records.Find(job) is >= 0 and int slot
         ? new JobLabel(NameOf(Records[slot]), BatchNameOf(Records[slot].Batch))
@@ -65,10 +75,11 @@ internal sealed class Labels(Clients clients)
         return false;
     }
 
-    /// <summary>Returns the totals of a batch, or of a client's part if one is named. Empty if it has no such jobs.</summary>
-    public IEnumerable<BatchTotals> TotalsOf(UInt128 key, string? client) => FindBatch(key) is not { } batch ? []
-        : client is null ? [batch.Totals]
-        : clients.NumbersOf(client).Select(batch.Parts.GetValueOrDefault).OfType<BatchTotals>();
+    /// <summary>Returns what a batch lists, or a client's part if one is named. Empty if it has no such jobs.</summary>
+    public IEnumerable<Listing> ListingsOf(UInt128 key, string? client) => FindBatch(key) is not { } batch ? []
+        : client is null ? [new Listing(batch.Totals, Runs.TotalsOf(key, client))]
+        : clients.NumbersOf(client).Select(batch.Parts.GetValueOrDefault).OfType<BatchTotals>()
+            .Select(part => new Listing(part, Runs.TotalsOf(key, client)));
 
     /// <summary>Decodes the name of the label in a slot into a buffer of <see cref="Limits.MaxNameBytes"/> characters.</summary>
     public Span<char> ReadName(int slot, Span<char> buffer)
@@ -85,14 +96,14 @@ internal sealed class Labels(Clients clients)
     }
 
     /// <summary>Labels a new job and appends it to its batch. Does nothing if the job has neither a name nor a batch.</summary>
-    public void Add(int jobSlot, in JobRecord job, string name, UInt128 batchKey, string batch, ulong source)
+    public void Add(int jobSlot, in JobRecord job, NewLabel label)
     {
+        (string name, UInt128 batchKey, string batch, ulong source, int run) = label;
         if (name.Length == 0 && batchKey == UInt128.Zero)
         {
             return;
         }
 
-        byte[] utf8 = Encoding.UTF8.GetBytes(name);
         Batch? members = batchKey == UInt128.Zero ? null : ReserveInBatch(batchKey, batch);
         if (members?.Parts.ContainsKey(job.Client) == false)
         {
@@ -104,15 +115,30 @@ internal sealed class Labels(Clients clients)
             Save(batchKey, members, job.Client);
         }
 
-        Records.Add(new Label
+        ulong sequence = members?.Jobs.Append(jobSlot) ?? 0;
+        Records.Add(WithName(new Label { Job = job.Id, Batch = batchKey, Sequence = sequence, RunSlot = run + 1 }, name));
+    }
+
+    /// <summary>Moves a job of a batch to the end of its list, under a new name.</summary>
+    /// <param name="job">The job.</param>
+    /// <param name="name">Its name.</param>
+    /// <param name="run">The slot of its new run, or -1 for none.</param>
+    public void Relist(in JobRecord job, string name, int run)
+    {
+        int slot = Records.Find(job.Id);
+        Label old = Records[slot];
+        ulong sequence = ReserveInBatch(old.Batch, "").Jobs.MoveToBack(old.Sequence);
+        Records.Replace(slot, WithName(old with { Sequence = sequence, RunSlot = run + 1 }, name));
+        if (run >= 0)
         {
-            Job = job.Id,
-            Name = ShortText.From(utf8),
-            Batch = batchKey,
-            Sequence = members?.Jobs.Append(jobSlot) ?? 0,
-            LongNameSlot = utf8.Length <= ShortText.InlineBytes ? 0
-                : LongNames.Add(new LongName { Job = job.Id, Overflow = TextOverflow.From(utf8) }) + 1,
-        });
+            Runs.UpdateCounts(run, job, 1);
+        }
+
+        if (old.RunSlot != 0)
+        {
+            Runs.UpdateCounts(old.RunSlot - 1, job, -1);
+            Runs.Tidy(Runs[old.RunSlot - 1].Key);
+        }
     }
 
     /// <summary>Removes a job's label, and its batch if this was the last job in it.</summary>
@@ -124,29 +150,52 @@ internal sealed class Labels(Clients clients)
             return;
         }
 
-        (UInt128 key, ulong sequence, int longName) = (Records[slot].Batch, Records[slot].Sequence, Records[slot].LongNameSlot);
+        Label label = Records[slot];
+        (UInt128 key, int run) = (label.Batch, label.RunSlot - 1);
         Records.Remove(slot);
-        if (longName != 0)
+        RemoveLongName(label);
+        if (FindBatch(key) is not { } batch)
         {
-            LongNames.Remove(longName - 1);
+            return;
         }
 
-        if (FindBatch(key) is { } batch)
+        batch.Evict(job, label.Sequence, jobSlot, isCounted: !isReplaced && run < 0);
+        Save(key, batch, job.Client);
+        Save(key, batch, client: null);
+        if (batch.Jobs.Count == 0)
         {
-            batch.Evict(job, sequence, jobSlot, isReplaced);
-            Save(key, batch, job.Client);
-            Save(key, batch, client: null);
-            if (!batch.Parts.ContainsKey(job.Client))
-            {
-                CountPart(job.Client, -1);
-                BatchIndex.Remove(job.Client, key, isLast: batch.Jobs.Count == 0);
-            }
+            _batches.Remove(key);
+            Batches.Remove(Batches.Find(key));
+        }
 
-            if (batch.Jobs.Count == 0)
-            {
-                _batches.Remove(key);
-                Batches.Remove(Batches.Find(key));
-            }
+        if (run >= 0 && !isReplaced)
+        {
+            Runs.OnEvicted(run, job);
+        }
+
+        Runs.Tidy(run < 0 ? 0 : Runs[run].Key);
+        if (!batch.Parts.ContainsKey(job.Client))
+        {
+            CountPart(job.Client, -1);
+            BatchIndex.Remove(job.Client, key, isLast: batch.Jobs.Count == 0);
+            Runs.Tidy(key, clients[job.Client].Name);
+        }
+    }
+
+    /// <summary>Adds evicted jobs to the totals of a batch and of a client's part, as far as those still exist.</summary>
+    public void AddEvicted(UInt128 key, string client, Evictions jobs)
+    {
+        if (FindBatch(key) is not { } batch)
+        {
+            return;
+        }
+
+        batch.Totals.Evicted += jobs;
+        Save(key, batch, client: null);
+        if (clients.Find(client) is { } owner && batch.Parts.TryGetValue(owner.Number, out BatchTotals? part))
+        {
+            part.Evicted += jobs;
+            Save(key, batch, owner.Number);
         }
     }
 
@@ -155,7 +204,7 @@ internal sealed class Labels(Clients clients)
     {
         if (Records.Find(job.Id) is >= 0 and int slot && FindBatch(Records[slot].Batch) is { } batch)
         {
-            batch.UpdateCounts(job, Records[slot].Sequence, delta);
+            UpdateCounts(batch, Records[slot], job, delta);
         }
     }
 
@@ -226,7 +275,7 @@ internal sealed class Labels(Clients clients)
         Records.Restore(label with { Name = ShortText.From(utf8), LongNameSlot = longName });
         if (FindBatch(label.Batch) is { } batch && batch.Jobs.Restore(label.Sequence, jobSlot))
         {
-            batch.UpdateCounts(job, label.Sequence, 1);
+            UpdateCounts(batch, label, job, 1);
             if (batch.Parts[job.Client].Retained == 1)
             {
                 AddPart(job.Client, label.Batch);
@@ -253,6 +302,36 @@ internal sealed class Labels(Clients clients)
         batch.Jobs.BeginRestore(first, next);
         _batches.Add(key, batch);
         return batch;
+    }
+
+    private void UpdateCounts(Batch batch, in Label label, in JobRecord job, int delta)
+    {
+        batch.UpdateCounts(job, label.Sequence, delta);
+        if (label.RunSlot != 0)
+        {
+            Runs.UpdateCounts(label.RunSlot - 1, job, delta);
+        }
+    }
+
+    private Label WithName(in Label label, string name)
+    {
+        RemoveLongName(label);
+        Span<byte> utf8 = stackalloc byte[Limits.MaxNameBytes];
+        Invariant.That(Encoding.UTF8.TryGetBytes(name, utf8, out int length), "a name is not too long");
+        return label with
+        {
+            Name = ShortText.From(utf8[..length]),
+            LongNameSlot = length <= ShortText.InlineBytes ? 0
+                : LongNames.Add(new LongName { Job = label.Job, Overflow = TextOverflow.From(utf8[..length]) }) + 1,
+        };
+    }
+
+    private void RemoveLongName(in Label label)
+    {
+        if (label.LongNameSlot != 0)
+        {
+            LongNames.Remove(label.LongNameSlot - 1);
+        }
     }
 
     private string NameOf(in Label label) =>
@@ -303,6 +382,14 @@ internal sealed class Labels(Clients clients)
         return batch;
     }
 }
+
+/// <summary>What a new job is labeled with.</summary>
+/// <param name="Name">Empty for none.</param>
+/// <param name="BatchKey">Zero for none.</param>
+/// <param name="Batch">The batch's name.</param>
+/// <param name="Source">The source key of a file, or zero.</param>
+/// <param name="Run">The slot of its run, or -1.</param>
+internal readonly record struct NewLabel(string Name, UInt128 BatchKey, string Batch, ulong Source, int Run);
 
 /// <summary>The name of a job and of its batch. Either may be empty.</summary>
 internal readonly record struct JobLabel(string Name, string Batch);

@@ -12,7 +12,7 @@ internal readonly struct SavedTotals : ITableItem
 {
     private readonly int? _client;
     private readonly ulong _source;
-    private readonly (long Pulled, long Cancelled, long Unpulled, double Iterations) _evicted;
+    private readonly Evictions _evicted;
     private readonly (long Enqueued, long Completed, long Cancelled) _lastMs;
 
     /// <param name="batch">The batch key.</param>
@@ -21,7 +21,7 @@ internal readonly struct SavedTotals : ITableItem
     public SavedTotals(UInt128 batch, int? client, BatchTotals totals)
     {
         (Key, Batch, _client, _source) = (KeyOf(batch, client), batch, client, totals.Source);
-        _evicted = totals.Evicted is { } jobs ? (jobs.Pulled, jobs.Cancelled, jobs.Unpulled, jobs.Iterations) : default;
+        _evicted = totals.Evicted;
         _lastMs = (totals.LastEnqueuedMs, totals.LastCompletedMs, totals.LastCancelledMs);
     }
 
@@ -40,9 +40,8 @@ internal readonly struct SavedTotals : ITableItem
 
     public void AddTo(SnapshotBatch snapshot)
     {
-        var evicted = new EvictedJobs();
+        EvictedJobs evicted = _evicted.ToMessage();
         var times = new BatchTimes();
-        (evicted.Pulled, evicted.Cancelled, evicted.Unpulled, evicted.Iterations) = _evicted;
         (times.LastEnqueuedMs, times.LastCompletedMs, times.LastCancelledMs) = _lastMs;
         if (_client is { } client)
         {

@@ -99,7 +99,7 @@ internal sealed class Senders
     private static UInt128 Hash(Sender sender) => new StateHash(StateHash.ItemKind.Sender)
         .Add(sender.BatchKey.ToUInt128())
         .Add(sender.Files)
-        .Add(sender.LeaseMs)
+        .Add(sender.LeaseMs ^ (ulong)sender.Run.ToUInt128())
         .AddText($"{sender.Client}\0{sender.Source}")
         .Finish();
 }

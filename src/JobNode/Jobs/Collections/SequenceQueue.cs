@@ -122,6 +122,16 @@ internal sealed class SequenceQueue
         }
     }
 
+    /// <summary>Moves an item to the back with its tag, and returns its new sequence number.</summary>
+    public ulong MoveToBack(ulong sequence)
+    {
+        int item = ItemAt(ChunkOf(sequence, ulong.MaxValue), sequence);
+        Remove(sequence, SlotOf(item));
+        sequence = Append(SlotOf(item));
+        SetState(sequence, StateOf(item));
+        return sequence;
+    }
+
     public void SetState(ulong sequence, JobState state)
     {
         Invariant.That(SlotAt(sequence) >= 0, "a tagged item exists");

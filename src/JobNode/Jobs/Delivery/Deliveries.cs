@@ -286,7 +286,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, Labels labels)
         // Without the padding, so that nodes which know only SHA-512 return the result correctly too.
         int length = Digest512.LengthOf(job.Function);
         result.Digest = length == Digest512.SizeBytes ? result.Digest : ByteString.CopyFrom(result.Digest.Span[..length]);
-        result.Name = labels.Of(job.Id).Name;
+        result.Name = labels.NameOf(job.Id);
         result.Deliveries = Leases.DeliveriesOf(job.Id);
         return result;
     }

@@ -170,10 +170,11 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
         return null;
     }
 
-    /// <summary>Applies the filter's client, paused and text criteria.</summary>
+    /// <summary>Applies the filter's criteria other than the state and the batch.</summary>
     private bool Matches(in JobRecord job)
     {
-        if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused))
+        if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused)
+            || (filter.IsSuperseded is { } isSuperseded && tables.Labels.IsSuperseded(job.Id) != isSuperseded))
         {
             return false;
         }
@@ -197,6 +198,7 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
 /// <param name="IsNewestFirst">Whether to scan each queue backward.</param>
 /// <param name="IsPausedOnly">Whether to match only paused jobs.</param>
 /// <param name="IsChronological">Whether to order by enqueue time instead of queue by queue.</param>
+/// <param name="IsSuperseded">Whether the jobs must be superseded or must not be; null for either.</param>
 internal sealed record JobFilter(
     JobState State = JobState.None,
     UInt128[]? Batches = null,
@@ -204,7 +206,8 @@ internal sealed record JobFilter(
     int[]? Clients = null,
     bool IsNewestFirst = false,
     bool IsPausedOnly = false,
-    bool IsChronological = false)
+    bool IsChronological = false,
+    bool? IsSuperseded = null)
 {
     /// <summary>The cursor of the first page.</summary>
     public PageCursor Start => new(0, IsNewestFirst ? ulong.MaxValue : 0);

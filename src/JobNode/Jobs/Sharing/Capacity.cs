@@ -8,14 +8,15 @@ namespace JobNode.Jobs.Sharing;
 /// </summary>
 /// <remarks>
 /// Batches count against the capacity instead of having their own limit, which one client with a batch per order would exhaust
-/// for everybody. A point of a proof is as large as a job, so it counts as one.
+/// for everybody. A point of a proof and a run are each about as large as a job, so they count as one.
 /// </remarks>
 internal sealed class Capacity(JobTables tables)
 {
     public CapacityPolicy Policy { get; set; } = CapacityPolicy.Fair;
 
     /// <summary>The capacity in use, in jobs.</summary>
-    public long Load => tables.Jobs.Weight + ((long)tables.Labels.PartCount * Policy.BatchWeight);
+    public long Load =>
+        tables.Jobs.Weight + ((long)tables.Labels.PartCount * Policy.BatchWeight) + tables.Labels.Runs.Records.Count;
 
     public bool RefusesNewBatches => tables.Labels.Batches.Count >= Policy.MaxBatches;
 

@@ -31,6 +31,8 @@ internal sealed class JobSnapshot : IDisposable
             Jobs = (uint)tables.Jobs.Count,
             Pulls = (uint)tables.Deliveries.Pulls.Records.Count,
             Batches = (uint)tables.Labels.Batches.Count,
+            Runs = (uint)tables.Labels.Runs.Records.Count,
+            LastRun = tables.Labels.Runs.LastNumber,
             Labels = (uint)tables.Labels.Records.Count,
             Leases = (uint)tables.Deliveries.Leases.Records.Count,
             ProofPoints = (uint)tables.Jobs.Proofs.Points.Count,
@@ -54,6 +56,7 @@ internal sealed class JobSnapshot : IDisposable
         int maxConsumers = tables.LegacyRules.MaxClients;
         FrozenChunks<KeyRecord> keys = Freeze(tables.Jobs.Keys);
         FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
+        FrozenChunks<Run> runs = Freeze(tables.Labels.Runs.Records);
         _sections =
         [
             ToMessages(Freeze(tables.Jobs.Records), record =>
@@ -80,12 +83,14 @@ internal sealed class JobSnapshot : IDisposable
                 Client = pull.Client <= maxConsumers ? pull.Client : 0U,
             }),
             ToMessages(Freeze(tables.Labels.Batches), Freeze(tables.Labels.Saved)),
+            ToMessages(runs, run => run.ToState()),
             ToMessages(Freeze(tables.Labels.Records), label => new SnapshotLabel
             {
                 Job = label.Job.ToBytes(),
                 Name = label.Name.ToString(label.LongNameSlot == 0 ? default : longNames[label.LongNameSlot - 1].Overflow),
                 BatchKey = label.Batch.ToBytes(),
                 Sequence = label.Sequence,
+                Run = label.RunSlot == 0 ? 0 : runs[label.RunSlot - 1].Number,
             }),
             ToMessages(Freeze(tables.Deliveries.Leases.Records), lease => new SnapshotLease
             {
@@ -228,32 +233,7 @@ internal sealed class JobSnapshot : IDisposable
 
         tables.Deliveries.Pulls.Records.BuildIndex();
 
-        for (uint remaining = header.Batches; remaining > 0; remaining--)
-        {
-            SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
-            Require(batch.Times.All(times => IsTime(times.LastEnqueuedMs)), "the time of a batch is out of bounds");
-            tables.Labels.Restore(batch);
-        }
-
-        int jobSlot = -1;
-        for (uint remaining = header.Labels; remaining > 0; remaining--)
-        {
-            input.ReadFields();
-            var record = new Label
-            {
-                Job = input.Bytes(SnapshotLabel.JobFieldNumber).ToUInt128(),
-                Batch = input.Bytes(SnapshotLabel.BatchKeyFieldNumber).ToUInt128(),
-                Sequence = input.Varint(SnapshotLabel.SequenceFieldNumber),
-            };
-            jobSlot = tables.Jobs.Records.FindAdjacent(jobSlot, 1, record.Job);
-            Require(
-                jobSlot >= 0
-                    && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
-                "a label has no job, or an invalid sequence number in its batch");
-        }
-
-        tables.Labels.Records.BuildIndex();
-        tables.Labels.LongNames.BuildIndex();
+        RestoreLabels(tables, header, input);
         tables.Queues.IndexRestored();
         for (uint remaining = header.Leases; remaining > 0; remaining--)
         {
@@ -289,6 +269,47 @@ internal sealed class JobSnapshot : IDisposable
         {
             tables.Queues.Cancellations.Add(run.First, run.Caller);
         }
+    }
+
+    private static void RestoreLabels(JobTables tables, SnapshotHeader header, MessageReader input)
+    {
+        for (uint remaining = header.Batches; remaining > 0; remaining--)
+        {
+            SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
+            Require(batch.Times.All(times => IsTime(times.LastEnqueuedMs)), "the time of a batch is out of bounds");
+            tables.Labels.Restore(batch);
+        }
+
+        tables.Labels.Runs.LastNumber = header.LastRun;
+        Dictionary<ulong, int> runSlots = new() { [0] = 0 };
+        for (uint remaining = header.Runs; remaining > 0; remaining--)
+        {
+            RunState run = input.ReadMessage(RunState.Parser);
+            Require(runSlots.TryAdd(run.Number, tables.Labels.Runs.Add(run) + 1), "two runs have the same number");
+        }
+
+        int jobSlot = -1;
+        for (uint remaining = header.Labels; remaining > 0; remaining--)
+        {
+            input.ReadFields();
+            Require(runSlots.TryGetValue(input.Varint(SnapshotLabel.RunFieldNumber), out int runSlot), "a run is unknown");
+            var record = new Label
+            {
+                Job = input.Bytes(SnapshotLabel.JobFieldNumber).ToUInt128(),
+                Batch = input.Bytes(SnapshotLabel.BatchKeyFieldNumber).ToUInt128(),
+                Sequence = input.Varint(SnapshotLabel.SequenceFieldNumber),
+                RunSlot = runSlot,
+            };
+            jobSlot = tables.Jobs.Records.FindAdjacent(jobSlot, 1, record.Job);
+            Require(
+                jobSlot >= 0
+                    && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
+                "a label has no job, or an invalid sequence number in its batch");
+        }
+
+        tables.Labels.Records.BuildIndex();
+        tables.Labels.LongNames.BuildIndex();
+        tables.Labels.Runs.IndexRestored();
     }
 
     private static void RestoreJob(JobTables tables, MessageReader input)

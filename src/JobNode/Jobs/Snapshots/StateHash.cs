@@ -48,6 +48,7 @@ internal readonly struct StateHash
         Client = 12,
         Sender = 13,
         Pause = 14,
+        Run = 15,
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

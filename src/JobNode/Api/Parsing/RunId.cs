@@ -1,0 +1,29 @@
+using JobNode.Hashing;
+
+namespace JobNode.Api.Parsing;
+
+/// <summary>
+/// The parameter "run". A client chooses a random ID, and gets it back as ID@CLIENT. Without a token, that suffix names the
+/// client in place of its address, so a run stays one run if the address changes. The state machine checks the name.
+/// </summary>
+/// <param name="Key">Depends on the caller's token, so nobody can reach the runs of another token.</param>
+/// <param name="Client">The owner of the run's jobs.</param>
+internal readonly record struct RunId(UInt128 Key, string Client)
+{
+    private const char Separator = '@';
+    private const int MaxLength = 512;
+
+    public static RunId Parse(string text, Caller caller)
+    {
+        string[] parts = text.Split(Separator, 2);
+        return parts[0].Length == 0 || text.Length > MaxLength
+            ? throw new ProblemException(Problems.NameInvalid("\"run\" must be a random ID, such as a UUID, to begin a run. "
+                + "After that, send the \"run\" of the response."))
+            : new RunId(
+                TextKey.Of($"run\0{caller.Token?.Name}\0{parts[0]}"),
+                caller.Token is null && parts is [_, { Length: > 0 } client] ? client : caller.Name);
+    }
+
+    /// <summary>Returns the text that continues the run which <paramref name="text"/> began.</summary>
+    public static string Format(string text, string client) => $"{text.Split(Separator)[0]}{Separator}{client}";
+}
