@@ -69,7 +69,7 @@ public sealed class ResultsTests(SharedNode node) : IClassFixture<SharedNode>
         string directory = node.MakeFiles(2);
         await node.RunAsync("ana", $"enqueue {directory} -i 1 -b edited");
         await File.WriteAllTextAsync($"{directory}/1", "edited");
-        await node.RunAsync("ana", $"enqueue {directory}/. -i 1 -b edited");
+        await node.RunAsync("ana", $"enqueue {directory}/./1 -i 1 -b edited");
         await node.EnqueueAsync("bob", "edited", 1);
         CliRun run = await node.RunAsync("ana", "results -b edited");
         Assert.Equal((0, 3), (run.Code, LinesOf(run).Length));

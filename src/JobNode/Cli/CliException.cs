@@ -27,6 +27,12 @@ internal sealed class CliException(int code, string message) : Exception(message
     /// <summary>The node's response, if it rejected a request.</summary>
     public ProblemView? Problem { get; init; }
 
+    /// <summary>The HTTP status of a rejection, which may be a proxy's.</summary>
+    public int? Status { get; init; }
+
+    /// <summary>Whether a limit is reached that a consumer can lift by pulling results.</summary>
+    public bool NeedsRoom => Problem?.Type == "/problems/too-many-jobs";
+
     /// <summary>The node that a failed request was sent to, in <c>--node</c> syntax.</summary>
     public string? Node { get; init; }
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Http;
+using JobNode.Cli.Output;
 
 namespace JobNode.Cli;
 
@@ -76,6 +77,6 @@ internal sealed class VerbInvocation(TimeProvider time) : InvocationConfiguratio
     /// <summary>The names of the environment variables that supplied a flag.</summary>
     public IReadOnlyList<string> UsedVariables { get; init; } = [];
 
-    /// <summary>While a progress bar is shown, the control codes that erase it; otherwise empty.</summary>
-    public string EraseBar { get; set; } = "";
+    /// <summary>Set while a progress bar is shown that can be erased.</summary>
+    public BarWriter? Bar { get; set; }
 }

@@ -33,7 +33,7 @@ internal abstract class StandardOutput : Stream
 
     public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
 
-    protected abstract bool IsPipe { get; }
+    public abstract bool IsPipe { get; }
 
     /// <summary>Null if the system cannot tell.</summary>
     protected abstract bool? IsOpen { get; }

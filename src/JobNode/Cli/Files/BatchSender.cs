@@ -1,9 +1,13 @@
+using System.CommandLine;
+using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Hashing;
 using JobNode.Runtime;
 
 namespace JobNode.Cli.Files;
 
-/// <summary>Keeps a batch from being done while its files are sent. Unless it finishes, it leaves the batch incomplete.</summary>
+/// <summary>Keeps a batch from being done while a run sends its files. Unless it finishes, the batch stays incomplete.</summary>
 internal sealed class BatchSender : IAsyncDisposable
 {
     private const string Lease = "10s";
@@ -13,29 +17,64 @@ internal sealed class BatchSender : IAsyncDisposable
     private static readonly TimeSpan HeartbeatTimeout = TimeSpan.FromSeconds(3);
 
     private readonly ApiClient _client;
-    private readonly string _path;
+    private readonly string _batch;
+    private readonly InputSource _source;
     private readonly CancellationTokenSource _ended = new();
     private readonly Task _heartbeats;
     private bool _hasFinished;
 
-    private BatchSender(ApiClient client, string path)
+    private BatchSender(ApiClient client, string batch, InputSource source, string? run)
     {
-        (_client, _path) = (client, path);
+        (_client, _batch, _source) = (client, batch, source);
+        RunQuery = run is null ? "" : $"&run={Uri.EscapeDataString(run)}";
         _heartbeats = SendHeartbeatsAsync();
     }
 
+    /// <summary>The parameter for the run's other requests. Empty if the cluster is too old for runs.</summary>
+    public string RunQuery { get; }
+
+    /// <summary>A hash of the host name, by which a cluster without tokens recognizes this machine at a new address.</summary>
+    private static string Machine => $"{(uint)TextKey.Of(Environment.MachineName.ToLowerInvariant()):x8}";
+
+    private string Path => PathOf(_batch, _source.Name) + RunQuery;
+
     public static async Task<BatchSender> BeginAsync(
-        ApiClient client, string batch, InputFiles inputs, CancellationToken cancellation)
+        ParseResult parsed, ApiClient client, string batch, InputFiles inputs, CancellationToken cancellation)
     {
-        string path = $"/senders?batch={Uri.EscapeDataString(batch)}&source={Uri.EscapeDataString(inputs.Source)}";
-        await client.SendAsync(HttpMethod.Post, $"{path}&files={inputs.Files.Count}&lease={Lease}", cancellation);
-        return new BatchSender(client, path);
+        string path = $"{PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={Lease}";
+        RunView run;
+        try
+        {
+            run = await PostAsync($"{path}&run={ApiClient.NewKey()}&machine={Machine}");
+        }
+        catch (CliException failure) when (failure.Problem?.Type is "/problems/parameter-invalid" or "/problems/node-outdated")
+        {
+            run = await PostAsync(path) with
+            {
+                Warning = "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.",
+            };
+        }
+
+        parsed.WriteNotices(run.Warning is null ? [] : [run.Warning]);
+        return new BatchSender(client, batch, inputs.Source, run.Run);
+
+        async Task<RunView> PostAsync(string target) => ApiClient.Deserialize(
+            await parsed.RetryAsync(() => client.SendAsync(HttpMethod.Post, target, cancellation), cancellation),
+            ApiJson.Default.RunView);
     }
 
-    public async Task FinishAsync(CancellationToken cancellation)
+    /// <exception cref="CliException">The request failed, or the run's part of the batch is not complete.</exception>
+    public async Task<RunView> FinishAsync(CancellationToken cancellation)
     {
-        await _client.SendAsync(HttpMethod.Delete, _path, cancellation);
+        // Up to 0.17, a wildcard's sender was named after its arguments.
+        if (_source.ListName != _source.Name)
+        {
+            await _client.SendAsync(HttpMethod.Delete, PathOf(_batch, _source.ListName), cancellation);
+        }
+
+        string response = await _client.SendAsync(HttpMethod.Delete, Path, cancellation);
         _hasFinished = true;
+        return ApiClient.Deserialize(response, ApiJson.Default.RunView);
     }
 
     public async ValueTask DisposeAsync()
@@ -48,6 +87,9 @@ internal sealed class BatchSender : IAsyncDisposable
             await TryRenewAsync(lease: "0", CancellationToken.None);
         }
     }
+
+    private static string PathOf(string batch, string source) =>
+        $"/senders?batch={Uri.EscapeDataString(batch)}&source={Uri.EscapeDataString(source)}";
 
     private async Task SendHeartbeatsAsync()
     {
@@ -62,7 +104,7 @@ internal sealed class BatchSender : IAsyncDisposable
     private async Task TryRenewAsync(string lease, CancellationToken cancellation)
     {
         using var timeout = new TimeoutTokenSource(HeartbeatTimeout, _client.Time, cancellation);
-        Task renewal = _client.SendAsync(HttpMethod.Put, $"{_path}&lease={lease}", timeout.Token);
+        Task renewal = _client.SendAsync(HttpMethod.Put, $"{Path}&lease={lease}", timeout.Token);
         await renewal.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (renewal.IsCanceled && !cancellation.IsCancellationRequested)
         {

@@ -1,6 +1,8 @@
 using System.Net;
 using System.Net.Http.Headers;
+using System.Text;
 using JobNode.Api;
+using JobNode.Api.BulkEnqueue;
 using JobNode.Cli.Http;
 
 namespace JobNode.Cli.Files;
@@ -13,31 +15,42 @@ internal static class BulkEnqueue
     /// <param name="lines">NDJSON.</param>
     /// <param name="jobs">Receives the job of each line that is accepted, even if another is not.</param>
     /// <param name="cancellation">Ends the command.</param>
+    /// <param name="wantsResults">Whether to ask for the results that are known at once.</param>
     /// <exception cref="CliException">A line was refused or not answered.</exception>
     public static async Task SendAsync(
-        ApiClient client, string query, ReadOnlyMemory<byte> lines, EnqueuedJob?[] jobs, CancellationToken cancellation)
+        ApiClient client,
+        string query,
+        ReadOnlyMemory<byte> lines,
+        EnqueuedJob?[] jobs,
+        CancellationToken cancellation,
+        bool wantsResults = false)
     {
         Uri target = client.Nodes.Current;
         var content = new ReadOnlyMemoryContent(lines);
         content.Headers.ContentType = new MediaTypeHeaderValue("application/x-ndjson");
-        string answers = await client.TransferAsync(
+        byte[] answers = await client.TransferAsync(
             HttpMethod.Post,
             $"/jobs?{query}",
-            (response, token) => response.Content.ReadAsStringAsync(token),
+            (response, token) => response.Content.ReadAsByteArrayAsync(token),
             cancellation,
-            content);
+            content,
+            preference: wantsResults ? BulkResponseWriter.WithResults : null);
         CliException? rejection = null;
-        foreach ((int index, string line) in answers.Split('\n', StringSplitOptions.RemoveEmptyEntries).Index())
+        for (int start = 0, index = 0, length; (length = answers.AsSpan(start).IndexOf((byte)'\n')) > 0; start += length + 1)
         {
-            if (ApiClient.Deserialize(line, ApiJson.Default.EnqueuedJob) is { Id: not null } job)
+            ReadOnlySpan<byte> line = answers.AsSpan(start, length);
+            EnqueuedJob job = ApiClient.Deserialize(line, ApiJson.Default.EnqueuedJob);
+            if (job.Id is not null)
             {
                 jobs[index] = job;
             }
             else
             {
-                rejection ??= ApiErrors.OfResponse(
-                    target, (HttpStatusCode)ApiClient.Deserialize(line, ApiJson.Default.ProblemView).Status, line);
+                var status = (HttpStatusCode)ApiClient.Deserialize(line, ApiJson.Default.ProblemView).Status;
+                rejection ??= ApiErrors.OfResponse(target, status, Encoding.UTF8.GetString(line));
             }
+
+            index++;
         }
 
         rejection ??= jobs.Contains(null) ? new CliException(ExitCode.Unreachable, "the response was cut off.") : null;

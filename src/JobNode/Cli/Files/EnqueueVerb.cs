@@ -6,6 +6,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
+using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
 using JobNode.Runtime;
@@ -15,20 +16,33 @@ using Spectre.Console;
 namespace JobNode.Cli.Files;
 
 /// <summary><c>jobnode enqueue</c>: submits files as jobs, recursing into directories, and prints their IDs or results.</summary>
-/// <remarks>Results are read by job ID, so other jobs in the batch never show up.</remarks>
+/// <remarks>Results come with the jobs or are read by ID, so other jobs in the batch never show up.</remarks>
 internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, bool waits)
 {
     /// <summary>The jobs are already durable, so a notice about them is not worth a long wait.</summary>
     private static readonly TimeSpan NoticeTimeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>The jobs whose results have been written.</summary>
-    private readonly List<string> _printed = [];
+    private readonly FileRun _run = new(parsed, client, options, inputs, wantsResults: waits);
+
+    /// <summary>A message for each job without a result, or for a run that has left its batch incomplete.</summary>
+    private readonly List<string> _failures = [];
 
     /// <summary>The failure or interruption that ended the command early.</summary>
     private Exception? _fatal;
 
+    /// <summary>Null unless the run has finished its part of a batch.</summary>
+    private RunView? _finished;
+
+    private bool _hasLostReader;
+
     /// <summary>Whether repeating the command finds the same jobs.</summary>
     private bool IsRepeatable => options is { Key: null, IsAgain: false } && !inputs.Files.Exists(file => file.IsStream);
+
+    /// <summary>The files that are in the cluster.</summary>
+    private IEnumerable<(InputFile File, FileJob Job)> Sent => inputs.Files.Zip(_run.Jobs).Where(file => file.Second.Exists);
+
+    private JobSelection Batch =>
+        new() { Batch = options.Batch, Client = _finished?.Client, Connection = ConnectionFlags.Repeat(parsed) };
 
     public static Verb Create()
     {
@@ -48,19 +62,33 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             Arity = ArgumentArity.OneOrMore,
         });
         Func<ParseResult, JobOptions> readOptions = JobOptions.DefineFlags(verb);
+        Option<string[]> exclude = verb.Define(new Option<string[]>("--exclude")
+        {
+            HelpName = "PATTERN",
+            Description = "Leave out files and directories with this name, such as lost+found or '*.tmp'. A pattern with a slash "
+                + "must match the whole path. May be repeated.",
+        });
         Option<bool> wait = verb.Define(
             Flags.Switch("--wait", $"Wait for the results and print them in {HashSetting.SumPrograms} format. If you "
             + "interrupt it, repeat the command to continue.").Alias("-w"));
         Option<bool> pull = verb.Define(ResultsVerb.PullFlag());
         verb.DefineJson("Print a line of JSON per file: {\"file\", \"id\", \"sent\"}, and \"result\" with --wait. "
             + "\"sent\" is false if the cluster already had the job.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
+        return verb.WithApiAction(async (parsed, client, cancellation) =>
         {
             (bool waits, bool pulls) = (parsed.GetValue(wait), parsed.GetValue(pull));
-            return pulls && !waits && !parsed.IsFromVariable(pull)
-                ? throw new CliException(ExitCode.Usage, "--pull needs --wait. Later, use: jobnode results --pull")
-                : new EnqueueVerb(parsed, client, readOptions(parsed), new InputFiles(parsed.GetRequiredValue(files)), waits)
-                    .RunAsync(pulls, cancellation);
+            if (pulls && !waits && !parsed.IsFromVariable(pull))
+            {
+                throw new CliException(ExitCode.Usage, "--pull needs --wait. Later, use: jobnode results --pull");
+            }
+
+            // On a thread of its own, since a slow disk must not hold up Ctrl-C.
+            JobOptions options = readOptions(parsed);
+            Task<InputFiles> listing = DedicatedThread.RunAsync(
+                () => new InputFiles(parsed.GetRequiredValue(files), parsed.GetValue(exclude) ?? [], cancellation));
+            InputFiles inputs = await parsed.WithProgressAsync(
+                "Listing the files", 1, _ => listing.WaitAsync(cancellation), showEta: false);
+            return await new EnqueueVerb(parsed, client, options, inputs, waits).RunAsync(pulls && waits, cancellation);
         });
     }
 
@@ -71,105 +99,138 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             throw new CliException(ExitCode.Usage, "--idempotency-key identifies one job: send one file at a time with it.");
         }
 
-        if (inputs.Files.Exists(file => file.Name == InputFiles.StandardInput))
+        if (inputs.Files.Exists(file => file.IsStandardInput))
         {
             parsed.WarnIfShellCorrupts(StandardStream.Input);
         }
 
         int total = inputs.Files.Count + inputs.Errors.Count + inputs.Special.Count;
-        (InputFile File, EnqueuedJob Job)[] sent = await parsed.WithProgressAsync(
+        int sent = await parsed.WithProgressAsync(
             $"Sending {HumanFormat.Count(inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
-        WriteFileNotices(sent, total);
-        if (!waits && _fatal is null && sent.Length > 0)
+        WriteFileNotices(total);
+        WriteRunNotices();
+        if (!waits && _fatal is null && sent > 0)
         {
-            WriteNextStep(await TryReadAsync(sent[^1].Job.Id, cancellation), sent.Length, isComplete: sent.Length == total);
+            JobView? last = await TryReadAsync(Array.FindLast(_run.Jobs, job => job.Exists).Id, cancellation);
+            WriteNextStep(last, sent, isComplete: sent == total && _failures.Count == 0);
         }
 
-        if (pulls && _fatal is null)
+        bool isWhole = inputs.Errors.Count + _failures.Count == 0;
+        if (pulls && _fatal is null && isWhole && !_hasLostReader)
         {
-            await ResultsVerb.PullAsync(parsed, client, _printed, cancellation);
+            await ResultsVerb.PullAsync(parsed, client, Sent.Select(file => file.Job.Id.ToString()), cancellation);
         }
 
-        string ids = sent is [var only] ? only.Job.Id : "ID...";
-        string retryHint = sent.Length == 0 ? ""
-            : sent.Length < total ? $"{sent.Length} of {total} files {(sent.Length == 1 ? "is" : "are")} in the cluster; repeat "
-                + "the command to send the rest."
-            : !waits || _fatal is null ? ""
-            : IsRepeatable ? "The work continues in the cluster; repeat the command to get the results."
-            : $"The work continues in the cluster. To get the results, run: jobnode wait {ids}{ConnectionFlags.Repeat(parsed)}";
+        string advice = Advise(sent, total) + (pulls && !isWhole ? " Nothing was pulled." : "");
         return _fatal switch
         {
-            null when inputs.Errors.Count + inputs.Special.Count == 0 => 0,
-            null when retryHint.Length == 0 => ExitCode.Failed,
-            null => throw new CliException(ExitCode.Failed, retryHint),
-            CliException failure => throw new CliException(failure.Code, $"{failure.Message} {retryHint}".TrimEnd()),
-            _ => throw new CliException(ExitCode.Interrupted, $"interrupted. {retryHint}".TrimEnd()),
+            null when isWhole && inputs.Special.Count == 0 => 0,
+            null when advice.Length == 0 => ExitCode.Failed,
+            null => throw new CliException(ExitCode.Failed, advice.TrimStart()),
+            CliException failure => throw new CliException(failure.Code, $"{failure.Message} {advice}".TrimEnd()),
+            _ => throw new CliException(ExitCode.Interrupted, $"interrupted. {advice}".TrimEnd()),
         };
     }
 
-    /// <returns>The files that are in the cluster.</returns>
-    private async Task<(InputFile, EnqueuedJob)[]> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
+    /// <summary>Says how far the command got, and what would finish it.</summary>
+    private string Advise(int sent, int total)
     {
-        var run = new FileRun(parsed, client, options, inputs);
+        string count = $"{sent} of {total} files {(sent == 1 ? "is" : "are")} in the cluster";
+        return sent == 0 ? ""
+            : sent < total && _fatal is not null ? $"{count}; repeat the command to send the rest."
+            : sent < total ? $"{count}{(options.Batch is null || _finished is not null ? "" : ", and the batch is incomplete")}. "
+                + "Repeat the command once the others can be read, or with --exclude NAME to leave them out."
+            : _fatal is null ? ""
+            : !waits ? options.Batch is null || _finished is not null ? "" : "Repeat the command to finish the batch."
+            : IsRepeatable ? "The work continues in the cluster; repeat the command to get the results."
+            : "The work continues in the cluster. To get the results, run: "
+                + $"jobnode wait {(sent == 1 ? Sent.First().Job.Id : "ID...")}{ConnectionFlags.Repeat(parsed)}";
+    }
+
+    /// <returns>The number of files that are in the cluster.</returns>
+    private async Task<int> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
+    {
         try
         {
-            await run.SendAsync(bar, cancellation);
-            if (options.Key is not null && run.Jobs is [{ Replayed: true, Id: var id }]
-                && await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation) is { State: JobStates.Cancelled })
-            {
-                run.Jobs[0] = null;
-                throw new CliException($"job {id} with this key was cancelled: send it with another --idempotency-key.");
-            }
+            await SendAsync(bar, cancellation);
         }
         catch (Exception error) when (error is CliException or OperationCanceledException)
         {
             _fatal = error;
         }
 
-        (InputFile, EnqueuedJob)[] sent = [.. inputs.Files.Zip(run.Jobs).Where(file => file.Second is not null)!];
         try
         {
-            await PrintAsync(sent, bar, cancellation);
+            // On a terminal, the batch's name says more than a screen of IDs.
+            bool isQuiet = !waits && !parsed.AsJson && options.Batch is not null && Terminal.IsTerminal(parsed.Out);
+            await (isQuiet ? Task.CompletedTask : PrintAsync(bar, cancellation));
         }
         catch (IOException error) when (!StandardOutput.IsBrokenPipe(error))
         {
             _fatal ??= new CliException($"the output could not be written: {error.Message.TrimEnd('.')}."
-                + (IsRepeatable ? "" : $" The jobs are: {string.Join(' ', sent.Select(file => file.Item2.Id))}."));
+                + (IsRepeatable ? "" : $" The jobs are: {string.Join(' ', Sent.Select(file => file.Job.Id))}."));
         }
         catch (IOException)
         {
-            // The reader has exited, so it is unknown which results it has seen.
-            _printed.Clear();
+            _hasLostReader = true;
         }
 
-        return sent;
+        return _run.Jobs.Count(job => job.Exists);
+    }
+
+    private async Task SendAsync(ProgressTask bar, CancellationToken cancellation)
+    {
+        try
+        {
+            _finished = await _run.SendAsync(bar, cancellation);
+        }
+        catch (CliException failure) when (failure.Problem is { Type: "/problems/run-incomplete" } problem)
+        {
+            _failures.Add($"the batch is incomplete. {problem.Detail}");
+        }
+
+        if (options.Key is not null && _run.Jobs is [{ IsReplay: true, Id: var id }]
+            && await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation) is { State: JobStates.Cancelled })
+        {
+            _run.Jobs[0] = default;
+            _failures.Clear();
+            throw new CliException($"job {id} with this key was cancelled: send it with another --idempotency-key.");
+        }
     }
 
     /// <summary>Prints a line per file, in order. With --wait, each line waits for its result.</summary>
-    private async Task PrintAsync((InputFile File, EnqueuedJob Job)[] files, ProgressTask bar, CancellationToken cancellation)
+    private async Task PrintAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        var waiter = new JobPoller(parsed, client, [.. files.Select(file => file.Job.Id)], bar, timeout: null);
+        string[] unfinished = !waits ? []
+            : [.. _run.Jobs.Where(job => job is { Exists: true, Result: null }).Select(job => job.Id.ToString())];
+        var waiter = new JobPoller(parsed, client, unfinished, bar, timeout: null)
+        {
+            OthersCompleted = _run.Jobs.Count(job => job.Result is not null),
+        };
         var output = new Sums(parsed);
-        bool asJson = parsed.AsJson;
-        bool isTerminal = Terminal.IsTerminal(parsed.Out);
+        (bool asJson, bool isTerminal) = (parsed.AsJson, Terminal.IsTerminal(parsed.Out));
 
         // After an interruption, IDs stand in for the missing results, unless they would only spoil a list of checksums.
         bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1 || asJson;
-        foreach ((int index, (InputFile file, EnqueuedJob job)) in files.Index())
+        int next = 0;
+        foreach ((InputFile file, FileJob job) in Sent)
         {
-            bool mustWait = waits && _fatal is null && waiter.ResultOf(index) is null;
-            if (mustWait || output.IsFull)
+            string? result = job.Result is { } known ? options.Function.Format(known) : null;
+            int index = waits && result is null ? next++ : -1;
+            if (output.IsFull || (index >= 0 && waiter.ResultOf(index) is null))
             {
                 output.Flush();
             }
 
             try
             {
-                await (mustWait ? waiter.WaitAsync(index, cancellation) : Task.CompletedTask);
+                result ??= index >= 0 && (_fatal is null || waiter.ResultOf(index) is not null)
+                    ? (await waiter.WaitAsync(index, cancellation)).Result
+                    : null;
             }
             catch (CliException failure)
             {
-                inputs.Errors.Add($"{file.Name}: {failure.Message}");
+                _failures.Add($"{file.Name}: {failure.Message}");
                 continue;
             }
             catch (OperationCanceledException interrupted)
@@ -177,43 +238,59 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
                 _fatal = interrupted;
             }
 
-            string? result = waiter.ResultOf(index);
             if (result is not null && !asJson)
             {
-                output.Add(result, file.Name);
+                output.Add(result, file.Path);
             }
             else if (result is not null || printsIds)
             {
                 // Piped output has only the ID; a terminal also shows the file name.
                 string path = Utf8.IsValid(file.Path) ? Encoding.UTF8.GetString(file.Path) : file.Name;
                 output.AddLine(!asJson ? $"{job.Id}{(isTerminal ? $"\t{Printable.Of(file.Name)}" : "")}"
-                    : JsonSerializer.Serialize(new SentFile(path, job.Id, !job.Replayed, result), CliJson.Default.SentFile));
+                    : JsonSerializer.Serialize(new SentFile(path, $"{job.Id}", !job.IsReplay, result), CliJson.Default.SentFile));
             }
-
-            _printed.AddRange(result is null ? [] : [job.Id]);
         }
 
         output.Flush();
     }
 
     /// <summary>Says what was not sent, or not as it was given.</summary>
-    private void WriteFileNotices((InputFile File, EnqueuedJob Job)[] sent, int total)
+    private void WriteFileNotices(int total)
     {
         parsed.WriteNotices(inputs.Skipped);
-        parsed.WriteNotices([.. inputs.Special, .. inputs.Errors]);
+        parsed.WriteNotices([.. inputs.Special, .. inputs.Errors, .. _failures]);
         if ((!waits || options.Batch is not null)
-            && sent.Where(file => StoredName.Shorten(file.File.Name) != file.File.Name).ToArray() is [var first, ..] shortened)
+            && Sent.Select(each => each.File.Name).Where(name => StoredName.Shorten(name) != name).ToArray() is [var first, ..] all)
         {
-            parsed.WriteNotice($"{HumanFormat.Count(shortened.Length, "path is", "paths are")} too long to be stored whole, "
-                + $"such as {first.File.Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
+            parsed.WriteNotice($"{HumanFormat.Count(all.Length, "path is", "paths are")} too long to be stored whole, "
+                + $"such as {first}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
         }
 
-        if (sent.Count(file => file.Job.Replayed) is > 0 and int duplicates)
+        if (_run.Jobs.Count(job => job.IsReplay) is > 0 and int duplicates)
         {
             parsed.WriteNotice(
                 $"the cluster already had {duplicates} of {HumanFormat.Count(total, "file")} with these iterations and this "
                 + "priority. Use --again to create new jobs.");
         }
+    }
+
+    /// <summary>Says what the finished run has changed in its batch.</summary>
+    private void WriteRunNotices()
+    {
+        string?[] notices =
+        [
+            _finished?.Warning,
+            _finished?.Superseded is not (> 0 and long superseded) ? null
+                : $"{HumanFormat.Count(superseded, "job of an earlier run is", "jobs of earlier runs are")} superseded, and no "
+                    + "longer in the batch's list.",
+            _finished?.SupersededPending is not (> 0 and long pending) ? null
+                : $"{HumanFormat.Count(pending, "superseded job is", "superseded jobs are")} still computing. To stop that, run: "
+                    + $"jobnode cancel --state {JobStates.Superseded}{Batch.AsFlags}",
+            _finished?.LeftInOtherRun is not (> 0 and long left) || !inputs.Source.IsList ? null
+                : $"the batch still lists {HumanFormat.Count(left, "other job")} of an earlier command with other arguments. For "
+                    + "a list of only these files, use a new batch.",
+        ];
+        parsed.WriteNotices([.. notices.OfType<string>()]);
     }
 
     /// <summary>Sums up a batch, and names the command that comes next. A paused batch or client holds new jobs too.</summary>
@@ -224,10 +301,9 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     {
         if (options.Batch is { } batch && isComplete && !parsed.AsJson)
         {
-            string flags = new JobSelection { Batch = batch, Connection = ConnectionFlags.Repeat(parsed) }.AsFlags;
             parsed.WriteNotice($"sent {HumanFormat.Count(count, "file")} to batch {batch}"
                 + (last?.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "")
-                + $". To get the results, run: jobnode wait{flags} && jobnode results{flags}");
+                + $". To get the results, run: jobnode wait{Batch.AsFlags} && jobnode results{Batch.AsFlags}");
         }
 
         if (last is { Paused: true })
@@ -238,7 +314,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     }
 
     /// <summary>Best effort: the command has succeeded.</summary>
-    private async Task<JobView?> TryReadAsync(string id, CancellationToken cancellation)
+    private async Task<JobView?> TryReadAsync(JobId id, CancellationToken cancellation)
     {
         using var timeout = new TimeoutTokenSource(NoticeTimeout, client.Time, cancellation);
         try

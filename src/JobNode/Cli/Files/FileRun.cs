@@ -6,33 +6,49 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Messages;
+using JobNode.Jobs;
 using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli.Files;
 
+/// <summary>The job of a file. The default value means that it has none.</summary>
+/// <param name="Id">Its ID.</param>
+/// <param name="IsReplay">Whether the cluster already had it.</param>
+/// <param name="Result">Null unless the response had it.</param>
+internal readonly record struct FileJob(JobId Id, bool IsReplay, Digest512? Result)
+{
+    public bool Exists => Id != default;
+}
+
 /// <summary>Hashes files on all cores, and submits their digests in bulk while it hashes.</summary>
 /// <remarks>
 /// <para>The node identifies each job by its path or key, so any request can be retried on any node.</para>
-/// <para>A pipeline: <see cref="InputFiles"/> lists the files, <see cref="FileHasher"/> hashes them, and <see cref="HashOrder"/>
-/// restores their order.</para>
+/// <para>A pipeline: <see cref="FileHasher"/> hashes the <see cref="InputFiles"/>, and <see cref="HashOrder"/> restores their
+/// order. To keep that order, one request is in flight at a time. The next carries whatever was hashed meanwhile, so requests
+/// grow until they hide the network's latency.</para>
 /// </remarks>
 /// <param name="parsed">The command line.</param>
 /// <param name="client">The cluster.</param>
 /// <param name="options">The jobs' settings.</param>
-/// <param name="inputs">The files. Those that cannot be sent are added to its errors.</param>
-internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs)
+/// <param name="inputs">The files. Those that cannot be read are added to its errors.</param>
+/// <param name="wantsResults">Whether to ask for the results that are known at once.</param>
+internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, bool wantsResults)
 {
     /// <summary>In the progress bar, submitting a file weighs as much as hashing this many bytes.</summary>
     private const int BytesPerFile = 16 << 10;
 
-    private readonly string _query = $"{options.Query}&source={Uri.EscapeDataString(inputs.Source)}";
     private readonly LegacyRun _legacy = new(parsed, client, options, inputs);
+    private string _query = $"{options.Query}&source={Uri.EscapeDataString(inputs.Source.Name)}";
 
-    /// <summary>The job of each file that has one so far, also after a failure.</summary>
-    public EnqueuedJob?[] Jobs { get; } = new EnqueuedJob?[inputs.Files.Count];
+    /// <summary>Halved whenever a proxy refuses a request as too large.</summary>
+    private int _maxRequestFiles = HashOrder.MaxChunkFiles;
 
-    public async Task SendAsync(ProgressTask bar, CancellationToken cancellation)
+    /// <summary>By file, also after a failure.</summary>
+    public FileJob[] Jobs { get; } = new FileJob[inputs.Files.Count];
+
+    /// <returns>How the run has changed its batch, or null if it has no batch or could not read every file.</returns>
+    public async Task<RunView?> SendAsync(ProgressTask bar, CancellationToken cancellation)
     {
         List<InputFile> files = inputs.Files;
         Task connecting = client.ConnectAsync(cancellation);
@@ -43,30 +59,30 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         {
             await connecting;
             await using BatchSender? sender = options.Batch is not { } batch ? null
-                : await parsed.RetryAsync(() => BatchSender.BeginAsync(client, batch, inputs, cancellation), cancellation);
+                : await BatchSender.BeginAsync(parsed, client, batch, inputs, cancellation);
+            _query += sender?.RunQuery;
 
             // Only for the bar, since it takes a system call per file.
-            long bytes = Terminal.IsTerminal(parsed.Error) ? files.Sum(file => file.Size) : 0;
-            bar.MaxValue = Math.Max(1, bytes + ((long)files.Count * BytesPerFile));
+            Task<long> sizes = !Terminal.IsTerminal(parsed.Error) ? Task.FromResult(0L)
+                : Task.Run(() => files.TakeWhile(_ => !cancellation.IsCancellationRequested).Sum(file => file.Size), stop.Token);
             long submitted = 0;
             await foreach (List<HashedFile> chunk in chunks.WithCancellation(cancellation))
             {
+                submitted += chunk.Count;
                 inputs.Errors.AddRange(chunk.Where(file => file.Error is not null)
                     .Select(file => $"{files[file.Index].Name} cannot be read: {file.Error!.TrimEnd('.')}."));
-                if (chunk.FindAll(file => file.Error is null) is { Count: > 0 } readable)
+                chunk.RemoveAll(file => file.Error is not null);
+                await (chunk.Count == 0 ? Task.CompletedTask : _legacy.AddAsync(chunk, cancellation));
+                await SubmitAsync(chunk, cancellation);
+                if (sizes.IsCompletedSuccessfully && await sizes is long bytes)
                 {
-                    await _legacy.AddAsync(readable, cancellation);
-                    await SubmitAsync(readable, cancellation);
+                    bar.Value = (Math.Min(bytes, hasher.BytesRead) + (submitted * BytesPerFile))
+                        / (bytes + ((double)files.Count * BytesPerFile) + 1);
                 }
-
-                submitted += chunk.Count;
-                bar.Value = Math.Min(bytes, hasher.BytesRead) + (submitted * BytesPerFile);
             }
 
-            if (sender is not null && inputs.Errors.Count == 0)
-            {
-                await parsed.RetryAsync(() => sender.FinishAsync(cancellation), cancellation);
-            }
+            return sender is null || inputs.Errors.Count > 0 ? null
+                : await parsed.RetryAsync(() => sender.FinishAsync(cancellation), cancellation);
         }
         finally
         {
@@ -74,46 +90,81 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         }
     }
 
-    private Task SubmitAsync(List<HashedFile> chunk, CancellationToken cancellation)
+    /// <summary>Removes each file from the list once it has its job.</summary>
+    private async Task SubmitAsync(List<HashedFile> files, CancellationToken cancellation)
     {
-        bool isRetry = false;
-        return parsed.RetryAsync(SubmitRestAsync, cancellation);
-
-        async Task SubmitRestAsync()
+        // After a failure, a job that the cluster already has is most likely from the attempt that failed.
+        bool mayBeOurs = false;
+        while (files.Count > 0)
         {
-            // On a retry, a job that the cluster already has is most likely from the attempt that failed.
-            (bool mayBeOurs, isRetry) = (isRetry, true);
-            List<HashedFile> rest = chunk.FindAll(file => Jobs[file.Index] is null);
-            var jobs = new EnqueuedJob?[rest.Count];
+            // Whenever some files get through, the wait for room starts again.
+            int before = files.Count;
+            await Retries.ForRoom(parsed).RunAsync(
+                () => parsed.RetryAsync(() => AttemptAsync(before), cancellation), cancellation, failure => !failure.NeedsRoom);
+        }
+
+        async Task<bool> AttemptAsync(int before)
+        {
             try
             {
-                await BulkEnqueue.SendAsync(client, _query, ToLines(rest), jobs, cancellation);
+                await SendAsync(files[..Math.Min(files.Count, _maxRequestFiles)], mayBeOurs, cancellation);
             }
-            finally
+            catch (CliException failure) when (failure.Status == StatusCodes.Status413PayloadTooLarge && _maxRequestFiles > 1)
             {
-                foreach ((HashedFile file, EnqueuedJob? job) in rest.Zip(jobs))
+                _maxRequestFiles = Math.Min(files.Count, _maxRequestFiles) / 2 is > 0 and int half ? half : 1;
+            }
+            catch (CliException failure)
+            {
+                mayBeOurs |= !failure.NeedsRoom;
+                files.RemoveAll(file => Jobs[file.Index].Exists);
+                if (!failure.NeedsRoom || files.Count == before)
                 {
-                    Jobs[file.Index] = mayBeOurs && job is not null ? new EnqueuedJob(job.Id) : job;
+                    throw;
+                }
+            }
+
+            files.RemoveAll(file => Jobs[file.Index].Exists);
+            return true;
+        }
+    }
+
+    private async Task SendAsync(List<HashedFile> files, bool mayBeOurs, CancellationToken cancellation)
+    {
+        var jobs = new EnqueuedJob?[files.Count];
+        try
+        {
+            await BulkEnqueue.SendAsync(client, _query, ToLines(files), jobs, cancellation, wantsResults);
+        }
+        finally
+        {
+            for (int i = 0; i < jobs.Length; i++)
+            {
+                if (jobs[i] is { } job && JobId.TryParse(job.Id, out JobId id))
+                {
+                    Jobs[files[i].Index] = new FileJob(
+                        id, job.Replayed && !mayBeOurs, options.Function.TryParse(job.Result, out Digest512 result) ? result : null);
                 }
             }
         }
     }
 
-    private ReadOnlyMemory<byte> ToLines(List<HashedFile> chunk)
+    private ReadOnlyMemory<byte> ToLines(List<HashedFile> files)
     {
         // Not reused, because a request that was abandoned may still be reading it.
-        var lines = new ArrayBufferWriter<byte>(1 + (chunk.Count * 256));
-        using var json = new Utf8JsonWriter(lines);
-        foreach (HashedFile hashed in chunk)
+        var lines = new ArrayBufferWriter<byte>(4096 + (files.Count * 256));
+        using var json = new Utf8JsonWriter(lines, new JsonWriterOptions { SkipValidation = true });
+        Span<byte> hex = stackalloc byte[2 * options.Function.DigestBytes];
+        foreach ((int index, Digest512 digest, _, _) in files)
         {
-            InputFile file = inputs.Files[hashed.Index];
+            InputFile file = inputs.Files[index];
+            Convert.TryToHexStringLower(digest.Bytes[..options.Function.DigestBytes], hex, out _);
             json.WriteStartObject();
-            json.WriteString("digest"u8, options.Function.Format(hashed.Digest));
+            json.WriteString("digest"u8, hex);
             WriteUnlessNull("name"u8, file.IsStream ? null : StoredName.Shorten(file.Name));
-            string? key = options.KeyOf(file, hashed.Index);
+            string? key = options.KeyOf(file, index);
             WriteUnlessNull("idempotencyKey"u8, key);
             WriteUnlessNull("path"u8, key is null ? file.Identity : null);
-            WriteUnlessNull("legacyKey"u8, _legacy.KeyOf(hashed.Index));
+            WriteUnlessNull("legacyKey"u8, _legacy.KeyOf(index));
             json.WriteEndObject();
             json.Flush();
             json.Reset();

@@ -10,7 +10,8 @@ namespace JobNode.Cli.Files;
 /// </summary>
 internal static class HashOrder
 {
-    private const int MaxChunkFiles = 1024;
+    /// <summary>About 4 MB, and a tenth of a second of work for the node.</summary>
+    public const int MaxChunkFiles = 16_384;
 
     /// <summary>A request costs as much as a hundred files, so a chunk gathers files for this long.</summary>
     private static readonly TimeSpan GatherTime = TimeSpan.FromMilliseconds(25);

@@ -1,3 +1,4 @@
+using System.IO.Enumeration;
 using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Platform;
@@ -6,74 +7,71 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Cli.Files;
 
+/// <summary>An argument of the command.</summary>
 /// <param name="Path">As the user spelled it.</param>
 /// <param name="Identity">The absolute path, escaped, however it was spelled. Null for a stream, which is read only once.</param>
-internal sealed record InputFile(byte[] Path, string? Identity)
+internal sealed record InputRoot(byte[] Path, string? Identity);
+
+/// <summary>An argument, or a file below one. It stores no text, because there may be millions.</summary>
+/// <param name="Path">Starts with the root's.</param>
+/// <param name="Root">The argument.</param>
+internal readonly record struct InputFile(byte[] Path, InputRoot Root)
 {
     /// <summary>The path, escaped but not shortened.</summary>
-    public string Name { get; } = StoredName.Escape(Path);
+    public string Name => StoredName.Escape(Path);
 
-    public bool IsStream => Identity is null;
+    /// <inheritdoc cref="InputRoot.Identity"/>
+    public string? Identity => Path.Length == Root.Path.Length ? Root.Identity
+        : Root.Identity!.TrimEnd('/') + StoredName.Escape(Path.AsSpan(Root.Path.Length - (Root.Path[^1] == '/' ? 1 : 0)));
+
+    public bool IsStream => Root.Identity is null;
+
+    public bool IsStandardInput => Path is [(byte)'-'];
 
     /// <summary>Takes a system call, and may be wrong for files in /proc.</summary>
     public long Size => FileSystem.Current.Stat(Path).Size;
 
     public SafeFileHandle Open() =>
-        Name == InputFiles.StandardInput ? FileSystem.Current.Open(StandardStream.Input) : FileSystem.Current.OpenRead(Path);
+        IsStandardInput ? FileSystem.Current.Open(StandardStream.Input) : FileSystem.Current.OpenRead(Path);
 }
 
 /// <summary>The files given on the command line, with directories expanded recursively.</summary>
 internal sealed class InputFiles
 {
-    public const string StandardInput = "-";
-
     /// <summary>The files that this command writes to. Their sums would be wrong as soon as they were printed.</summary>
-    private readonly string?[] _outputs = [IdentityOf(StandardStream.Output), IdentityOf(StandardStream.Error)];
+    private readonly byte[][] _outputs =
+        [.. new[] { StandardStream.Output, StandardStream.Error }.Select(FileSystem.Current.Resolve).OfType<byte[]>()];
+
+    private readonly HashSet<(ulong Device, ulong Inode)> _streams = [];
+    private readonly string[] _excludes;
+    private readonly HashSet<string> _usedExcludes = [];
+    private readonly CancellationToken _cancellation;
 
     /// <exception cref="CliException">A path does not exist, or no files were found.</exception>
-    public InputFiles(string[] arguments)
+    public InputFiles(string[] arguments, string[] excludes, CancellationToken cancellation)
     {
-        List<string> sources = [];
-        foreach (byte[] path in ToPaths(arguments))
-        {
-            FileType type = FileSystem.Current.Stat(path).Type;
-            string name = StoredName.Escape(path);
-            string? identity = name == StandardInput ? null : type switch
-            {
-                FileType.Unknown when name.Length == 0 =>
-                    throw new CliException(ExitCode.Usage, "the FILE argument is empty. Specify a path. Nothing was sent."),
-                FileType.Unknown => throw new CliException(ExitCode.Usage, $"{name} does not exist. Nothing was sent."),
-                FileType.Directory => IdentityOf(path) ?? name,
-                FileType.Regular => IdentityOfFile(path),
-                _ => null,
-            };
-            sources.Add(identity ?? name);
-            int first = Files.Count;
-            if (type == FileType.Directory && identity is not null)
-            {
-                AddDirectory(path, identity);
-                CollectionsMarshal.AsSpan(Files)[first..].Sort((a, b) => a.Path.AsSpan().SequenceCompareTo(b.Path));
-            }
-            else
-            {
-                Add(new InputFile(path, identity));
-            }
-        }
-
-        Source = Describe(sources);
+        (_excludes, _cancellation) = (excludes, cancellation);
+        List<InputRoot> roots = ToPaths(arguments).ConvertAll(AddArgument);
+        Source = new InputSource(roots, IsOutput);
+        Skipped.AddRange(excludes.Except(_usedExcludes).Select(pattern => $"--exclude {Shell.Quote(pattern)} matches nothing."));
         if (Files.Count + Errors.Count + Special.Count == 0)
         {
             throw new CliException(ExitCode.Usage, string.Join(' ', Skipped.Take(1).Prepend("there are no files to send.")));
         }
+
+        DistinctFiles = roots is [{ Identity: not null }] ? Files.Count
+            : Files.Where(file => !file.IsStream).DistinctBy(file => TextKey.Of(file.Identity!)).Count();
     }
 
     /// <summary>In argument order; sorted within each directory.</summary>
     public List<InputFile> Files { get; } = [];
 
-    /// <summary>Names the arguments, however they are spelled.</summary>
-    public string Source { get; }
+    /// <summary>Excludes streams, and counts a file once even if several arguments lead to it.</summary>
+    public int DistinctFiles { get; }
 
-    /// <summary>A message for each file or directory that should have been sent, and was not.</summary>
+    public InputSource Source { get; }
+
+    /// <summary>A message for each file or directory that should have been sent, and could not be read.</summary>
     public List<string> Errors { get; } = [];
 
     /// <summary>A message for each pipe, socket or device in a directory.</summary>
@@ -90,17 +88,19 @@ internal sealed class InputFiles
     public static string? IdentityOf(StandardStream stream) =>
         FileSystem.Current.Resolve(stream) is { } real ? StoredName.Escape(real) : null;
 
+    /// <summary>Returns the position after a path's last slash.</summary>
+    public static int NameStart(ReadOnlySpan<byte> path) => path.LastIndexOf((byte)'/') + 1;
+
     /// <summary>A link that is given as an argument keeps its own name, since its sum is printed under that.</summary>
     private static string IdentityOfFile(byte[] path)
     {
-        int name = Array.LastIndexOf(path, (byte)'/') + 1;
+        int name = NameStart(path);
         string? identity = FileSystem.Current.Stat(path, followsLinks: false).Type != FileType.Link ? IdentityOf(path)
-            : IdentityOf([.. path[..name], (byte)'.']) is { } parent ? Join(parent, path[name..])
+            : IdentityOf([.. path[..name], (byte)'.']) is { } parent
+                ? parent.TrimEnd('/') + StoredName.Escape([(byte)'/', .. path[name..]])
             : null;
         return identity ?? StoredName.Escape(path);
     }
-
-    private static string Join(string directory, byte[] name) => directory.TrimEnd('/') + StoredName.Escape([(byte)'/', .. name]);
 
     private static List<byte[]> ToPaths(string[] arguments)
     {
@@ -114,59 +114,124 @@ internal sealed class InputFiles
         }
     }
 
-    private static string Describe(List<string> sources)
-    {
-        sources.Sort(StringComparer.Ordinal);
-        return sources is [var only] && StoredName.Shorten(only) == only ? only : StoredName.Shorten(
-            $"{sources[0]}{(sources.Count > 1 ? $" and {sources.Count - 1} more" : "")} "
-            + $"({(uint)TextKey.Of(string.Join('\0', sources)):x8})");
-    }
-
-    private void Add(InputFile file)
-    {
-        if (!file.IsStream && _outputs.Contains(file.Identity))
-        {
-            Skipped.Add($"{file.Name} was skipped, because this command writes to it.");
-        }
-        else
-        {
-            Files.Add(file);
-        }
-    }
-
-    private void AddDirectory(byte[] directory, string identity)
+    /// <summary>A path without a status may merely be out of reach. It then fails like any file that cannot be read.</summary>
+    private static void RequireExists(byte[] path)
     {
         try
         {
-            foreach ((byte[] name, FileType type) in FileSystem.Current.List(directory))
+            FileSystem.Current.OpenRead(path).Dispose();
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            if (error is FileNotFoundException or DirectoryNotFoundException || path.Length == 0)
             {
-                byte[] path = directory[^1] == '/' ? [.. directory, .. name] : [.. directory, (byte)'/', .. name];
-                switch (type == FileType.Unknown ? FileSystem.Current.Stat(path, followsLinks: false).Type : type)
-                {
-                    case FileType.Directory:
-                        AddDirectory(path, Join(identity, name));
-                        break;
+                throw new CliException(ExitCode.Usage, path.Length == 0
+                    ? "the FILE argument is empty. Specify a path. Nothing was sent."
+                    : $"{StoredName.Escape(path)} does not exist. Nothing was sent.");
+            }
+        }
+    }
 
-                    // If the type is still unknown, opening the file will say why.
-                    case FileType.Regular or FileType.Unknown:
-                        Add(new InputFile(path, Join(identity, name)));
-                        break;
+    private InputRoot AddArgument(byte[] path)
+    {
+        _cancellation.ThrowIfCancellationRequested();
+        bool isStandardInput = path is [(byte)'-'];
+        FileStatus status = isStandardInput ? FileSystem.Current.Stat("/dev/stdin") : FileSystem.Current.Stat(path);
+        if (status.Type == FileType.Unknown && !isStandardInput)
+        {
+            RequireExists(path);
+        }
 
-                    // Links can form cycles, or lead out of the directory.
-                    case FileType.Link:
-                        Skipped.Add($"{StoredName.Escape(path)} is a symbolic link, and was skipped. To follow it, pass it as an "
-                            + "argument.");
-                        break;
-                    default:
-                        Special.Add(
-                            $"{StoredName.Escape(path)} is a pipe, socket or device. To read from it, pass it as an argument.");
-                        break;
-                }
+        // Two readers would each get some of its bytes.
+        if ((isStandardInput || status.Type == FileType.Pipe) && !_streams.Add((status.Device, status.Inode)))
+        {
+            throw new CliException(
+                ExitCode.Usage, $"{StoredName.Escape(path)} is given twice, but can be read only once. Nothing was sent.");
+        }
+
+        var root = new InputRoot(path, isStandardInput ? null : status.Type switch
+        {
+            FileType.Directory => IdentityOf(path) ?? StoredName.Escape(path),
+            FileType.Regular or FileType.Unknown => IdentityOfFile(path),
+            _ => null,
+        });
+        int first = Files.Count;
+        Add(new InputFile(path, root), status.Type == FileType.Directory && !isStandardInput ? status.Type : FileType.Regular);
+        CollectionsMarshal.AsSpan(Files)[first..].Sort(static (a, b) => a.Path.AsSpan().SequenceCompareTo(b.Path));
+        return root;
+    }
+
+    private void Add(InputFile entry, FileType type)
+    {
+        if (_excludes.Length > 0 && IsExcluded(entry.Name.TrimEnd('/')))
+        {
+            return;
+        }
+
+        switch (type)
+        {
+            case FileType.Directory:
+                AddDirectory(entry);
+                break;
+            case FileType.Regular when IsOutput(entry):
+                Skipped.Add($"{entry.Name} was skipped, because this command writes to it.");
+                break;
+
+            // If the type is unknown, opening the file will say why.
+            case FileType.Regular or FileType.Unknown:
+                Files.Add(entry);
+                break;
+
+            // Links can form cycles, or lead out of the directory.
+            case FileType.Link:
+                Skipped.Add($"{entry.Name} is a symbolic link, and was skipped. To follow it, pass it as an argument.");
+                break;
+            default:
+                Special.Add($"{entry.Name} is a pipe, socket or device. To read from it, pass it as an argument.");
+                break;
+        }
+    }
+
+    private void AddDirectory(InputFile directory)
+    {
+        _cancellation.ThrowIfCancellationRequested();
+        byte[] prefix = directory.Path[^1] == '/' ? directory.Path : [.. directory.Path, (byte)'/'];
+        try
+        {
+            foreach ((byte[] name, FileType type) in FileSystem.Current.List(directory.Path))
+            {
+                byte[] path = [.. prefix, .. name];
+                Add(
+                    directory with { Path = path },
+                    type == FileType.Unknown ? FileSystem.Current.Stat(path, followsLinks: false).Type : type);
             }
         }
         catch (IOException error)
         {
-            Errors.Add($"{StoredName.Escape(directory)} cannot be read: {error.Message}.");
+            Errors.Add($"{directory.Name} cannot be read: {error.Message}.");
         }
+    }
+
+    private bool IsExcluded(string path)
+    {
+        string[] matching = Array.FindAll(_excludes, pattern => FileSystemName.MatchesSimpleExpression(
+            pattern.AsSpan().TrimEnd('/'),
+            pattern.AsSpan().TrimEnd('/').Contains('/') ? path : path.AsSpan(path.LastIndexOf('/') + 1),
+            ignoreCase: false));
+        _usedExcludes.UnionWith(matching);
+        return matching.Length > 0;
+    }
+
+    private bool IsOutput(InputFile file)
+    {
+        foreach (byte[] output in _outputs)
+        {
+            if (output.AsSpan().EndsWith(file.Path.AsSpan(NameStart(file.Path))) && StoredName.Escape(output) == file.Identity)
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 }

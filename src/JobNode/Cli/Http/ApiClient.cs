@@ -1,5 +1,6 @@
 using System.Net.Http.Headers;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
@@ -98,7 +99,8 @@ internal sealed class ApiClient : IDisposable
         Uri target = Nodes.Current;
         try
         {
-            string json = await SendCoreAsync(method, path, ReadResponseAsync, timeout.Token, body, key, ownJobs);
+            string json = await SendCoreAsync(
+                method, path, ReadResponseAsync, timeout.Token, body, key, ownJobs ? Ownership.OwnJobs : null);
             return json.TrimEnd();
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
@@ -121,13 +123,14 @@ internal sealed class ApiClient : IDisposable
         Func<HttpResponseMessage, CancellationToken, Task<T>> read,
         CancellationToken cancellation,
         HttpContent? body = null,
-        string? key = null)
+        string? key = null,
+        string? preference = null)
     {
         Uri target = Nodes.Current;
         try
         {
             return await UploadWatchdog.RunAsync(
-                token => SendCoreAsync(method, path, response => read(response, token), token, body, key),
+                token => SendCoreAsync(method, path, response => read(response, token), token, body, key, preference),
                 _http,
                 new Uri(target, "livez"),
                 Time,
@@ -158,7 +161,9 @@ internal sealed class ApiClient : IDisposable
             },
             cancellation);
 
-    public static T Deserialize<T>(string json, JsonTypeInfo<T> type)
+    public static T Deserialize<T>(string json, JsonTypeInfo<T> type) => Deserialize(Encoding.UTF8.GetBytes(json), type);
+
+    public static T Deserialize<T>(ReadOnlySpan<byte> json, JsonTypeInfo<T> type)
     {
         try
         {
@@ -200,21 +205,21 @@ internal sealed class ApiClient : IDisposable
         CancellationToken cancellation,
         HttpContent? body = null,
         string? key = null,
-        bool ownJobs = false)
+        string? preference = null)
     {
         Uri target = Nodes.Current;
         using var request = new HttpRequestMessage(method, new Uri(target, path.TrimStart('/'))) { Content = body };
 
-        // Let the node reject a large body before it is sent.
-        request.Headers.ExpectContinue = body is { Headers.ContentLength: null or >= 1 << 20 };
+        // Let the node reject a large body before it is sent. For a list of jobs, that is not worth a round trip.
+        request.Headers.ExpectContinue = body is { Headers.ContentLength: null or >= 16 << 20 };
         if (key is not null)
         {
             request.Headers.Add(JobEndpoints.KeyHeader, key);
         }
 
-        if (ownJobs)
+        if (preference is not null)
         {
-            request.Headers.Add(Ownership.PreferHeader, Ownership.OwnJobs);
+            request.Headers.Add(Ownership.PreferHeader, preference);
         }
 
         try

@@ -91,6 +91,7 @@ internal static class ApiErrors
         return new CliException(status == HttpStatusCode.ServiceUnavailable ? ExitCode.NoLeader : ExitCode.Failed, message)
         {
             Problem = problem,
+            Status = (int)status,
             Node = name,
             RetryAfter = status is HttpStatusCode.TooManyRequests or HttpStatusCode.ServiceUnavailable ? retryAfter : null,
         };

@@ -29,6 +29,9 @@ internal sealed class Retries
 
     private TimeSpan? Timeout { get; init; }
 
+    /// <summary>Replaces the delay that a response asks for.</summary>
+    private TimeSpan? FixedDelay { get; init; }
+
     /// <summary>Describes the first failure of an outage; null to say nothing.</summary>
     private Func<CliException, string>? Notice { get; init; }
 
@@ -41,6 +44,15 @@ internal sealed class Retries
     /// <param name="timeout">For the whole wait; null for none.</param>
     public static Retries ForWait(ParseResult parsed, TimeSpan? timeout = null) =>
         new(parsed) { Timeout = timeout, Notice = failure => $"{failure.Message} Still waiting: no job is lost." };
+
+    /// <summary>Waits as long as the libraries do for a consumer to make room. It polls, since that may happen any moment.
+    /// </summary>
+    public static Retries ForRoom(ParseResult parsed) => new(parsed)
+    {
+        Timeout = TimeSpan.FromMinutes(1),
+        FixedDelay = TimeSpan.FromSeconds(2),
+        Notice = failure => $"{failure.Message} Waiting up to a minute for room.",
+    };
 
     /// <summary>For a consumer, which never gives up.</summary>
     public static Retries ForConsumer(ParseResult parsed, ApiClient client) => new(parsed)
@@ -75,9 +87,10 @@ internal sealed class Retries
     /// <returns>Null to give up.</returns>
     private TimeSpan? DelayAfter(CliException failure, int attempt)
     {
-        TimeSpan delay = failure.RetryAfter ?? DefaultDelay;
+        TimeSpan delay = FixedDelay ?? failure.RetryAfter ?? DefaultDelay;
         TimeSpan? left = TimeLeft;
-        return !failure.IsTransient || attempt == Attempts || left < TimeSpan.Zero ? null
+        return !(failure.IsTransient || (failure.NeedsRoom && FixedDelay is not null))
+                || attempt == Attempts || left < TimeSpan.Zero ? null
             : Attempts is not null && delay > MaxRequestDelay ? null
             : left < delay ? left + TimeSpan.FromMilliseconds(1) // The last attempt, just after the timeout.
             : delay;

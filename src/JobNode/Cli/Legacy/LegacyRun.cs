@@ -9,7 +9,6 @@ using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
-using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft.Legacy;
 
@@ -21,7 +20,8 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     /// <summary>More than one, because a file may have been edited.</summary>
     private const int MaxProbes = 3;
 
-    private readonly Dictionary<Digest512, int> _copies = [];
+    /// <summary>By the start of the digest, to save memory.</summary>
+    private readonly Dictionary<ulong, int> _copies = [];
     private readonly Dictionary<int, string> _keys = [];
     private bool _hasProbed;
 
@@ -49,7 +49,9 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     public string? KeyOf(int index) => _keys.GetValueOrDefault(index);
 
     private string? Number(HashedFile file) =>
-        ++CollectionsMarshal.GetValueRefOrAddDefault(_copies, file.Digest, out _) is > 1 and int copy ? $"-{copy}" : null;
+        ++CollectionsMarshal.GetValueRefOrAddDefault(_copies, BitConverter.ToUInt64(file.Digest.Bytes), out _) is > 1 and int copy
+            ? $"-{copy}"
+            : null;
 
     /// <summary>A SHA-256 run needs each file's SHA-512 too. That is computed only if a few files show such a run.</summary>
     private async Task ResumeSha256Async(CancellationToken cancellation)

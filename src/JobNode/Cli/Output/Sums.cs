@@ -30,9 +30,14 @@ internal sealed class Sums(ParseResult parsed)
 
     /// <param name="result">In hex.</param>
     /// <param name="name">Escaped as a <see cref="StoredName"/>.</param>
-    public void Add(string result, string name)
+    public void Add(string result, string name) => Add(result, StoredName.Unescape(name), name);
+
+    /// <param name="result">In hex.</param>
+    /// <param name="path">The file's path.</param>
+    /// <param name="name">The path as a <see cref="StoredName"/>, if the caller has that.</param>
+    public void Add(ReadOnlySpan<char> result, ReadOnlySpan<byte> path, string? name = null)
     {
-        ReadOnlySpan<byte> path = _isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(name)) : StoredName.Unescape(name);
+        path = _isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(name ?? StoredName.Escape(path))) : path;
         _lines.Write(path.ContainsAny(Escaped) ? "\\"u8 : default);
         Encoding.UTF8.GetBytes(result, _lines);
         _lines.Write("  "u8);

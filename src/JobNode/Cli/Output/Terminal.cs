@@ -42,8 +42,8 @@ internal static class Terminal
         public bool IsFromVariable(Option flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
 
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
-        public void WriteNotice(string message) =>
-            parsed.Error.WriteLine(parsed.Invocation.EraseBar + Format(parsed.Error, $"jobnode: {message}"));
+        public void WriteNotice(string message) => parsed.Error.WriteLine(
+            (parsed.Invocation.Bar is null ? "" : BarWriter.Erase) + Format(parsed.Error, $"jobnode: {message}"));
 
         /// <summary>Call before reading or writing data whose bytes must not change.</summary>
         public void WarnIfShellCorrupts(StandardStream stream)
@@ -70,12 +70,16 @@ internal static class Terminal
             }
         }
 
-        /// <summary>Makes room for standard output, if that shares the terminal with a progress bar.</summary>
+        /// <summary>Makes room for standard output, if that may end up on the terminal of a progress bar.</summary>
         public void EraseBar()
         {
-            if (parsed.Invocation.EraseBar.Length > 0 && IsTerminal(parsed.Out))
+            if (parsed.Invocation.Bar is not null && IsTerminal(parsed.Out))
             {
-                parsed.Out.Write(parsed.Invocation.EraseBar);
+                parsed.Out.Write(BarWriter.Erase);
+            }
+            else if (parsed.Invocation.Bar is { } bar && StandardOutput.Open().IsPipe)
+            {
+                bar.Hide();
             }
         }
 
@@ -115,8 +119,9 @@ internal static class Terminal
         public Task<T> WithProgressAsync<T>(
             string description, double total, Func<ProgressTask, Task<T>> action, bool showEta = true)
         {
-            IAnsiConsole console = Open(parsed.Error);
-            return new Progress(console.Profile.Out.IsTerminal ? console : Open(TextWriter.Null))
+            BarWriter? bar = IsTerminal(parsed.Error) ? new BarWriter(parsed.Error, parsed.Time) : null;
+            IAnsiConsole console = bar is null ? Open(TextWriter.Null) : OpenConsole(bar);
+            return new Progress(console)
                 .AutoClear(true)
                 .ExcludeVerticalPadding()
                 .Columns(
@@ -134,14 +139,14 @@ internal static class Terminal
                         console.Cursor.Show();
                     }
 
-                    parsed.Invocation.EraseBar = console.Profile.Capabilities.Ansi ? "\r\e[2K" : "";
+                    parsed.Invocation.Bar = console.Profile.Capabilities.Ansi ? bar : null;
                     try
                     {
                         return await action(progress.AddTask(Markup.Escape(description), maxValue: total));
                     }
                     finally
                     {
-                        parsed.Invocation.EraseBar = "";
+                        parsed.Invocation.Bar = null;
                     }
                 });
         }
@@ -172,9 +177,10 @@ internal static class Terminal
         seconds is null ? "" : HumanFormat.Estimate(seconds.Value).Replace("about ", "~", StringComparison.Ordinal);
 
     /// <summary>Respects NO_COLOR. Redirected output is neither colored nor wrapped.</summary>
-    public static IAnsiConsole Open(TextWriter writer)
+    public static IAnsiConsole Open(TextWriter writer) => OpenConsole(new AnsiConsoleOutput(writer));
+
+    private static IAnsiConsole OpenConsole(IAnsiConsoleOutput output)
     {
-        var output = new AnsiConsoleOutput(writer);
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings
         {
             Out = output,

@@ -77,8 +77,8 @@ internal static class Batches
 
         if (senders?.Any(sender => sender.Stopped) == true)
         {
-            yield return "To finish the batch, repeat the enqueue command, or send the folder from the page again. To accept it "
-                + $"as it is, run: jobnode batches --close {Shell.Quote(batch)}{selection.Connection}";
+            yield return "To finish the batch, send the same files again, with --exclude for any that cannot be read. To "
+                + $"accept it as it is, run: jobnode batches --close {Shell.Quote(batch)}{selection.Connection}";
         }
     }
 
@@ -89,6 +89,7 @@ internal static class Batches
         + $"{batch.Pending} {(isForScript ? "to do" : "pending")}, {batch.Cancelled} cancelled"
         + (batch.Paused > 0 ? $", {batch.Paused} paused" : "")
         + (batch.Expired > 0 ? $", {batch.Expired} expired" : "")
+        + (batch.Superseded > 0 ? $", {batch.Superseded} superseded" : "")
         + (batch.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "");
 
     /// <inheritdoc cref="ReadAsync"/>

@@ -45,7 +45,8 @@ internal static class BulkVerbs
             .WithBatch("Select jobs in this batch.")
             .WithClients("Select jobs")
             .WithSearch("Select jobs whose name contains this text.")
-            .WithState("Select jobs in this state; pending means all unfinished ones.", JobStates.Unfinished);
+            .WithState(
+                "Select jobs in this state; pending means all unfinished ones.", [.. JobStates.Unfinished, JobStates.Superseded]);
         Option<bool> yes = verb.Define(Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."));
         verb.DefineJson("Print the node's responses, a line of JSON each.");
         Option<int?>? priority = name != "prioritize" ? null

@@ -23,6 +23,9 @@ internal sealed class JobPoller(
     private const int MaxConcurrentReads = 16;
     private const int MaxConcurrentPages = 8;
 
+    /// <summary>Bounds the results that are held until the caller takes them.</summary>
+    private const int MaxPagesPerRound = 500;
+
     private readonly Retries _retries = Retries.ForWait(parsed, timeout);
     private readonly Entry[] _jobs = [.. ids.Select(id => new Entry(id))];
 
@@ -30,10 +33,13 @@ internal sealed class JobPoller(
     private bool _hasReportedPause;
     private bool _hasGivenUp;
 
-    /// <summary>The result of the job at this index, if it has been read.</summary>
+    /// <summary>The number of other jobs that the progress includes, all of them completed.</summary>
+    public int OthersCompleted { get; init; }
+
+    /// <summary>The result of the job at this index, if it has been read, and not yet returned by a wait.</summary>
     public string? ResultOf(int index) => _jobs[index].Done?.Result;
 
-    /// <summary>Waits until the job at this index has its result.</summary>
+    /// <summary>Waits until the job at this index has its result. Call it once per job.</summary>
     /// <exception cref="CliException">The job is unknown or cancelled, or the wait has timed out.</exception>
     public async Task<ListedResult> WaitAsync(int index, CancellationToken cancellation)
     {
@@ -49,7 +55,8 @@ internal sealed class JobPoller(
             Report();
         }
 
-        return job.Done ?? throw job.Failure ?? new CliException(job.View! switch
+        (ListedResult? done, job.Done, job.IsTaken) = (job.Done, null, job.Done is not null);
+        return done ?? throw job.Failure ?? new CliException(job.View! switch
         {
             { State: JobStates.Cancelled } => $"job {job.Id} was cancelled.",
             var view => $"job {job.Id} is not finished yet: it is {(view.Paused ? JobStates.Paused : view.State)}, at "
@@ -65,7 +72,7 @@ internal sealed class JobPoller(
         bool hasTimedOut = _retries.HasTimedOut;
         Entry[][] pages = [.. unsettled[..^1].Chunk(PageSize)];
         int read = 0;
-        for (bool hasMore = true; read < pages.Length && (hasMore || hasTimedOut);)
+        for (bool hasMore = true; read < pages.Length && ((hasMore && read < MaxPagesPerRound) || hasTimedOut);)
         {
             // If the last job has finished, so have most others.
             bool expectsResults = unsettled[^1].IsSettled;
@@ -169,12 +176,12 @@ internal sealed class JobPoller(
         // What was read in earlier rounds is stale: those estimates are too long, and those jobs may have been resumed.
         JobView[] fresh = [.. unsettled.Where(job => job.Round == _rounds - 1).Select(job => job.View).OfType<JobView>()];
         bool isPaused = Array.Exists(fresh, view => view.Paused);
-        int settled = _jobs.Length - unsettled.Length;
+        (int total, int settled) = (OthersCompleted + _jobs.Length, OthersCompleted + _jobs.Length - unsettled.Length);
         bar.Show(
-            _jobs.Length > 1 ? $"{settled} of {_jobs.Length} jobs completed{(isPaused ? ", paused" : "")}"
+            total > 1 ? $"{settled} of {total} jobs completed{(isPaused ? ", paused" : "")}"
                 : isPaused ? "Paused"
                 : _jobs[0].View?.State == JobStates.Running ? "Running" : "Pending",
-            (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / _jobs.Length,
+            (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / total,
             fresh.Max(view => view.EtaSeconds));
         if (isPaused && !_hasReportedPause)
         {
@@ -202,7 +209,10 @@ internal sealed class JobPoller(
         /// <summary>Set once the job has its result.</summary>
         public ListedResult? Done { get; set; }
 
-        public bool IsSettled => Done is not null || Failure is not null || View is { State: JobStates.Cancelled };
+        /// <summary>Whether the caller has taken the result, which is then released.</summary>
+        public bool IsTaken { get; set; }
+
+        public bool IsSettled => IsTaken || Done is not null || Failure is not null || View is { State: JobStates.Cancelled };
 
         public void Update(JobView view, int round)
         {

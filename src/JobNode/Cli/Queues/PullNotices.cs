@@ -103,7 +103,7 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
         }
     }
 
-    /// <summary>Names the results of a batch that no pull can return.</summary>
+    /// <summary>Says how a batch's list differs from what a pull returns.</summary>
     private void WriteBatchNotices(BatchView? batch)
     {
         if (batch is null)
@@ -115,6 +115,12 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
         {
             parsed.WriteNotice($"{HumanFormat.Count(batch.Cancelled + batch.Expired, "job")} of this batch will have no result "
                 + $"to pull: {batch.Cancelled} cancelled, {batch.Expired} expired.");
+        }
+
+        if (batch.Superseded > 0)
+        {
+            parsed.WriteNotice($"pulls include this batch's {HumanFormat.Count(batch.Superseded, "superseded job")}. "
+                + $"For only the files as they were last sent, run: jobnode results{Selection.AsFlags}");
         }
 
         if (batch.Pulled - Pulled is > 0 and long earlier)

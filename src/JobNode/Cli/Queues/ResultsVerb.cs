@@ -18,6 +18,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     /// <summary>About 250 KB, so that a page arrives within the request timeout on a slow link.</summary>
     private const int PageSize = 1000;
 
+    private const int MaxNamedPending = 2;
+
     private readonly Sums _output = new(parsed);
     private readonly string? _outputFile = InputFiles.IdentityOf(StandardStream.Output);
     private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? Path.GetFullPath("/");
@@ -31,6 +33,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     private JobSelection _selection = selection;
     private long _listed;
     private long _pending;
+    private bool _hasCancelled;
 
     public static Verb Create()
     {
@@ -42,7 +45,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         SelectionFlags selection = new SelectionFlags(verb)
             .WithBatch(
                 "The batch. Its results are printed in the order sent, whether or not they were pulled. If any is missing, the "
-                + "command names it and fails.",
+                + "command says so and fails.",
                 isRequired: true)
             .WithClients("Only results");
         Option<bool> pull = verb.Define(PullFlag());
@@ -53,7 +56,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     }
 
     public static Option<bool> PullFlag() => Flags.Switch(
-        "--pull", "Once the results are printed, take them out of the queue. They stay readable until they expire.");
+        "--pull", "If the list is complete, take its results out of the queue. They stay readable until they expire.");
 
     /// <summary>Takes results out of the queue. Any that were pulled before are ignored.</summary>
     public static async Task PullAsync(
@@ -95,10 +98,6 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         while (page.NextCursor is not null);
         parsed.WriteNotices(_warnings);
         parsed.WriteNotices(_missing);
-        if (pulls)
-        {
-            await PullAsync(parsed, client, _unpulled, cancellation);
-        }
 
         // Also fails if there is no such batch, which GET /results lists as empty.
         BatchView whole = await parsed.RetryAsync(
@@ -109,19 +108,33 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             parsed.WriteNotice("other clients have jobs in this batch too; --all-clients would include them.");
         }
 
-        long expired = page.Expired;
-        string[] reasons =
+        if (DescribeGaps(page).ToArray() is [_, ..] gaps)
+        {
+            throw new CliException($"the list is incomplete{(pulls ? ", so nothing was pulled" : "")}. {string.Join(' ', gaps)}");
+        }
+
+        await PullAsync(parsed, client, pulls ? _unpulled : [], cancellation);
+        return 0;
+    }
+
+    /// <summary>Explains the node's verdict. Nodes up to 0.17 give only its reasons.</summary>
+    private IEnumerable<string> DescribeGaps(ResultPage last)
+    {
+        const string Resend = "send those files again or, for jobs without a file, use a new batch.";
+        string?[] gaps =
         [
-            .. _missing.Count > 0 ? [$"See the {HumanFormat.Count(_missing.Count, "job")} above."] : Array.Empty<string>(),
-            .. expired > 0
-                ? [$"{HumanFormat.Count(expired, "job has", "jobs have")} expired (--retention): repeat the enqueue command."]
-                : Array.Empty<string>(),
-            .. Batches.DescribeSenders(page.Senders, _selection.Batch!, _selection),
-            .. _pending > 0 && page.Senders?.Any(sender => sender.Stopped) != true
-                ? [$"To wait for the batch, run: jobnode wait{_selection.AsFlags}"]
-                : Array.Empty<string>(),
+            _pending > 0 ? $"{HumanFormat.Count(_pending, "job is", "jobs are")} not finished yet." : null,
+            _hasCancelled ? $"To replace the cancelled jobs, {Resend}" : null,
+            last.Expired > 0 ? $"{HumanFormat.Count(last.Expired, "job has", "jobs have")} expired (--retention): {Resend}" : null,
+            .. Batches.DescribeSenders(last.Senders, _selection.Batch!, _selection),
+            (_pending > 0 || last.Senders?.Count > 0) && last.Senders?.Any(sender => sender.Stopped) != true
+                ? $"To wait for the batch, run: jobnode wait{_selection.AsFlags}"
+                : null,
         ];
-        return reasons.Length == 0 ? 0 : throw new CliException($"the list is incomplete. {string.Join(' ', reasons)}");
+        return Array.Exists(gaps, gap => gap is not null) ? gaps.OfType<string>()
+            : last.Complete == false ? ["The batch changed while it was read: repeat this command."]
+            : _missing.Count > 0 ? ["Use 'enqueue --wait', or send the folder by a shorter path."]
+            : [];
     }
 
     private Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation) => client.GetAsync(
@@ -133,11 +146,16 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     private void Add(ListedResult job)
     {
         _listed++;
-        string subject = job.Name is null ? $"job {job.Id}" : $"{job.Name} (job {job.Id})";
         if (job.Result is null)
         {
-            _pending += job.State == JobStates.Cancelled ? 0 : 1;
-            _missing.Add($"{subject} {(job.State == JobStates.Cancelled ? "was cancelled" : "is not finished yet")}.");
+            bool isCancelled = job.State == JobStates.Cancelled;
+            (_hasCancelled, _pending) = (_hasCancelled || isCancelled, _pending + (isCancelled ? 0 : 1));
+            if (isCancelled || _pending <= MaxNamedPending)
+            {
+                _missing.Add($"{(job.Name is null ? $"job {job.Id}" : $"{job.Name} (job {job.Id})")} "
+                    + $"{(isCancelled ? "was cancelled" : "is not finished yet")}.");
+            }
+
             return;
         }
 
@@ -166,8 +184,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         }
         else if (job.Name is not null && HasOtherResult(job.Name, job.Result))
         {
-            _warnings.Add($"{job.Name} has two different results: it was sent again after a change, or with other settings. The "
-                + "later line is the newer one.");
+            _warnings.Add($"{job.Name} has two different results: it was sent with other settings, or by a run that did not "
+                + "supersede the earlier one. The later line was sent last.");
         }
     }
 

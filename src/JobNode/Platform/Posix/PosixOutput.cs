@@ -6,7 +6,7 @@ namespace JobNode.Platform.Posix;
 
 internal sealed class PosixOutput(SafeFileHandle file) : StandardOutput
 {
-    protected override bool IsPipe =>
+    public override bool IsPipe =>
         FileSystem.Current.Stat($"{Libc.Descriptors}/{file.DangerousGetHandle()}").Type == FileType.Pipe;
 
     /// <summary>The empty write finds a descriptor that is not open for writing.</summary>

@@ -31,7 +31,7 @@ internal sealed unsafe class WindowsOutput : StandardOutput
     public static bool MayBeMisread => Win32.GetConsoleOutputCP() is not 0 and var page && page != Encoding.CodePage
         && Win32.GetFileType(FileSystem.Current.Open(StandardStream.Output)) == Win32.PipeFile;
 
-    protected override bool IsPipe => Win32.GetFileType(_file) == Win32.PipeFile;
+    public override bool IsPipe => Win32.GetFileType(_file) == Win32.PipeFile;
 
     /// <summary>The query fails for a handle without read access, and under Wine for a pipe to a Linux program.</summary>
     protected override bool? IsOpen

@@ -7,8 +7,8 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Runs the native binary over real folders.</summary>
-public sealed class FolderRunTests : IDisposable
+/// <summary>Runs the native binary over real folders. <see cref="Cli.FolderRunTests"/> has longer histories.</summary>
+public sealed class FolderSumsTests : IDisposable
 {
     private const int Iterations = 2;
 
@@ -86,11 +86,8 @@ public sealed class FolderRunTests : IDisposable
             Assert.Equal(0, await RunAsync(enqueue));
             Assert.Equal(Expected(), ReadOutput());
 
-            // The batch also keeps the results of files as they were before, but none twice.
             Assert.Equal(0, await RunAsync($"wait --batch round{round}") + await RunAsync($"results --batch round{round}"));
-            Assert.Distinct(ReadOutput());
-            Assert.Empty(Expected().Except(ReadOutput()));
-            Assert.Empty(ReadOutput().Except(Expected()).Except(before));
+            Assert.Equal(Expected(), ReadOutput());
         }
 
         async Task<int> RunAsync(string arguments) =>

@@ -1,0 +1,281 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using JobNode.Forwarding;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary>Seeded histories of one folder and one batch, on a cluster without tokens.</summary>
+public sealed class FolderRunTests : IAsyncLifetime
+{
+    /// <summary>One needs no computing, one is finished on arrival, and one is scheduled.</summary>
+    private static readonly int[] Counts = [1, 3, 100];
+
+    private readonly string _root = Directory.CreateTempSubdirectory("jobnode-folder-").FullName;
+    private readonly ClusterUnderTest _cluster = new(1, adapt: (options, _) => options with { Threads = 1 });
+    private readonly List<string> _history = [];
+
+    /// <summary>The last finished run of each count, oldest first.</summary>
+    private readonly List<(int Count, string Lines)> _lists = [];
+    private WebApplication _proxy = null!;
+
+    /// <summary>Whether something has happened that lets a run supersede those with other counts.</summary>
+    private bool _mayLoseLists;
+
+    private int _address = 2;
+    private int _requestsUntilMove = -1;
+    private int _requestsUntilDeath = -1;
+
+    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 4)];
+
+    private string Folder => $"{_root}/in";
+
+    public async Task InitializeAsync()
+    {
+        Needs.Linux();
+        Directory.CreateDirectory($"{Folder}/deep");
+        await _cluster.StartAsync();
+        await _cluster.WaitForLeaderAsync();
+        _proxy = await LocalServer.StartAsync(app => app.Run(ForwardAsync));
+    }
+
+    public async Task DisposeAsync()
+    {
+        await _proxy.DisposeAsync();
+        await _cluster.DisposeAsync();
+        Directory.Delete(_root, recursive: true);
+    }
+
+    [Theory]
+    [MemberData(nameof(Seeds))]
+    public async Task After_every_run_that_succeeds_the_batch_lists_the_folder_as_it_is(int seed)
+    {
+        var random = new Random(seed);
+        int count = Counts[0];
+        ChangeFiles(random, changes: 30);
+        for (int step = 0; step < 25; step++)
+        {
+            ChangeFiles(random, random.Next(6));
+            count = random.Next(5) == 0 ? random.GetItems(Counts, 1)[0] : count;
+            string spelling = random.GetItems([Folder, $"{Folder}/", $"{Folder}/.", $"{Folder}/deep/.."], 1)[0];
+            await DisturbAsync(random, spelling);
+            _requestsUntilMove = random.Next(12);
+            await AssertRunAsync(spelling, count, again: random.Next(10) == 0);
+        }
+    }
+
+    [Fact]
+    public async Task Unchanged_files_keep_their_jobs_at_another_address_and_under_another_spelling()
+    {
+        ChangeFiles(new Random(1), changes: 9);
+        CliRun first = await RunAsync($"enqueue {Folder} -i 1e15 -b b");
+        _address++;
+        CliRun second = await RunAsync($"enqueue {Folder}/. -i 1e15 -b b");
+        Assert.Equal((0, first.Output), (second.Code, second.Output));
+        Assert.Contains("as client 127.0.0.2 before", second.Errors, StringComparison.Ordinal);
+        Assert.Contains("jobnode results --batch b --client 127.0.0.2", second.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Superseded_jobs_are_counted_stay_readable_and_can_be_cancelled_as_advised()
+    {
+        Write("a", "b", "c");
+        string[] ids = SharedNode.LinesOf(await RunAsync($"enqueue {Folder} -i 1e15 -b b"));
+        File.Delete($"{Folder}/a");
+        CliRun run = await RunAsync($"enqueue {Folder} -i 1e15 -b b");
+        Assert.Contains("1 job of an earlier run is superseded", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("jobnode cancel --state superseded --batch b", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("\"superseded\":true", (await RunAsync($"jobs {ids[0]} --json")).Output, StringComparison.Ordinal);
+        Assert.DoesNotContain(ids[0], (await RunAsync("jobs -b b")).Output, StringComparison.Ordinal);
+
+        Assert.StartsWith("1 job", (await RunAsync("cancel --state superseded --batch b")).Output, StringComparison.Ordinal);
+        Assert.Matches("\"pending\":2,.*\"cancelled\":0,.*\"superseded\":1", (await RunAsync("batches --json")).Output);
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData(".jpg")]
+    public async Task A_wildcard_is_one_source_whatever_it_matches(string extension)
+    {
+        Write("1.jpg", "2.jpg", "3.jpg", "notes.txt", "deep/4");
+        string Expand() => string.Join(' ', Directory.GetFileSystemEntries(Folder, $"*{extension}").Order(StringComparer.Ordinal));
+        await RunAsync($"enqueue {Expand()} -i 1 -b b");
+        File.Delete($"{Folder}/1.jpg");
+        CliRun run = await RunAsync($"enqueue {Expand()} -i 1 -b b --wait");
+        Assert.Equal(new CliRun(0, run.Output, "", null), await RunAsync("results -b b"));
+    }
+
+    [Fact]
+    public async Task Other_arguments_supersede_nothing_and_say_so()
+    {
+        Write("a", "b", "c");
+        await RunAsync($"enqueue {Folder}/a {Folder}/b -i 1 -b b");
+        CliRun run = await RunAsync($"enqueue {Folder}/b {Folder}/c {Folder}/c -i 1 -b b");
+        Assert.Equal(0, run.Code);
+        Assert.Contains("still lists 1 other job", run.Errors, StringComparison.Ordinal);
+        Assert.Equal(PlainLoop(Folder, 1), (await RunAsync("results -b b")).Output);
+    }
+
+    [Fact]
+    public async Task Excluded_files_leave_the_list_and_a_pattern_without_a_match_is_reported()
+    {
+        Write("a", "b.tmp", "deep/c.tmp", "deep/d", "e");
+        await RunAsync($"enqueue {Folder} -i 1 -b b");
+        CliRun run = await RunAsync($"enqueue {Folder} -i 1 -b b --exclude *.tmp --exclude {Folder}/deep/ --exclude x");
+        Assert.Contains("--exclude x matches nothing", run.Errors, StringComparison.Ordinal);
+        Assert.Matches("^\\w+  .*/a\n\\w+  .*/e\n$", (await RunAsync("results -b b")).Output);
+    }
+
+    [Fact]
+    public async Task An_incomplete_list_is_not_pulled()
+    {
+        Write("a", "deep/b");
+        await RunAsync($"enqueue {Folder}/a -i 1 -b b");
+        await RunAsync($"enqueue {Folder}/deep -i 1e15 -b b");
+        Assert.Contains("nothing was pulled", (await RunAsync("results -b b --pull")).Errors, StringComparison.Ordinal);
+        Assert.Single(SharedNode.LinesOf(await RunAsync("pull -b b")));
+    }
+
+    [Theory]
+    [InlineData("- -")]
+    [InlineData("- a -")]
+    public async Task Standard_input_is_refused_the_second_time(string arguments)
+    {
+        Write("a");
+        CliRun run = await RunAsync($"enqueue {arguments.Replace("a", $"{Folder}/a")} -i 1");
+        Assert.Equal((2, ""), (run.Code, run.Output));
+        Assert.Contains("can be read only once", run.Errors, StringComparison.Ordinal);
+    }
+
+    private async Task DisturbAsync(Random random, string spelling)
+    {
+        switch (random.Next(8))
+        {
+            case 0:
+                await RunAsync($"enqueue {spelling} -i 1e15 -b b");
+                await RunAsync("cancel -b b --yes");
+                _mayLoseLists = true;
+                break;
+            case 1:
+                await RunAsync($"pull -b b --top {random.Next(1, 40)}");
+                break;
+            case 2:
+                _history.Add("expire");
+                var expire = new Expire { FinishedBeforeMs = Limits.MaxTimeMs, Max = (uint)random.Next(1, 99) };
+                await _cluster.Get<CommandRouter>(0).SendAsync(new Command { Expire = expire }, default);
+                _mayLoseLists = true;
+                break;
+            case 3 or 4:
+                _requestsUntilDeath = random.Next(1, 9);
+                await RunAsync($"enqueue {spelling} -i {random.GetItems(Counts, 1)[0]} -b b");
+                (_requestsUntilDeath, _mayLoseLists) = (-1, true);
+                _lists.Clear();
+                ChangeFiles(random, random.Next(3));
+                break;
+        }
+    }
+
+    private async Task AssertRunAsync(string spelling, int count, bool again)
+    {
+        CliRun sent = await RunAsync($"enqueue {spelling} -i {count} -b b{(again ? " --again" : "")}");
+        (CliRun waited, CliRun listed) = (await RunAsync("wait -b b"), await RunAsync("results -b b --json"));
+        string where = string.Join('\n', _history);
+        Assert.True(sent.Code + waited.Code + listed.Code == 0, where);
+
+        string lines = PlainLoop(spelling, count);
+        _lists.RemoveAll(list => list.Count == count);
+        _lists.Add((count, lines));
+        List<(int Count, string Lines)> actual = [.. SharedNode.LinesOf(listed)
+            .Select(line => System.Text.Json.JsonSerializer.Deserialize(line, JobNode.Api.ApiJson.Default.ListedResult)!)
+            .GroupBy(job => (int)job.Iterations, job => $"{job.Result}  {job.Name}\n")
+            .Select(list => (list.Key, string.Concat(list)))];
+        Assert.True(actual[^1] == (count, lines), where);
+        Assert.EndsWith(lines, (await RunAsync("results -b b")).Output, StringComparison.Ordinal);
+
+        // The list of another count is there whole, or not at all.
+        Assert.True(actual.TrueForAll(list => _lists.Contains(list) || !_lists.Exists(known => known.Count == list.Count)), where);
+        Assert.True(_mayLoseLists || actual.SequenceEqual(_lists), where);
+        _lists.Clear();
+        _lists.AddRange(actual);
+        _mayLoseLists = false;
+    }
+
+    private async Task<CliRun> RunAsync(string line)
+    {
+        CliRun run = await CliRun.OfAsync(line, ("JOBNODE_NODE", new Uri(_proxy.Urls.Single()).Authority));
+        _history.Add($"{line} at address {_address}: {run.Code} {run.Errors}");
+        return run;
+    }
+
+    /// <summary>
+    /// Changes the client's address, and splits its runs into small requests. From its death on, the node hears nothing of it.
+    /// </summary>
+    private async Task ForwardAsync(HttpContext http)
+    {
+        _address = _requestsUntilMove-- == 0 ? 2 + ((_address - 1) % 3) : _address;
+        _requestsUntilDeath -= _requestsUntilDeath > 0 ? 1 : 0;
+        if (_requestsUntilDeath == 0 || http.Request.ContentLength > 2_000)
+        {
+            http.Response.StatusCode = _requestsUntilDeath == 0 ? 400 : 413;
+            return;
+        }
+
+        using var node = new HttpClient(new SocketsHttpHandler { ConnectCallback = ConnectAsync });
+        using var request = new HttpRequestMessage(
+            new HttpMethod(http.Request.Method), _cluster.Api(0, $"{http.Request.Path}{http.Request.QueryString}"));
+        request.Content = http.Request.ContentLength > 0 ? new StreamContent(http.Request.Body) : null;
+        foreach (string header in (string[])["Prefer", "Idempotency-Key"])
+        {
+            request.Headers.TryAddWithoutValidation(header, [.. http.Request.Headers[header]]);
+        }
+
+        using HttpResponseMessage response = await node.SendAsync(request);
+        http.Response.StatusCode = (int)response.StatusCode;
+        http.Response.Headers["Preference-Applied"] = response.Headers.Contains("Preference-Applied") ? "own-jobs" : null;
+        await response.Content.CopyToAsync(http.Response.Body);
+
+        async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken token)
+        {
+            var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+            socket.Bind(new IPEndPoint(IPAddress.Parse($"127.0.0.{_address}"), 0));
+            await socket.ConnectAsync(context.DnsEndPoint, token);
+            return new NetworkStream(socket, ownsSocket: true);
+        }
+    }
+
+    private void Write(params string[] names) => Array.ForEach(names, name => File.WriteAllText($"{Folder}/{name}", name));
+
+    /// <summary>There are so few names and contents that files are often equal, and often restored.</summary>
+    private void ChangeFiles(Random random, int changes)
+    {
+        Write("always");
+        string AnyPath() => $"{Folder}/{(random.Next(4) == 0 ? "deep/" : "")}{random.Next(20)}";
+        for (; changes > 0; changes--)
+        {
+            string path = AnyPath();
+            switch (File.Exists(path) ? random.Next(3) : 0)
+            {
+                case 0:
+                    File.WriteAllText(path, $"{random.Next(3)}");
+                    break;
+                case 1:
+                    File.Move(path, AnyPath(), overwrite: true);
+                    break;
+                default:
+                    File.Delete(path);
+                    break;
+            }
+        }
+    }
+
+    private string PlainLoop(string spelling, int count) => string.Concat(
+        Directory.GetFiles(Folder, "*", SearchOption.AllDirectories).Order(StringComparer.Ordinal).Select(path =>
+            Convert.ToHexStringLower(Enumerable.Range(0, count).Aggregate(File.ReadAllBytes(path), (data, _) => SHA512.HashData(data)))
+            + $"  {spelling.TrimEnd('/')}{path[Folder.Length..]}\n"));
+}

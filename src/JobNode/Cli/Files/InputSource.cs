@@ -1,0 +1,71 @@
+using JobNode.Hashing;
+using JobNode.Platform;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Files;
+
+/// <summary>
+/// Names a command's arguments, however they are spelled. A run supersedes the earlier ones with the same name, so that must not
+/// change with the files. The libraries derive the same names.
+/// </summary>
+internal sealed class InputSource
+{
+    /// <param name="roots">The arguments.</param>
+    /// <param name="isOutput">Selects the files that the command writes to, which a wildcard may not have seen.</param>
+    public InputSource(List<InputRoot> roots, Predicate<InputFile> isOutput)
+    {
+        string[] paths = [.. roots.Select(root => root.Identity ?? StoredName.Escape(root.Path)).Order(StringComparer.Ordinal)];
+        IsList = paths.Length > 1;
+        ListName = Describe(paths);
+        Name = IsList && FindWildcard(roots, isOutput) is { } wildcard ? Describe([wildcard]) : ListName;
+    }
+
+    public string Name { get; }
+
+    /// <summary>The name for exactly these arguments, even if they are a wildcard's.</summary>
+    public string ListName { get; }
+
+    public bool IsList { get; }
+
+    private static string Describe(string[] paths) => paths is [var only] && StoredName.Shorten(only) == only ? only
+        : StoredName.Shorten($"{paths[0]}{(paths.Length > 1 ? $" and {paths.Length - 1} more" : "")} "
+            + $"({(uint)TextKey.Of(string.Join('\0', paths)):x8})");
+
+    /// <summary>
+    /// The shell expands a wildcard, so its arguments differ once a file is gone. Returns DIRECTORY/* or DIRECTORY/*.EXTENSION
+    /// if the arguments are exactly what that matches now, and otherwise null.
+    /// </summary>
+    private static string? FindWildcard(List<InputRoot> roots, Predicate<InputFile> isOutput)
+    {
+        byte[] prefix = roots[0].Path[..InputFiles.NameStart(roots[0].Path)];
+        byte[] directory = [.. prefix, (byte)'.'];
+        if (InputFiles.IdentityOf(directory) is not { } identity)
+        {
+            return null;
+        }
+
+        HashSet<string> given = [.. roots.Select(root => StoredName.Escape(root.Path))];
+        string[] entries;
+        try
+        {
+            entries =
+            [
+                .. FileSystem.Current.List(directory).Where(entry => entry.Name[0] != '.')
+                    .Select(entry => new InputFile([.. prefix, .. entry.Name], new InputRoot(
+                        [.. prefix, .. entry.Name], identity.TrimEnd('/') + StoredName.Escape([(byte)'/', .. entry.Name]))))
+                    .Where(file => given.Contains(file.Name) || !isOutput(file))
+                    .Select(file => file.Name),
+            ];
+        }
+        catch (IOException)
+        {
+            // No wildcard could have been expanded there.
+            return null;
+        }
+
+        string? suffix = Array.Find(
+            ["", Path.GetExtension(StoredName.Escape(roots[0].Path))],
+            suffix => given.SetEquals(entries.Where(entry => entry.EndsWith(suffix, StringComparison.Ordinal))));
+        return suffix is null ? null : $"{identity.TrimEnd('/')}/*{suffix}";
+    }
+}
