@@ -66,6 +66,11 @@ internal abstract class FileSystem
     /// <exception cref="IOException">The read failed.</exception>
     public abstract int Read(SafeFileHandle file, Span<byte> buffer);
 
+    /// <summary>Asks the system to read a part of a file into its cache in one go, if it can do that.</summary>
+    public virtual void ReadAhead(SafeFileHandle file, long offset, int length)
+    {
+    }
+
     /// <summary>Opens a file for writing. If that creates it, only this user gets access.</summary>
     public abstract FileStream CreatePrivate(string path, FileMode mode);
 

@@ -19,7 +19,7 @@ internal readonly record struct HashedFile(int Index, Digest512 Digest, long Len
 /// <para>Each reader thread reads and hashes several files at a time, and replaces each one as it ends, so a huge file occupies
 /// only its own lane. Once all files are started, the readers even out their loads, and <see cref="LanePlan{T}"/> picks narrower
 /// kernels for those that remain. All threads are background threads, since a read may never return.</para>
-/// <para>A file's size is never asked for, since files in /proc and growing files misreport it.</para>
+/// <para>A file's size is never relied on, since files in /proc and growing files misreport it.</para>
 /// </remarks>
 /// <param name="function">The hash function.</param>
 /// <param name="count">The number of files.</param>

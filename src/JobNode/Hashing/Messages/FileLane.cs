@@ -13,6 +13,12 @@ internal sealed unsafe class FileLane
 {
     private const int CacheLineBytes = 64;
 
+    /// <summary>
+    /// Lanes take turns with small reads, and a hard disk would seek for each. A seek takes as long as reading 1.5 MB, so a file
+    /// that outlasts its first buffer is fetched in runs of this size.
+    /// </summary>
+    private const int ReadAheadBytes = 8 << 20;
+
     private readonly HashFunction _function;
     private readonly ulong[] _state = new ulong[StateWords];
     private readonly int _capacity;
@@ -24,6 +30,7 @@ internal sealed unsafe class FileLane
     private SafeFileHandle? _file;
     private int _index;
     private long _length;
+    private long _readAheadEnd;
     private string? _error;
 
     /// <summary>The buffered blocks that have not been absorbed.</summary>
@@ -78,7 +85,7 @@ internal sealed unsafe class FileLane
     /// <summary>Starts a file. If it cannot be opened, the lane is done at once.</summary>
     public void Open(int index, Func<int, SafeFileHandle> open)
     {
-        (_index, _length, _error) = (index, 0, null);
+        (_index, _length, _readAheadEnd, _error) = (index, 0, 0, null);
         _function.InitialState.Span.CopyTo(_state);
         try
         {
@@ -121,6 +128,11 @@ internal sealed unsafe class FileLane
         if (filled < _capacity)
         {
             Close();
+        }
+        else if (_readAheadEnd - _length < ReadAheadBytes / 4)
+        {
+            FileSystem.Current.ReadAhead(_file, Math.Max(_readAheadEnd, _length), ReadAheadBytes);
+            _readAheadEnd = Math.Max(_readAheadEnd, _length) + ReadAheadBytes;
         }
 
         return filled;

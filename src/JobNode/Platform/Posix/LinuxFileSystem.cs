@@ -8,6 +8,13 @@ namespace JobNode.Platform.Posix;
 [UnsupportedOSPlatform("windows")]
 internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
 {
+    private const int CurrentDirectory = -100;
+    private const int NoFollow = 0x100;
+    private const int EmptyPath = 0x1000;
+
+    /// <summary>Keeps the read-ahead of one file from being interleaved with another's.</summary>
+    private readonly Lock _readAhead = new();
+
     /// <summary>Recovers the names that are not UTF-8 or end in a carriage return, as a shell's wildcard passes them.</summary>
     public override IEnumerable<byte[]> ToPaths(string[] arguments)
     {
@@ -25,23 +32,8 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
         }
     }
 
-    public override FileStatus Stat(byte[] path, bool followsLinks = true)
-    {
-        const int CurrentDirectory = -100;
-        const int NoFollow = 0x100;
-        const uint BasicStats = 0x7ff;
-
-        // struct statx has the same layout on every architecture.
-        Span<byte> stat = stackalloc byte[256];
-        return Statx(CurrentDirectory, [.. path, 0], followsLinks ? 0 : NoFollow, BasicStats, stat) != 0 ? default : new(
-            TypeOf(BitConverter.ToUInt16(stat[28..])),
-            Size: BitConverter.ToInt64(stat[40..]),
-            new FileOwner(BitConverter.ToUInt32(stat[20..]), BitConverter.ToUInt32(stat[24..])),
-            Device: BitConverter.ToUInt64(stat[136..]),
-            Inode: BitConverter.ToUInt64(stat[32..]),
-            ModifiedAt: ReadTime(stat[112..]),
-            ChangedAt: ReadTime(stat[96..]));
-    }
+    public override FileStatus Stat(byte[] path, bool followsLinks = true) =>
+        Stat(CurrentDirectory, [.. path, 0], followsLinks ? 0 : NoFollow);
 
     public override byte[]? Resolve(StandardStream stream) =>
         Resolve(Encoding.UTF8.GetBytes($"{Libc.Descriptors}/{(int)stream}"));
@@ -72,8 +64,40 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
         }
     }
 
+    public override void ReadAhead(SafeFileHandle file, long offset, int length)
+    {
+        const int WillNeed = 3;
+
+        // Linux cuts a request down to the device's read-ahead size, which is rarely less than this.
+        const int StepBytes = 128 << 10;
+        long end = Math.Min(offset + length, Stat((int)file.DangerousGetHandle(), [0], EmptyPath).Size);
+        lock (_readAhead)
+        {
+            for (; offset < end; offset += StepBytes)
+            {
+                _ = Advise(file, offset, StepBytes, WillNeed);
+            }
+        }
+    }
+
     protected override bool TrySync(SafeFileHandle file, bool isDataOnly) =>
         (isDataOnly ? FDataSync(file) : Libc.FSync(file)) == 0;
+
+    private static FileStatus Stat(int directory, ReadOnlySpan<byte> path, int flags)
+    {
+        const uint BasicStats = 0x7ff;
+
+        // struct statx has the same layout on every architecture.
+        Span<byte> stat = stackalloc byte[256];
+        return Statx(directory, path, flags, BasicStats, stat) != 0 ? default : new(
+            TypeOf(BitConverter.ToUInt16(stat[28..])),
+            Size: BitConverter.ToInt64(stat[40..]),
+            new FileOwner(BitConverter.ToUInt32(stat[20..]), BitConverter.ToUInt32(stat[24..])),
+            Device: BitConverter.ToUInt64(stat[136..]),
+            Inode: BitConverter.ToUInt64(stat[32..]),
+            ModifiedAt: ReadTime(stat[112..]),
+            ChangedAt: ReadTime(stat[96..]));
+    }
 
     /// <summary>Returns the process's arguments as they were before .NET decoded them, by <see cref="LossyKey"/>.</summary>
     private static ILookup<string, byte[]> ReadArguments()
@@ -96,6 +120,9 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
 
     [LibraryImport(Libc.Name, EntryPoint = "statx", SetLastError = true)]
     private static partial int Statx(int directory, ReadOnlySpan<byte> path, int flags, uint wanted, Span<byte> stat);
+
+    [LibraryImport(Libc.Name, EntryPoint = "posix_fadvise")]
+    private static partial int Advise(SafeFileHandle file, long offset, long length, int advice);
 
     [LibraryImport(Libc.Name, EntryPoint = "fdatasync", SetLastError = true)]
     private static partial int FDataSync(SafeFileHandle file);
