@@ -145,6 +145,7 @@ internal sealed record ClientView(string? Name, int Pending, int Completed, doub
 /// <param name="StartsInSeconds">Estimated seconds until it starts running; null if unknown or if it is not waiting.</param>
 /// <param name="Hash">The function, as in the parameter "hash".</param>
 /// <param name="Superseded">Present if a later run has taken the job off its batch's list.</param>
+/// <param name="Proof">Present if the job records a proof.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -163,7 +164,8 @@ internal sealed record JobView(
     bool Paused = false,
     double? StartsInSeconds = null,
     string Hash = "sha512",
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Superseded = false);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Superseded = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Proof = false);
 
 /// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>

@@ -283,7 +283,8 @@ internal static class JobEndpoints
             job.IsPaused,
             running is null ? estimate.SecondsToStart : null,
             function.Name,
-            isSuperseded);
+            isSuperseded,
+            job.HasProof);
     }
 
     /// <summary>A job with its label and its client's name, which is null if unknown.</summary>
