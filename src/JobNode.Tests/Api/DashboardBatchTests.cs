@@ -54,6 +54,10 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         Assert.StartsWith("\uFEFFid,name,", text, StringComparison.Ordinal);
         Assert.Equal(2, text.Split("\r\n").Count(line => line.Contains(",Müller,", StringComparison.Ordinal)));
         await Expect(open.Toast).ToHaveTextAsync("Saved 2 jobs.");
+
+        node.IsComplete = false;
+        await open.SaveAsync("Download 140 results: night/1");
+        await Expect(open.Dialog).ToContainTextAsync("The results are incomplete.The batch changed while it was read");
         open.AssertNoErrors();
     }
 
@@ -95,7 +99,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         await using OpenPage open = await browser.OpenAsync(node.Url, width: 390);
         Assert.Contains(",unwanted,cancelled,", await open.DownloadAsync("Download 3 results: night/1"));
         await Expect(open.Dialog).ToContainTextAsync("The results are incomplete.");
-        Assert.Equal("aa  edited\nbb  ␛…tail\ncc  edited\n", await open.DownloadAsync("sha512sum"));
+        Assert.Equal("aa  edited\nbb  ␛…tail\ncc  edited\n", await open.DownloadAsync("SHA-512 sums"));
         await Expect(open.Dialog).ToContainTextAsync("Saved 3 of 6 jobs.");
         await Expect(open.Dialog.Locator(".names")).ToHaveTextAsync(
         [
@@ -122,7 +126,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed?sort=oldest");
         await open.Button("Download").ClickAsync();
         byte[] expected = [.. "00  caf"u8, 0xE9, .. "\n00  ./-\n00  ␛0A\n"u8];
-        Assert.Equal(expected, await File.ReadAllBytesAsync(await open.SaveAsync("sha512sum")));
+        Assert.Equal(expected, await File.ReadAllBytesAsync(await open.SaveAsync("SHA-512 sums")));
     }
 
     [Theory]
@@ -141,7 +145,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         node.Batch = node.Batch with { State = "incomplete", Senders = [new("bob", "/a", 0, true)] };
         await Expect(row.GetByRole(AriaRole.Cell)).ToContainTextAsync(["incomplete", "25 so far"]);
         await Expect(row.GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.9);
-        await Expect(open.Page.Locator("#incomplete")).ToContainTextAsync("bob stopped sending /a. To finish, drop the same");
+        await Expect(open.Page.Locator("#incomplete")).ToContainTextAsync("bob stopped sending /a. To finish, send the same");
         await Expect(open.Button("Accept as it is: night/1")).ToHaveCountAsync(0);
 
         node.Batch = node.Batch with { Senders = [new("anna", "photos", 30, true), new("anna", "films", 2, false)] };

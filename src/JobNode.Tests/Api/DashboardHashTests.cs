@@ -33,6 +33,7 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
         ILocator facts = open.Page.Locator("#job-facts");
         await Expect(facts).ToContainTextAsync(Convert.ToHexStringLower(TestChain.Iterate(hash, "abc"u8.ToArray(), 1000)));
         await Expect(facts).ToContainTextAsync(title);
+        await Expect(open.Button("Show proof")).ToBeVisibleAsync();
         await open.Button("Verify result").ClickAsync();
         foreach ((string text, string verdict) in new[] { ("abc", "is correct"), ("abd", "does not match") })
         {
@@ -105,8 +106,8 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
 
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed");
         await open.Button("Download").ClickAsync();
-        Assert.Equal("aa  file\n", await open.DownloadAsync("sha512sum"));
-        Assert.Equal("bb  file\n", await open.DownloadAsync("sha256sum"));
+        Assert.Equal("aa  file\n", await open.DownloadAsync("SHA-512 sums"));
+        Assert.Equal("bb  file\n", await open.DownloadAsync("SHA-256 sums"));
         await Expect(open.Page.GetByText("Saved 1 of 2 jobs.")).ToBeVisibleAsync();
         Assert.Contains(",bb,sha256\r\n", await open.DownloadAsync("CSV"));
     }

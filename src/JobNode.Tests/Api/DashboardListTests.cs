@@ -93,7 +93,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
 
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("completed", 100_000, 1, null, Convert.ToHexStringLower(digest));
-        node.Jobs[0] = node.Jobs[0] with { Name = "x", Batch = "night/1", Priority = 3 };
+        node.Jobs[0] = node.Jobs[0] with { Name = "x", Batch = "night/1", Priority = 3, Proof = true };
         node.History.Add(new JobHistoryEntry("2026-12-06T10:00:30.000Z", "Started on 10.0.0.2:5000"));
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
         await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Job history" }))

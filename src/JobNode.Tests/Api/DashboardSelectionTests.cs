@@ -20,7 +20,7 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
             _tokenFile,
             [
                 $"{TokenOf("op")} admin op", $"{TokenOf("ana")} enqueue,pull ana", $"{TokenOf("bob")} enqueue,pull bob",
-                "* enqueue,pull",
+                $"{TokenOf("eve")} enqueue,pull,own eve", "* enqueue,pull",
             ]);
         _cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = _tokenFile });
         await _cluster.StartAsync();
@@ -74,6 +74,21 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
     }
 
     [Fact]
+    public async Task A_short_ID_opens_a_job_and_a_token_that_hides_it_is_named_as_the_reason()
+    {
+        JobView job = (await SendAsync("op", HttpMethod.Get, "/jobs?search=b-2")).Read(ApiJson.Default.JobPage).Jobs.Single();
+        await using OpenPage open = await browser.OpenAsync($"{_cluster.Api(0, "/")}#job/{job.Id[^12..]}");
+        await Expect(open.Heading).ToHaveTextAsync("b-2");
+        await open.Button("Sign in to cancel").ClickAsync();
+        await open.Field("Token").FillAsync(TokenOf("eve"));
+        await open.Page.Keyboard.PressAsync("Enter");
+        await Expect(open.Page.Locator("#job-error")).ToContainTextAsync("Your token shows only the jobs of eve. Sign out");
+        await open.Page.GotoAsync($"{_cluster.Api(0, "/")}#all?batch=nightly&client=bob");
+        await Expect(open.Page.Locator("#batch-origin")).ToContainTextAsync("Your token shows only the jobs of eve.");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
     public async Task An_admin_changes_its_own_jobs_unless_it_includes_other_clients()
     {
         await EnqueueAsync("op", "nightly", "o-1");
@@ -108,6 +123,7 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
         await open.Field("Select: a-2").PressAsync("Enter");
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Dialog).ToContainTextAsync("Other clients' jobs are left unchanged.");
+        await Expect(open.Dialog).ToContainTextAsync("2 jobs (a-2, Müller.pdf) of client ana would be paused.");
         await open.Button("Pause 2 jobs").ClickAsync();
         await Expect(open.Field("Select: a-2")).Not.ToBeCheckedAsync();
         await Expect(open.Field("Select: a-2")).ToBeFocusedAsync();

@@ -60,7 +60,9 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.BatchCount).ToHaveTextAsync("600 of 600 completed");
 
         Assert.Equal(string.Concat(names.Select(name => $"{SumOf(name)}  {name}\n")), await open.DownloadAsync("Download sums"));
-        await Expect(open.Toast).ToHaveTextAsync("Saved 600 jobs.");
+        await Expect(open.Toast).ToHaveTextAsync(
+            "Saved 600 jobs. To check them: jobnode verify --check photos-sha512-2500-iterations.txt --iterations 2500");
+        await Expect(open.Page.Locator("#batch-origin")).ToContainTextAsync("2,500 iterations of SHA-512.");
         await Expect(open.Row(names[0])).ToContainTextAsync(SumOf(names[0]));
         open.AssertNoErrors();
 
@@ -86,7 +88,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await SendAsync(open, folder.PathOf("photos"));
         await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("photos: 604 files sent.");
-        await Expect(open.Runs).ToHaveCountAsync(0);
+        await Expect(open.Runs).ToContainTextAsync("Until every node runs jobnode 0.18");
 
         Assert.Equal(names, node.Jobs.Select(job => job.Name));
         Assert.All(node.Jobs, job => Assert.Equal(("photos", 1ul), (job.Batch, job.Iterations)));
@@ -127,6 +129,60 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Fact]
+    public async Task A_folder_supersedes_its_earlier_run_even_after_a_retry_but_a_loose_file_supersedes_nothing()
+    {
+        using var folder = new UploadDirectory("f/deleted", "f/edited", "f/kept", "loose");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await DropAsync("f", "loose");
+        await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("f: 4 files sent.");
+
+        File.Delete(folder.PathOf("f/deleted"));
+        File.WriteAllText(folder.PathOf("f/edited"), "edited");
+        File.WriteAllText(folder.PathOf("loose"), "another");
+        await open.Page.RouteAsync(
+            url => url.Contains("/senders?") && !url.Contains("lease="),
+            route => route.FulfillAsync(new() { Status = 409, Body = """{"detail":"The run has ended."}""" }),
+            new() { Times = 1 });
+        await DropAsync("f", "loose");
+        await Expect(open.Runs).ToContainTextAsync("The run has ended.");
+        File.Delete(folder.PathOf("f/kept")); // its digest is known
+        await open.Button("Try again").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("2 jobs are superseded");
+        await Expect(open.Names).ToHaveTextAsync(["loose", "loose", "f/edited", "f/kept"]);
+        await open.AuditAsync();
+
+        await open.Button("Cancel superseded jobs").ClickAsync();
+        await open.Button("Cancel 2 jobs").ClickAsync();
+        await open.Tab("Superseded 2").ClickAsync();
+        await Expect(open.Names).ToHaveTextAsync(["f/deleted", "f/edited"]);
+        await Expect(open.Page.Locator("#batch-detail")).ToContainTextAsync("4 pending");
+        open.AssertNoErrors();
+
+        async Task DropAsync(params string[] names)
+        {
+            await open.DropAsync([.. names.Select(folder.PathOf)]);
+            await open.Button("Send").ClickAsync();
+        }
+    }
+
+    [Fact]
+    public async Task The_page_follows_the_client_that_owns_its_run()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await open.Page.RouteAsync(
+            url => url.Contains("&machine="),
+            route => route.FulfillAsync(new() { Body = """{"client":"before","warning":"this machine has moved."}""" }));
+        await SendAsync(open, folder.PathOf("f"));
+        await Expect(open.Runs).ToContainTextAsync("This machine has moved.");
+        await Expect(open.Page).ToHaveURLAsync($"{node.Url}/#all?batch=f&client=before");
+    }
+
+    [Fact]
     public async Task Long_names_are_shortened_as_the_CLI_does_and_stay_distinct()
     {
         string tail = $"{new string('é', 100)}/{new string('\t', 20)}x";
@@ -151,7 +207,9 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await open.Button("Try a sample job").ClickAsync();
         await open.Field("Iterations").FillAsync("9");
         await open.Button("Send").ClickAsync();
-        await Expect(open.Work("“Hello, jobnode”")).ToContainTextAsync("completed");
+        await Expect(open.Heading).ToHaveTextAsync("“Hello, jobnode”");
+        await Expect(open.Button("Copy result")).ToBeVisibleAsync();
+        await Expect(open.Button("Show proof")).ToHaveCountAsync(0);
         foreach (int count in (int[])[1, 2])
         {
             await open.Button("New job").ClickAsync();
@@ -189,6 +247,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await open.Button("Send").ClickAsync();
         await Expect(open.Runs).ToContainTextAsync("2 of 3 files sent.");
         await Expect(open.Page.GetByText("photos/2.png: cannot be read")).ToBeVisibleAsync();
+        await Expect(open.Button("Try again")).ToHaveCountAsync(0);
         await open.Link("My work").ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("1 batch is incomplete.");
         await Expect(open.Page.Locator("#own-incomplete")).ToContainTextAsync("stopped sending photos (3 files)");
@@ -217,7 +276,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Fact]
-    public async Task After_a_response_that_ends_early_only_the_rest_is_sent()
+    public async Task After_a_response_that_ends_early_only_the_rest_is_sent_but_another_attempt_sends_all()
     {
         using var folder = new UploadDirectory("f/1", "f/2", "f/3");
         await using FakeCluster node = await FakeCluster.StartAsync();
@@ -235,8 +294,8 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         Assert.Equal("PUT ?batch=f&source=f&lease=0", node.SenderRequests.Last());
 
         await open.Button("Try again").ClickAsync();
-        await Expect(open.Runs).ToHaveCountAsync(0);
-        Assert.Equal(["f/1", "f/2", "f/3"], node.Jobs.Select(job => job.Name));
+        await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("f: 3 files sent.");
+        Assert.Equal(["f/1", "f/1", "f/2", "f/3"], node.Jobs.Select(job => job.Name));
         Assert.Equal("DELETE ?batch=f&source=f", node.SenderRequests.Last());
         open.AssertNoErrors();
     }

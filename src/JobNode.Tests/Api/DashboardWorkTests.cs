@@ -113,7 +113,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Heading).ToContainTextAsync("All is well");
-        await open.Tab("Active").ClickAsync();
+        await open.Tab("Unfinished").ClickAsync();
         await Expect(open.Page.Locator("#empty").GetByText(
             $"curl -H \"Authorization: Bearer $TOKEN\" -T FILE \"{node.Url}/enqueue?iterations=1000\"")).ToBeVisibleAsync();
 

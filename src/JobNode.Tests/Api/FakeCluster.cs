@@ -58,6 +58,9 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>False simulates a leader up to 0.16.</summary>
     public bool PagesBatches { get; set; } = true;
 
+    /// <summary>The verdict of <c>GET /results</c>.</summary>
+    public bool? IsComplete { get; set; }
+
     public EventHistoryView EventsResponse { get; set; } = new([], []);
 
     /// <summary>Bodies of the jobs that were uploaded.</summary>
@@ -66,7 +69,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>Digests of the jobs that were hashed in the browser.</summary>
     public List<string> Digests { get; } = [];
 
-    /// <summary>The requests to <c>/senders</c>, as method and query.</summary>
+    /// <summary>The requests to <c>/senders</c>, as method and query. Like a leader up to 0.17, it refuses runs.</summary>
     public ConcurrentQueue<string> SenderRequests { get; } = [];
 
     /// <summary>Ends the response to <c>POST /jobs</c> with the problem that it returns for a job's name, if any.</summary>
@@ -191,9 +194,15 @@ internal sealed class FakeCluster : IAsyncDisposable
             ],
             NextCursor: null,
             Batch.Expired,
-            Batch.Senders ?? [])));
+            Batch.Senders ?? [],
+            IsComplete)));
         app.MapMethods("/senders", ["POST", "PUT", "DELETE"], (HttpRequest request) =>
         {
+            if (request.Query.ContainsKey("run"))
+            {
+                return Problems.ParameterInvalid("Unknown parameter.");
+            }
+
             SenderRequests.Enqueue($"{request.Method} {request.QueryString}");
             return Results.Json(new Done("ok"));
         });

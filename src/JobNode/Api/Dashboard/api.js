@@ -56,8 +56,16 @@ export const request = async (method, path, extra) => (await exchange(method, pa
  */
 export const caller = { name: "", may: [], ownJobsOnly: false, mayChangeOthers: false, token: "" };
 
+/** The owners of this page's runs. A folder keeps its owner when the browser's address changes. @type {Set<string>} */
+export const otherNames = new Set();
+
 /** The clients whose work is the caller's. Signing in changes its name, but must not hide what it has sent before. */
-export const ownNames = () => [caller.name, caller.ownJobsOnly ? "" : readAnonymousName()].filter(Boolean);
+export const ownNames = () =>
+  [...new Set([caller.name, ...caller.ownJobsOnly ? [] : [readAnonymousName(), ...otherNames]])].filter(Boolean);
+
+/** Why a job or batch may not be found. */
+export const whyMissing = () => !caller.ownJobsOnly ? "Jobs expire some time after they are pulled."
+  : `Your token shows only the jobs of ${caller.name}.${readAnonymousName() && " Sign out to see what you sent without it."}`;
 
 /** Whether the caller has no token, although the cluster uses tokens. Without them, everybody may cancel. */
 export const isAnonymous = () => caller.token === null && caller.name !== "" && !caller.may.includes("cancel");

@@ -1,11 +1,13 @@
 // The head of a batch's page: its progress, what is missing, its downloads and actions. The list of its jobs follows (jobs.js).
-import { ApiError, ownersOf, request } from "./api.js";
+import { ApiError, ownersOf, request, whyMissing } from "./api.js";
 import {
   batchStateOf, changeBatches, completedOf, expectedOf, isOffered, isUnfinished, offerResults, progressOf, resultsOf,
   showClientLinks, sizeOf, timeOf,
 } from "./batches.js";
 import { buttonsOf, byId, compact, el, formatTime, plural, reconcile, setText, setTitle } from "./common.js";
-import { describeExpired, openResults } from "./results.js";
+import { hashTitleOf } from "./functions.js";
+import { readJobs } from "./paging.js";
+import { describeExpired, howToReplace, openResults, parse } from "./results.js";
 import { hrefOf } from "./route.js";
 import { percentOf, showState } from "./rows.js";
 import { describeSenders, showIncomplete } from "./senders.js";
@@ -13,6 +15,7 @@ import { isUploadingTo } from "./upload.js";
 
 /**
  * @typedef {import("./batches.js").Batch} Batch
+ * @typedef {import("./common.js").Job} Job
  * @typedef {import("./route.js").Route} Route
  */
 
@@ -21,18 +24,26 @@ const actions = buttonsOf(byId("batch-actions"), "[data-action]");
 const [sums, csv] = buttonsOf(byId("batch-downloads"), "[data-format]");
 
 /**
- * How many of the batch's jobs can no longer be listed. Its totals tell only of those that were never pulled.
+ * Reads what the batch's totals lack: its first and last job, and how many have expired, even after they were pulled.
  * @param {Route} page
+ * @returns {Promise<{ ends: Job[], expired: number }>}
  */
-export const readExpired = async ({ batch, client }) => {
+export const readOutline = async ({ batch, client }) => {
   try {
     const query = new URLSearchParams({ batch, ...client && { client }, limit: "1" });
-    return /** @type {number} */ (JSON.parse(await request("GET", `results?${query}`)).expired);
+    const [{ jobs, expired }, last] = await Promise.all(
+      [request("GET", `results?${query}`).then(parse), readJobs({ batch, client, sort: "-time" }, 1, () => true)]);
+    return { ends: [...jobs, ...last.jobs], expired };
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 404) throw error;
-    return 0;
+    return { ends: [], expired: 0 };
   }
 };
+
+/** Such as "1,000 iterations of SHA-512. ". @param {Job[]} jobs a sample, because the node keeps no settings per batch */
+const settingsOf = ([first, ...rest]) => !first ? ""
+  : rest.some(job => job.hash !== first.hash || Number(job.iterations) !== Number(first.iterations)) ? "Mixed settings. "
+  : `${plural(first.iterations, "iteration", undefined, count => BigInt(count).toLocaleString("en"))} of ${hashTitleOf(first)}. `;
 
 /** Shows only the name. @param {string} name @param {string} [message] */
 export const showBatchName = (name, message = "") => {
@@ -59,28 +70,28 @@ const detailOf = batch => {
 const showGaps = ({ name, part, cancelled }, expired) => {
   const gaps = [
     ...cancelled > 0 ? [{
-      text: `${plural(cancelled, "job was cancelled and has", "jobs were cancelled and have")} no result.`,
+      text: `${plural(cancelled, "job was cancelled and has", "jobs were cancelled and have")} no result. ${howToReplace}`,
       href: hrefOf({ view: "cancelled", batch: name, client: part }),
     }] : [],
-    ...expired > 0 ? [{ text: describeExpired(expired), href: "" }] : [],
+    ...expired > 0 ? [{ text: `${describeExpired(expired)} ${howToReplace}`, href: "" }] : [],
   ];
   reconcile(byId("batch-gaps"), gaps, gap => gap.text + gap.href, ({ text, href }) =>
     el("li", {}, el("p", {}, text), href && el("a", { href }, "Show cancelled jobs")));
 };
 
-/** @param {Route} page @param {Batch | undefined} batch @param {number} expired see `readExpired` */
-export const showBatch = (page, batch, expired) => {
+/** @param {Route} page @param {Batch | undefined} batch @param {number} expired @param {Job[]} sample of its jobs */
+export const showBatch = (page, batch, expired, sample) => {
   if (!batch) {
-    const absence = page.client ? `${page.client} has no jobs in this batch.` : "There is no such batch.";
-    showBatchName(page.batch, isUploadingTo(page.batch) ? "Sending …"
-      : `${absence} Jobs expire some time after they are pulled.`);
+    const absence = page.client ? `${page.client} has no jobs in this batch.` : "Batch not found.";
+    showBatchName(page.batch, isUploadingTo(page.batch) ? "Sending …" : `${absence} ${whyMissing()}`);
     return;
   }
   const state = batchStateOf(batch), count = completedOf(batch, " completed");
   byId("batch-page").className = "";
   setTitle(isUnfinished(batch) ? completedOf(batch) : state, batch.name);
   showState(byId("batch-state"), state);
-  setText(byId("batch-origin"), batch.enqueuedAt ? `Enqueued ${formatTime(batch.enqueuedAt, false)} by` : "Sent by");
+  setText(byId("batch-origin"),
+    `${settingsOf(sample)}${batch.enqueuedAt ? `Enqueued ${formatTime(batch.enqueuedAt, false)}` : "Sent"} by`);
   showClientLinks(byId("batch-clients"), batch.part ? [batch.part] : ownersOf(batch));
   setText(byId("batch-count"), count);
   setText(byId("batch-outlook"), isUnfinished(batch) ? timeOf(batch) : "");

@@ -27,6 +27,7 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  * @property {"running" | "paused" | "sending" | "incomplete" | "done" | "cancelled"} state
  * @property {import("./senders.js").Sender[]} senders those that have more to send
  * @property {number} expired
+ * @property {number} [superseded] jobs that no other figure counts
  * @property {string | null} enqueuedAt
  */
 

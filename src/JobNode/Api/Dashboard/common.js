@@ -21,6 +21,8 @@ import { isolate, isolatePlain, withoutControls } from "./bidi.js";
  * @property {string | null} batch
  * @property {string | null} client
  * @property {string | null} node
+ * @property {boolean} [superseded]
+ * @property {boolean} [proof]
  */
 
 /**

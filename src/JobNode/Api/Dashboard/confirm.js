@@ -59,10 +59,11 @@ const open = (title, button, act) => {
 /**
  * Confirms and sends one request.
  * @param {{ title: string, lines: string[], button: string, isHarmless?: boolean, method: string, path: string }} change
+ * @param {string} [outcome] replaces the node's
  */
-export const confirmRequest = ({ title, lines, button, isHarmless, method, path }) => {
+export const confirmRequest = ({ title, lines, button, isHarmless, method, path }, outcome) => {
   showMessage(...lines);
-  open(title, button, async () => JSON.parse(await request(method, path)).detail ?? "");
+  open(title, button, () => request(method, path).then(text => outcome ?? JSON.parse(text).detail ?? ""));
   if (isHarmless) confirmButton.className = "primary";
 };
 
@@ -77,7 +78,7 @@ export const warnOfOthers = owners => {
 export const cancelJob = job => confirmRequest({
   title: "Cancel this job?", button: "Cancel job", method: "DELETE", path: `jobs/${job.id}`,
   lines: [`The progress of ${job.name ?? job.id} will be lost.`, warnOfOthers(ownersOf(job))],
-});
+}, `${job.name ?? job.id} was cancelled.`);
 
 /**
  * Stops a batch from waiting for senders.
@@ -118,8 +119,9 @@ const dryRun = async (action, filter) => {
  * @param {Action} action
  * @param {Filter[]} filters each is one request
  * @param {string} [remark]
+ * @param {(detail: string) => string} [reword] applies to what the node says
  */
-export const confirmBulk = (action, filters, remark = "") => {
+export const confirmBulk = (action, filters, remark = "", reword = String) => {
   const { title, verb, effect } = actions[action];
   /** @type {DryRun[]} */
   let planned = [];
@@ -139,7 +141,7 @@ export const confirmBulk = (action, filters, remark = "") => {
       [planned, key] = [runs.filter(run => run.jobs > 0), newKey()];
       const jobs = runs.reduce((sum, run) => sum + run.jobs, 0);
       const isEverybody = mayChangeOthers() && planned.some(run => !run.isOwnOnly && !run.filter.client && !run.filter.id);
-      showMessage(...runs.map(run => run.detail), jobs > 0 ? effect : "", jobs > 0 ? remark : "",
+      showMessage(...runs.map(run => reword(run.detail)), jobs > 0 ? effect : "", jobs > 0 ? remark : "",
         isEverybody ? "This applies to the jobs of all clients." : "");
       byId("confirm-scope").hidden = !others.checked && !(mayChangeOthers() && runs.some(run => run.isOwnOnly));
       setText(confirmButton, `${verb} ${plural(jobs, "job")}`);
@@ -160,7 +162,7 @@ export const confirmBulk = (action, filters, remark = "") => {
         outcomes.push(JSON.parse(await request("POST", path, { ...preferOwn, "Idempotency-Key": key })).detail);
         remaining = remaining.filter(each => each !== filter);
       }
-      return outcomes.join(" ");
+      return reword(outcomes.join(" "));
     } catch (error) {
       if (!(error instanceof ApiError) || error.type !== "/problems/dry-run-expired") throw error;
       if (current === generation) await count("The count had expired, and was repeated. Please confirm again.");
@@ -174,4 +176,11 @@ export const confirmBulk = (action, filters, remark = "") => {
   if (action !== "cancel") confirmButton.className = "primary";
   priority.oninput = others.onchange = () => count();
   count();
+};
+
+/** Changes jobs by ID, but speaks of them by name. @param {Action} action @param {Job[]} jobs @param {string} remark */
+export const changeJobs = (action, jobs, remark) => {
+  const names = jobs.slice(0, 3).map(job => job.name ?? job.id).join(", ") + (jobs.length > 3 ? ", …" : "");
+  confirmBulk(action, [{ id: jobs.map(job => job.id).join() }], remark,
+    detail => detail.replace(/^(\d+ jobs?)(?: with the ID \S+)?/, (_, count) => `${count} (${names})`));
 };

@@ -65,7 +65,8 @@ export const showFoundBatches = ({ search, client }, found) => {
  * @param {Batch | undefined} batch
  */
 export const showChanges = ({ view, batch: name, client, search }, jobs, hasMore, batch) => {
-  const isFiltered = (client && !name) || search || view === "paused", open = jobs.filter(job => isOpen(job) && mayChange(job));
+  const state = view === "paused" || view === "superseded" ? view : "pending";
+  const isFiltered = (client && !name) || search || state !== "pending", open = jobs.filter(job => isOpen(job) && mayChange(job));
   byId("changes").hidden = !isFiltered || open.length === 0;
   const canPause = view !== "paused" && (hasMore || open.some(job => !job.paused));
   const canResume = hasMore || open.some(job => job.paused);
@@ -73,8 +74,8 @@ export const showChanges = ({ view, batch: name, client, search }, jobs, hasMore
   for (const button of buttons) {
     const action = /** @type {import("./confirm.js").Action} */ (button.dataset.action);
     // Resuming also lifts a pause on future jobs, unless it names a narrower selection than the pause did.
-    const filter = action === "resume" && (name || client) ? { batch: name, client, search }
-      : { state: view === "paused" ? "paused" : "pending", batch: name, client: whose, search };
+    const filter = action === "resume" && (name || client) && state !== "superseded" ? { batch: name, client, search }
+      : { state, batch: name, client: whose, search };
     button.hidden = (action === "pause" && !canPause) || (action === "resume" && !canResume);
     button.onclick = () => confirmBulk(action, [filter], warnOfOthers([whose]));
   }

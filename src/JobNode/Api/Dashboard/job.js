@@ -1,10 +1,11 @@
 // The job detail view: fields, history, and actions.
-import { cancelJob, confirmBulk, warnOfOthers } from "./confirm.js";
+import { cancelJob, changeJobs, warnOfOthers } from "./confirm.js";
 import { bind, byId, copy, duration, el, formatTime, reconcile, setText, setTitle, showFacts } from "./common.js";
 import { hashTitleOf } from "./functions.js";
-import { ApiError, mayChange, ownersOf, request } from "./api.js";
+import { ApiError, mayChange, ownersOf, request, whyMissing } from "./api.js";
 import { about, steady, timeLeft } from "./estimate.js";
-import { hrefOf, route } from "./route.js";
+import { maxPageSize, readJobs } from "./paging.js";
+import { hrefOf, navigate, route } from "./route.js";
 import { isOpen, percentOf, showState, stateOf } from "./rows.js";
 import { sendAgain } from "./send.js";
 import { showText } from "./viewer.js";
@@ -31,6 +32,7 @@ export const showJob = async id => {
     byId("job-bar").hidden = byId("job-actions").hidden = true;
   }
   try {
+    if (/^[0-9a-f-]{6,35}$/i.test(id)) return await expand(id);
     /** @type {Job} */
     const job = JSON.parse(await request("GET", `jobs/${encodeURIComponent(id)}`));
     if (route().id === id) render(job);
@@ -38,9 +40,16 @@ export const showJob = async id => {
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (route().id !== id) return;
-    const isUnknown = error.status === 404;
-    setText(byId("job-error"), isUnknown ? "Job not found. Results expire some time after they are pulled." : error.message);
+    setText(byId("job-error"), error.status === 404 ? `Job not found. ${whyMissing()}` : error.message);
   }
+};
+
+/** Goes to the job whose ID ends like this, or lists them if there are several. @param {string} id */
+const expand = async id => {
+  const { jobs } = await readJobs({ search: id }, maxPageSize, () => route().id === id);
+  const found = jobs.filter(job => job.id.replaceAll("-", "").endsWith(id.replaceAll("-", "").toLowerCase()));
+  if (found.length === 0) throw new ApiError(404);
+  if (route().id === id) navigate(found.length === 1 ? { id: found[0].id } : { view: "all", id: "", search: id }, true);
 };
 
 /** @param {string} id */
@@ -86,6 +95,7 @@ const render = job => {
     { label: "Function", text: hashTitleOf(job) },
     { label: "Iterations", text: iterationsOf(job) },
     { label: "Batch", text: job.batch, href: hrefOf({ batch: job.batch ?? "" }) },
+    { label: "Superseded", text: job.superseded === true && "A later run of its folder has taken it off the batch's list." },
     { label: "Client", text: job.client, href: hrefOf({ client: ownersOf(job)[0] }) },
     { label: "Enqueued", text: formatTime(started) },
     { label: "Priority", text: job.priority > 0 && `${job.priority} of 9` },
@@ -104,9 +114,10 @@ const render = job => {
   byId("cancel-job").onclick = () => cancelJob(job);
   byId("pause-job").hidden = !isOpen(job) || job.paused === undefined || !mayChange(job);
   setText(byId("pause-job"), job.paused ? "Resume" : "Pause");
-  byId("pause-job").onclick = () => confirmBulk(job.paused ? "resume" : "pause", [{ id: job.id }], warnOfOthers(ownersOf(job)));
+  byId("pause-job").onclick = () => changeJobs(job.paused ? "resume" : "pause", [job], warnOfOthers(ownersOf(job)));
   byId("send-again").onclick = () => sendAgain(job);
-  byId("check-result").hidden = byId("show-proof").hidden = !job.result;
+  byId("check-result").hidden = !job.result;
+  byId("show-proof").hidden = !job.result || !job.proof;
   byId("check-result").onclick = () => openVerify(job);
   byId("show-proof").onclick = () => showText(`Proof of ${name}`, `jobs/${job.id}/proof`, `${job.id}.proof`);
 };

@@ -1,7 +1,7 @@
 // The job, batch and event lists. The URL fragment selects the list and its filters.
 import { buttonsOf, byId, compact, el, formatTime, reconcile, setText } from "./common.js";
-import { ApiError, caller, curlExample } from "./api.js";
-import { readExpired, showBatch, showBatchName } from "./batch.js";
+import { ApiError, caller, curlExample, whyMissing } from "./api.js";
+import { readOutline, showBatch, showBatchName } from "./batch.js";
 import { batchColumns, byUrgency, keyOf, makeBatchRow, readBatch, readBatches, sizeOf, tooManyBatches } from "./batches.js";
 import { events, highlight } from "./chart.js";
 import { readClients, showChanges, showClients, showFoundBatches } from "./filters.js";
@@ -114,12 +114,13 @@ export const showCounts = (latest = queue) => {
     : isFiltered || !queue || queue.completed < 0 ? null : { ...queue, pending: queue.pending + queue.running };
   counts = known === null ? {} : {
     all: sizeOf(known), active: known.pending, paused: known.paused ?? 0, completed: known.completed, pulled: known.pulled,
-    cancelled: known.cancelled,
+    cancelled: known.cancelled, superseded: batch?.superseded ?? 0,
   };
   for (const tab of tabs) {
     const name = tab.dataset.view ?? "", number = counts[name];
     if (tab.lastElementChild) setText(tab.lastElementChild, number > 0 ? compact(number) : "");
-    tab.hidden = number === 0 && now.view !== name && (name === "cancelled" || (batch !== undefined && name !== "all"));
+    tab.hidden = now.view !== name && (name === "superseded" ? !batch?.superseded
+      : number === 0 && (name === "cancelled" || (batch !== undefined && name !== "all")));
   }
 };
 
@@ -146,11 +147,11 @@ export const refresh = async () => {
   try {
     const isJobList = now.view in statesOf, isBatchList = now.view === "batches";
     const isBatchPage = sectionOf(now) === "batch";
-    const [latest, page, expired] = await Promise.all([
+    const [latest, page, outline] = await Promise.all([
       isBatchList || (now.search && !now.batch) ? readBatches(now.client, now.search)
         : now.batch ? readBatch(now.batch, now.client) : { batches, hasMore: false },
       isJobList ? readSorted(now, limit, counts[now.view], () => current === generation) : null,
-      isBatchPage ? readExpired(now) : 0,
+      isBatchPage ? readOutline(now) : null,
       readClients(),
     ]);
     if (current !== generation) return;
@@ -173,7 +174,7 @@ export const refresh = async () => {
     showCounts();
     showSelection(jobs, shownBatches);
     showClients(now, [...jobs, ...batches], batch);
-    if (isBatchPage) showBatch(now, batch, expired);
+    if (outline) showBatch(now, batch, outline.expired, [...outline.ends, ...jobs.filter(job => !job.superseded)]);
     byId("jobs").classList.toggle("one-client", isBatchPage && (now.client !== "" || (batch?.owners.length ?? 0) < 2));
     showIncomplete(byId("incomplete"), shownBatches);
     showFoundBatches(now, isBatchList ? [] : found);
@@ -191,7 +192,14 @@ export const refresh = async () => {
       : `More than ${maxSorted.toLocaleString("en")} jobs can be sorted only by time. Narrow the search, or download the list.`);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    if (current === generation && jobRows.rows.length + batchRows.rows.length === 0) setText(byId("empty"), error.message);
+    if (current !== generation) return;
+    if (error.status === 403) { // after signing in with a token that hides these jobs
+      batches = [];
+      for (const rows of [jobRows, batchRows]) rows.replaceChildren();
+      if (sectionOf(now) === "batch") showBatchName(now.batch, whyMissing());
+      showCounts();
+    }
+    if (jobRows.rows.length + batchRows.rows.length === 0) setText(byId("empty"), error.message);
   }
 };
 

@@ -9,7 +9,7 @@ import { request } from "./api.js";
 /** The states that each list fetches from GET /jobs, in order. @type {Record<string, string[]>} */
 export const statesOf = {
   all: [""], active: ["running", "pending"], unfinished: ["pending"],
-  paused: ["paused"], completed: ["completed"], pulled: ["pulled"], cancelled: ["cancelled"],
+  paused: ["paused"], completed: ["completed"], pulled: ["pulled"], cancelled: ["cancelled"], superseded: ["superseded"],
 };
 export const maxPageSize = 1000; // jobs per response
 

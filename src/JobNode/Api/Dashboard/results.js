@@ -1,6 +1,6 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
 import { announce, buttonsOf, byId, el, nameList, newKey, plural, save, setText, toast } from "./common.js";
-import { defaultHash, hashNames } from "./functions.js";
+import { defaultHash, hashNames, hashTitleOf } from "./functions.js";
 import { ApiError, caller, request } from "./api.js";
 import { isShortened, sumLine } from "./names.js";
 import { maxPageSize, readJobs } from "./paging.js";
@@ -14,6 +14,7 @@ import { describeSenders, howToFinish } from "./senders.js";
  * @property {boolean} hasMore
  * @property {number} [expired] the jobs of a batch that can no longer be listed
  * @property {import("./senders.js").Sender[]} [senders]
+ * @property {boolean | null} [complete] the node's verdict on a batch; nodes up to 0.17 give none
  */
 
 const maxJobs = 1_000_000; // per exported file
@@ -83,11 +84,11 @@ const formats = {
 };
 for (const hash of hashNames) {
   formats[hash] = { name: `${hash.toUpperCase()}SUMS`, type: "text/plain", write: jobs => jobs.map(sumLine) };
-  byId("downloads").append(el("button", { type: "button", "data-format": hash }, `${hash}sum`));
+  byId("downloads").append(el("button", { type: "button", "data-format": hash }, `${hashTitleOf({ hash })} sums`));
 }
 
 /** Keeps large iteration counts as strings, because JSON.parse rounds integers above 2^53. @param {string} page */
-const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"iterations":"$1"'));
+export const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"iterations":"$1"'));
 
 /** @param {List} wanted */
 export const isWholeBatch = ({ view = "all", batch, search, ids }) => Boolean(batch) && view === "all" && !search && !ids;
@@ -112,10 +113,10 @@ const readList = async (wanted, onPage) => {
 const readBatch = async ({ batch = "", client }, onPage) => {
   const query = new URLSearchParams({ batch, ...client && { client }, limit: String(maxPageSize) }), jobs = [];
   while (true) {
-    const { jobs: more, nextCursor, expired, senders } = parse(await request("GET", `results?${query}`));
+    const { jobs: more, nextCursor, ...verdict } = parse(await request("GET", `results?${query}`));
     jobs.push(...more);
     const hasMore = Boolean(nextCursor);
-    if (!onPage(jobs.length) || !hasMore || jobs.length >= maxJobs) return { jobs, hasMore, expired, senders };
+    if (!onPage(jobs.length) || !hasMore || jobs.length >= maxJobs) return { jobs, hasMore, ...verdict };
     query.set("cursor", nextCursor);
   }
 };
@@ -126,17 +127,21 @@ const namesOf = jobs => jobs.map(job => job.name ?? job.id);
 /** @param {number} jobs */
 export const describeExpired = jobs => `${plural(jobs, "job has", "jobs have")} expired, and can no longer be listed.`;
 
+export const howToReplace = "To complete the list, send the folder again in the same way. Without a folder, use a new batch.";
+
 /** Says what a batch's listing lacks. @param {Listing} listing */
-const gapsOf = ({ jobs, expired = 0, senders = [] }) => {
+const gapsOf = ({ jobs, expired = 0, senders = [], complete }) => {
   const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
   const cancelled = jobs.filter(job => job.state === "cancelled");
   const advice = senders.some(sender => sender.stopped) ? howToFinish : "";
-  return [
+  const gaps = [
     ...senders.length > 0 ? [el("p", {}, `${describeSenders(senders)}. ${advice}`)] : [],
     ...nameList(`${plural(unfinished.length, "job is", "jobs are")} unfinished`, namesOf(unfinished)),
     ...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)),
     ...expired > 0 ? [el("p", {}, describeExpired(expired))] : [],
+    ...cancelled.length + expired > 0 ? [el("p", {}, howToReplace)] : [],
   ];
+  return gaps.length > 0 || complete !== false ? gaps : [el("p", {}, "The batch changed while it was read: download it again.")];
 };
 
 /** Warns of the names that a check of these results would fail on. @param {Job[]} jobs */
@@ -172,17 +177,24 @@ const saveList = async (wanted, choice, onProgress, isWanted = () => true) => {
     const format = formats[type], isSums = hashNames.includes(type);
     const saved = isSums ? jobs.filter(job => job.result && job.hash === type) : jobs;
     const gaps = isBatch ? gapsOf(listing) : [], others = jobs.filter(job => isSums && job.result && job.hash !== type);
+    const counts = [...new Set(isSums ? saved.map(job => String(job.iterations)) : [])];
     const warnings = [
       ...gaps.length > 0 ? [el("b", {}, "The results are incomplete."), ...gaps] : [],
       ...nameList(`${plural(others.length, "result is", "results are")} of another function`, namesOf(others)),
+      ...nameList("The iterations differ, so no single check passes. The CSV has those of each job", counts[1] ? counts : []),
       ...isBatch || isSums ? doubtsOf(saved) : [],
     ];
     if (isSums && saved.length === 0) return { message: `None of these jobs has a ${type} result.`, warnings };
-    const name = (wanted.batch ?? "").replace(/[^\p{L}\p{N}._-]+/gu, "-");
-    save(name ? `${name}-${format.name}` : format.name, format.write(saved, isBatch ? resultFields : jobFields), format.type);
+    // Above one iteration, sha512sum cannot check the file, so its name must not suggest that.
+    const isChain = counts.some(each => each !== "1"), iterations = counts.length > 1 ? "mixed" : counts[0];
+    const name = `${wanted.batch ?? ""}-${isChain ? `${type}-${iterations}-iterations.txt` : format.name}`
+      .replace(/[^\p{L}\p{N}._-]+/gu, "-").replace(/^[-.]+/, "");
+    const check = isChain && !counts[1] ? ` To check them: jobnode verify --check ${name} --iterations ${iterations}` : "";
+    save(name, format.write(saved, isBatch ? resultFields : jobFields), format.type);
     const count = `${saved.length < jobs.length ? `${saved.length.toLocaleString("en")} of ` : ""}${plural(jobs.length, "job")}`;
     const rest = isBatch ? "use “jobnode results” for a batch of this size" : "filter the list, and save it in parts";
-    return { message: `Saved ${count}.`, warnings: hasMore ? [el("b", {}, `There are more: ${rest}.`), ...warnings] : warnings };
+    if (hasMore) warnings.unshift(el("b", {}, `There are more: ${rest}.`));
+    return { message: `Saved ${count}.${check}`, warnings };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     return { message: `${error.message} Nothing was saved.`, warnings: [] };

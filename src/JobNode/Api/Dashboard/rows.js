@@ -64,7 +64,7 @@ export const makeRow = first => {
     cell("client", client ? el("a", { href: hrefOf({ client: ownersOf(first)[0] }), title: client }, client) : ""),
     cell("state", badge), cell("progress", bar, percent, digest), cell("iterations", compact(first.iterations), hash), time,
     cell("actions", cancel, result)), (/** @type {Job} */ job) => {
-    showState(badge, stateOf(job));
+    showState(badge, job.superseded ? "superseded" : stateOf(job));
     bar.hidden = !isOpen(job);
     bar.value = job.progress;
     setText(percent, isOpen(job) ? percentOf(job) : "");

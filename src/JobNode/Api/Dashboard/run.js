@@ -1,6 +1,7 @@
 // A run: one attempt to give every chosen file a job. The node derives each job's key from the file's path and content, so
-// retries and repeated runs create only the jobs that are missing.
+// retries and repeated runs create only the jobs that are missing. In a batch, folders supersede their earlier runs.
 import { ApiError, headers, request } from "./api.js";
+import { newKey } from "./common.js";
 import { hashTitleOf } from "./functions.js";
 import { escapePath, shorten } from "./names.js";
 
@@ -9,21 +10,32 @@ import { escapePath, shorten } from "./names.js";
  * @property {string} path relative to the dropped folder's parent
  * @property {Blob | null} body null if it could not be listed
  * @property {string} [key] an idempotency key that replaces the derived one, so that the job is a new one
+ * @property {string} [digest] kept for the next attempt
+ * @property {string} [id] of its job, unless it was uploaded alone
  * @property {"created" | "replayed"} [outcome] set once it has a job
  * @property {string} [problem] why it has none
  * @property {number} [sent] bytes uploaded so far
  * @typedef {{ digest?: string, data?: string }} Content
  * @typedef {{ id?: string, replayed?: boolean, status?: number }} Answer a line of the response: a job or a problem
+ * @typedef {{ run?: string, client?: string, warning?: string }} Start see RunView in Contracts.cs
+ * @typedef {{ warning?: string, superseded?: number, supersededPending?: number, leftInOtherRun?: number }} Finish likewise
  */
 
 const maxAttempts = 6, parallelReads = 16, maxDelayMs = 1000;
 const maxChunk = { files: 500, hashedBytes: 32 << 20, uploadedBytes: 8 << 20 }, maxLineBytes = 1 << 20;
+const maxTinyBytes = 64 << 10;
 
 // Browsers run the timers of a hidden tab once a minute, so the lease outlasts two late heartbeats.
 const lease = "150s", heartbeatMs = 10000;
 
 /** WebCrypto cannot stream, and copies its input. `deviceMemory` is in GiB; only Chromium has it. */
 const maxHashedBytes = Math.min(8, /** @type {{ deviceMemory?: number }} */ (navigator).deviceMemory ?? 4) * 2 ** 30 / 8;
+
+/** localStorage key of a random ID, by which a cluster without tokens recognizes this browser at a new address. */
+const machineKey = "jobnode-machine";
+
+/** The source of files that are sent beside a folder. No folder has this name. */
+const looseSource = "loose/files";
 
 const nameProblem = "has a name in it that the browser cannot decode; rename that to UTF-8";
 
@@ -32,6 +44,9 @@ let largeFiles = Promise.resolve();
 
 /** @param {Item} item */
 export const sizeOf = item => item.body?.size ?? 0;
+
+/** Only such files supersede: without absolute paths, a loose file's name says too little. @param {Item} item */
+export const isInFolder = item => !item.key && item.path.includes("/");
 
 /** @param {number} ms */
 const delay = ms => new Promise(resolve => setTimeout(resolve, ms));
@@ -52,13 +67,20 @@ export class Run {
   uploadReason = crypto.subtle ? "" : "insecure";
   /** The error that ended the run, or that is being retried. */
   error = "";
+  /** Whether the settings were refused, so that another attempt would be too. */
+  isInvalid = false;
+  /** @type {Start} */
+  start = {};
+  /** @type {Finish} */
+  finish = {};
   #stop = new AbortController();
   #stopped = new Promise(resolve => this.#stop.signal.addEventListener("abort", resolve));
   #heartbeat = Promise.resolve();
   #isSender = false;
+  #id = newKey();
 
   /**
-   * @param {Item[]} items in order. The run records their outcomes, and skips those that have one.
+   * @param {Item[]} items in order. The run records their outcomes, and skips those that keep one from an earlier attempt.
    * @param {Record<string, string>} fields the settings of all jobs
    * @param {string} source what is being sent
    */
@@ -66,12 +88,14 @@ export class Run {
     this.items = items;
     this.fields = fields;
     this.source = source;
+    // The node finishes only a run that has itself sent every file.
+    if (fields.batch) for (const item of items.filter(isInFolder)) item.outcome = undefined;
   }
 
   get isStopped() { return this.#stop.signal.aborted; }
 
-  /** Resolves when the run has ended and the cluster has been told how. */
-  async send() {
+  /** Resolves when the run has ended and the cluster has been told how. @param {(client: string) => void} onOwner */
+  async send(onOwner) {
     for (const item of this.items) item.problem = undefined;
     const beat = () => { this.#heartbeat = this.#heartbeat.then(() => this.#renew(lease)); };
     const leave = () => {
@@ -81,12 +105,13 @@ export class Run {
     const timer = setInterval(beat, heartbeatMs);
     addEventListener("pagehide", leave);
     await this.#retry(() => this.#register());
+    if (this.start.client) onOwner(this.start.client);
     await Promise.race([this.#sendAll(), this.#stopped]);
     clearInterval(timer);
     await this.#heartbeat; // or it could arrive last, and revive the sender
     if (this.items.every(item => item.outcome)) {
       await this.#retry(async () => {
-        if (this.#isSender) await request("DELETE", this.#senderPath());
+        if (this.#isSender) this.finish = JSON.parse(await request("DELETE", this.#senderPath()));
         this.#isSender = false;
       });
     }
@@ -97,12 +122,24 @@ export class Run {
   stop() { this.#stop.abort(); }
 
   /** @param {Record<string, string>} [extra] */
-  #senderPath(extra) { return `senders?${new URLSearchParams({ batch: this.fields.batch, source: this.source, ...extra })}`; }
+  #senderPath(extra) {
+    const { run } = this.start;
+    return `senders?${new URLSearchParams({ batch: this.fields.batch, source: this.source, ...run && { run }, ...extra })}`;
+  }
 
   /** Tells the batch that more is coming. Typed text has no folder to resume from. */
   async #register() {
     if (!this.fields.batch || this.items.every(item => item.body && !(item.body instanceof File))) return;
-    await request("POST", this.#senderPath({ files: String(this.items.length), lease }));
+    const files = new Set(this.items.filter(isInFolder).map(item => item.path)).size;
+    const machine = localStorage[machineKey] ??= newKey();
+    try {
+      const path = this.#senderPath({ files: String(files), lease, run: this.#id, machine });
+      if (files > 0) this.start = JSON.parse(await request("POST", path));
+    } catch (error) {
+      if (!(error instanceof ApiError) || !/(parameter-invalid|node-outdated)$/.test(error.type)) throw error;
+      this.start = { warning: "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or changed." };
+    }
+    if (!this.start.run) await request("POST", this.#senderPath({ files: String(this.items.length), lease }));
     this.#isSender = true;
   }
 
@@ -126,7 +163,7 @@ export class Run {
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
         if (this.isStopped) return;
-        this.error = error.message;
+        [this.error, this.isInvalid] = [error.message, error.status === 400];
         if (!error.isTransient || attempt === maxAttempts) this.stop();
         await Promise.race([delay(1000 * attempt), this.#stopped]);
       }
@@ -157,13 +194,16 @@ export class Run {
   /** @param {Item} item */
   #isLarge(item) { return sizeOf(item) > (this.#hashes ? Math.min(maxChunk.hashedBytes, maxHashedBytes) : maxLineBytes); }
 
-  /** Yields consecutive small files together, and each large one alone. */
+  /** Whether it is sent beside the node's run, which must not supersede it later. @param {Item} item */
+  #isLoose(item) { return Boolean(this.start.run) && !isInFolder(item); }
+
+  /** Yields consecutive small files together, unless only some are in a folder, and each large one alone. */
   * #chunks() {
     /** @type {Item[]} */
     let chunk = [];
     let size = 0;
     for (const item of this.items.filter(each => !each.outcome)) {
-      const isFull = chunk.length === maxChunk.files
+      const isFull = chunk.length === maxChunk.files || this.#isLoose(item) !== this.#isLoose(chunk[0] ?? item)
         || size + sizeOf(item) > (this.#hashes ? maxChunk.hashedBytes : maxChunk.uploadedBytes);
       if (chunk.length > 0 && (isFull || this.#isLarge(item) || this.#isLarge(chunk[0]))) {
         yield chunk;
@@ -175,20 +215,32 @@ export class Run {
     if (chunk.length > 0) yield chunk;
   }
 
-  /** @param {Blob} body */
-  async #digestOf(body) {
-    const digest = await crypto.subtle.digest(hashTitleOf({ hash: this.fields.hash }), await body.arrayBuffer());
-    return Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
+  /** @param {Item} item @param {Blob | ArrayBuffer} body */
+  async #digestOf(item, body) {
+    if (item.digest) return item.digest;
+    const data = body instanceof Blob ? await body.arrayBuffer() : body;
+    const digest = await crypto.subtle.digest(hashTitleOf({ hash: this.fields.hash }), data);
+    return item.digest = Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
+  }
+
+  /** Reads files as one blob, because each read has a high fixed cost. If that fails, none is hashed. @param {Item[]} items */
+  async #hashTogether(items) {
+    const blob = new Blob(items.map(item => item.body ?? "")), data = await blob.arrayBuffer().catch(() => null);
+    if (data?.byteLength !== blob.size) return;
+    let end = 0;
+    await Promise.all(items.map(item => this.#digestOf(item, data.slice(end, end += sizeOf(item)))));
   }
 
   /** Returns the digest or data of each readable file, in order. @param {Item[]} items */
   async #read(items) {
+    const tiny = items.filter(item => this.#hashes && !item.digest && sizeOf(item) > 0 && sizeOf(item) <= maxTinyBytes);
+    await Promise.all([...Map.groupBy(tiny, (_, index) => index % parallelReads).values()].map(some => this.#hashTogether(some)));
     /** @type {Map<Item, Content>} */
     const contents = new Map(items.map(item => [item, {}])), queue = items.values();
     await Promise.all(Array.from({ length: parallelReads }, async () => {
       for (const item of queue) {
         const { body } = item;
-        const content = body && await (this.#hashes ? this.#digestOf(body).then(digest => ({ digest }))
+        const content = body && await (this.#hashes ? this.#digestOf(item, body).then(digest => ({ digest }))
           : base64Of(body).then(data => ({ data }))).catch(() => null);
         if (content) contents.set(item, content);
         else if (contents.delete(item)) item.problem = item.path.endsWith("/") ? nameProblem : "cannot be read";
@@ -203,8 +255,11 @@ export class Run {
     return { name, ...name !== path && !item.key && { path } };
   }
 
-  /** @param {Record<string, string>} [extra] */
-  #query(extra) { return new URLSearchParams({ ...this.fields, source: this.source, ...extra }); }
+  /** @param {Item} item one of the request's @param {Record<string, string>} [extra] */
+  #query(item, extra) {
+    const { run } = this.start, source = this.#isLoose(item) ? looseSource : this.source;
+    return new URLSearchParams({ ...this.fields, source, ...run && isInFolder(item) && { run }, ...extra });
+  }
 
   /** Submits those of the files that still lack a job. @param {Map<Item, Content>} contents */
   async #submit(contents) {
@@ -212,7 +267,7 @@ export class Run {
     if (items.length === 0) return;
     const lines = items.map(item =>
       JSON.stringify({ ...this.#identityOf(item), idempotencyKey: item.key, ...contents.get(item) }));
-    const xhr = await this.#exchange("POST", `jobs?${this.#query()}`, items, `${lines.join("\n")}\n`);
+    const xhr = await this.#exchange("POST", `jobs?${this.#query(items[0])}`, items, `${lines.join("\n")}\n`);
     if (!xhr) return;
 
     // One line per file, but the response ends early if the cluster stops accepting jobs.
@@ -223,7 +278,7 @@ export class Run {
       /** @type {Answer} */
       const { id, replayed, status = 0 } = answers[index]?.startsWith("{") ? JSON.parse(answers[index]) : {};
       if (id) {
-        item.outcome = replayed && !item.key ? "replayed" : "created";
+        [item.id, item.outcome] = [id, replayed && !item.key ? "replayed" : "created"];
         return;
       }
       const error = new ApiError(status, answers[index]);
@@ -237,7 +292,7 @@ export class Run {
   async #sendLarge(item) {
     if (this.isStopped || !item.body) return;
     // Memory may run out below the limit too. If the file is unreadable instead, the upload finds that out.
-    const digest = this.#hashes && sizeOf(item) <= maxHashedBytes && await this.#digestOf(item.body).catch(() => "");
+    const digest = this.#hashes && sizeOf(item) <= maxHashedBytes && await this.#digestOf(item, item.body).catch(() => "");
     await this.#retry(() => digest ? this.#submit(new Map([[item, { digest }]])) : this.#upload(item));
   }
 
@@ -249,7 +304,7 @@ export class Run {
       return;
     }
     this.uploadReason ||= "large";
-    const path = `enqueue?${this.#query(this.#identityOf(item))}`;
+    const path = `enqueue?${this.#query(item, this.#identityOf(item))}`;
     const xhr = await this.#exchange("PUT", path, [item], item.body, item.key ? { "Idempotency-Key": item.key } : {});
     if (xhr) item.outcome = xhr.getResponseHeader("Idempotent-Replayed") === "true" && !item.key ? "replayed" : "created";
   }

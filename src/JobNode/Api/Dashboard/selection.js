@@ -2,7 +2,7 @@
 import { mayChange, mayOnlyCancel, ownersOf } from "./api.js";
 import { applies, changeBatches, isChangeable, keyOf } from "./batches.js";
 import { buttonsOf, byId, el, plural, setText, toast } from "./common.js";
-import { confirmBulk, warnOfOthers } from "./confirm.js";
+import { changeJobs, warnOfOthers } from "./confirm.js";
 import { openResults } from "./results.js";
 import { onRoute } from "./route.js";
 import { cell, isOpen } from "./rows.js";
@@ -81,7 +81,7 @@ const draw = () => {
       : warnOfOthers(open.flatMap(ownersOf));
     button.hidden = allowed.length + openBatches.length === 0;
     button.onclick = () => openBatches.length > 0 ? changeBatches(action, openBatches)
-      : confirmBulk(action, [{ id: allowed.map(job => job.id).join() }], remark);
+      : changeJobs(action, allowed, remark);
   }
   byId("download-selection").hidden = chosenJobs.length === 0;
 };

@@ -6,6 +6,7 @@ import { about } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";
+import { isInFolder } from "./run.js";
 import { readToken } from "./token.js";
 import { bytes, settingsOfInterrupted, totalOf, upload } from "./upload.js";
 
@@ -18,6 +19,7 @@ import { bytes, settingsOfInterrupted, totalOf, upload } from "./upload.js";
 /** localStorage key, set once this browser has sent a job. The page then opens on "My work". */
 const hasSentKey = "jobnode-sends";
 const estimateTimeoutMs = 5000, typingDelayMs = 300;
+const sampleText = "Hello, jobnode";
 const longSeconds = 3600; // work that takes longer gets a warning
 
 // An admin token opens the cluster view. Without tokens everyone is an admin, so go by whether this browser has sent jobs.
@@ -105,8 +107,9 @@ const prefill = fields => {
   isPrefilled = true;
 };
 
-/** @param {Item[]} files */
-const sourceOfFiles = files => sourceOf(files.map(file => file.path.split("/")[0]));
+/** Loose files do not change the source of the folders beside them. @param {Item[]} files */
+const sourceOfFiles = files =>
+  sourceOf((files.some(isInFolder) ? files.filter(isInFolder) : files).map(file => file.path.split("/")[0]));
 
 onChosen((items, name) => {
   chosen = [...chosen, ...items];
@@ -116,7 +119,8 @@ onChosen((items, name) => {
   if (interrupted) prefill(interrupted);
   const roots = new Set(chosen.map(file => file.path.split("/")[0]));
   open(`${roots.size === 1 ? `${[...roots][0]}: ` : ""}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.`
-    + (interrupted ? " With the settings of the interrupted run, below, only the missing files get jobs." : ""));
+    + (interrupted ? " With the settings of the interrupted run, below, only the missing files get jobs."
+      : !isAgain && chosen.some(isInFolder) ? " In its batch, a folder replaces an earlier one with the same name." : ""));
 });
 
 /** @param {Job} job */
@@ -128,7 +132,7 @@ export const sendAgain = job => {
 
 byId("sample").onclick = () => {
   prefill({ iterations: "20M" });
-  textInput.value = "Hello, jobnode";
+  textInput.value = sampleText;
   open();
   byId("send-yes").focus();
 };
@@ -149,11 +153,15 @@ form.onsubmit = async event => {
     iterations: count, hash: hash.value, priority: priority.value, batch: batch.value.trim().normalize(),
     ...proof.checked && { proof: "true" },
   };
-  upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]));
+  const sent = upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]));
   localStorage.setItem(hasSentKey, "1");
   textInput.value = "";
   reset();
   dialog.close();
   const place = fields.batch ? { view: "all", client: caller.name } : { view: caller.name ? "work" : "active", client: "" };
   navigate({ ...place, batch: fields.batch, id: "", search: "", sort: "" });
+  const { href } = location;
+  await sent;
+  const [{ id }] = items;
+  if (text === sampleText && id && location.href === href) navigate({ view: "job", id, batch: "", client: "" });
 };

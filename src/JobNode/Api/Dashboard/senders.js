@@ -2,7 +2,7 @@
 import { caller, mayChangeOthers } from "./api.js";
 import { bind, el, plural, reconcile, setText } from "./common.js";
 import { acceptBatch } from "./confirm.js";
-import { howToResume, settingsOfInterrupted } from "./upload.js";
+import { settingsOfInterrupted } from "./upload.js";
 
 /**
  * @typedef {{ client: string | null, source: string, files: number, stopped: boolean }} Sender `files` is 0 if unknown
@@ -11,7 +11,7 @@ import { howToResume, settingsOfInterrupted } from "./upload.js";
 
 const maxDescribed = 3;
 
-export const howToFinish = "To finish, drop the same folder again with the same settings, or repeat the command.";
+export const howToFinish = "To finish, send the same files again in the same way: only the missing ones get jobs.";
 
 /** @param {Batch} batch */
 export const stoppedOf = batch => batch.senders.filter(sender => sender.stopped);
@@ -39,7 +39,7 @@ export const showIncomplete = (list, batches) =>
     return bind(el("li", {}, message, el("p", { className: "row" }, choose, accept)), batch => {
       const stopped = stoppedOf(batch), allowed = stopped.filter(sender => mayChangeOthers() || sender.client === caller.name);
       choose.hidden = !stopped.some(each => each.client === caller.name && settingsOfInterrupted(each.source)?.batch === name);
-      setText(text, `${describeSenders(stopped)}. ${choose.hidden ? howToFinish : howToResume}`);
+      setText(text, `${describeSenders(stopped)}. ${howToFinish}`);
       accept.hidden = allowed.length === 0;
       accept.onclick = () => acceptBatch(name, `${describeSenders(allowed)}.`, allowed.map(sender => sender.source));
     });

@@ -1,14 +1,16 @@
 // The rows that show the progress and outcome of each run.
+import { caller, otherNames, request } from "./api.js";
 import { announce, byId, compact, el, nameList, newKey, plural, setText } from "./common.js";
+import { confirmBulk } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
 import { escapePath, isShortened, shorten } from "./names.js";
-import { Run, sizeOf } from "./run.js";
+import { hrefOf, navigate, route } from "./route.js";
+import { isInFolder, Run, sizeOf } from "./run.js";
 
 /** @typedef {import("./run.js").Item} Item */
 
 const drawIntervalMs = 200;
 const bytesPerFile = 100_000; // opening a file takes about as long as hashing this much
-export const howToResume = "To finish, choose or drop the same files again: only the missing ones get jobs.";
 const uploadNotes = {
   "": "",
   insecure: "Files are uploaded, because the browser can hash them only on a page from HTTPS or localhost.",
@@ -47,29 +49,49 @@ const outcomeOf = items => {
     + (had === 0 ? "" : ` The cluster already had ${had.toLocaleString("en")}: ${plural(sent - had, "new job")}.`);
 };
 
-/** What the user must know about a run that has ended. @param {Run} run @param {boolean} isComplete */
-const notesOf = ({ items, fields }, isComplete) => {
+/** What a finished run has changed about its batch's list. @param {Run} run */
+const changesOf = ({ source, fields: { batch }, start: { client }, finish }) => {
+  const { superseded = 0, supersededPending = 0, leftInOtherRun = 0 } = finish;
+  const onclick = () => confirmBulk("cancel", [{ state: "superseded", batch, client }]);
+  return [
+    superseded > 0 && el("p", {}, `This replaces what was sent as ${source} before: ${plural(superseded, "job is", "jobs are")} `
+      + "superseded, and no longer in the batch's list. If that was a different folder, send it to another batch. ",
+    el("a", { href: hrefOf({ view: "superseded", batch, client }) }, "Show superseded jobs")),
+    supersededPending > 0 && el("p", {}, `${plural(supersededPending, "superseded job is", "superseded jobs are")} unfinished. `,
+      el("button", { type: "button", className: "link", "data-needs": "cancel", onclick }, "Cancel superseded jobs")),
+    leftInOtherRun > 0 && el("p", {}, `The batch still lists ${plural(leftInOtherRun, "other job")} from another choice of `
+      + "folders. For a list of only these files, use a new batch."),
+  ].filter(note => note !== false);
+};
+
+/** What the user must know about a run that has ended. @param {Run} run */
+const notesOf = ({ items }) => {
   const failed = items.filter(item => item.problem);
   const shortened = items.filter(item => item.outcome).map(item => shorten(escapePath(item.path))).filter(isShortened);
-  const canResume = !isComplete && !fields.batch && items.every(item => !item.key);
   return [
     ...nameList(`${plural(failed.length, "file")} could not be sent`,
       [...new Set(failed.map(item => `${item.path}: ${item.problem}`))]),
+    ...failed.length > 0 ? [el("p", {}, "Fix or remove what could not be sent, and then choose the files again.")] : [],
     ...nameList(`${plural(shortened.length, "name")} had more than 255 bytes, and only the end was kept`, shortened),
-    ...canResume ? [el("p", {}, howToResume)] : [], // a batch says so itself
   ];
+};
+
+/** Keeps an owner's jobs in view. @param {string} batch @param {string} owner @param {string} client the part to show */
+const follow = (batch, owner, client) => {
+  otherNames.add(owner);
+  if (route().batch === batch && route().client !== client) navigate({ client }, true);
 };
 
 /** Starts a run. @param {Item[]} items @param {Record<string, string>} fields @param {string} source */
 export const upload = async (items, fields, source) => {
   const run = new Run(items, fields, source), key = newKey(), startedAt = Date.now(), before = progressOf(items);
   const bar = el("progress", { value: before, ariaLabel: `Sending ${source}` }), label = el("span", { className: "soft" });
-  const error = el("p", { className: "bad" }), method = el("p", { className: "soft" });
+  const error = el("p", { className: "bad" }), method = el("p", { className: "soft" }), warning = el("p");
   const stop = el("button", { type: "button", ariaLabel: `Stop sending ${source}`, onclick: () => run.stop() }, "Stop");
   const actions = el("span", { className: "row" }, stop);
-  const row = el("li", {}, el("div", {}, el("b", {}, source), bar, label, actions), error, method);
+  const row = el("li", {}, el("div", {}, el("b", {}, source), bar, label, actions), error, warning, method);
 
-  // A new run supersedes the reports of successful runs, and that of an earlier attempt.
+  // A new run replaces the reports of successful runs, and that of an earlier attempt.
   const identity = JSON.stringify([source, fields.batch]);
   for (const old of /** @type {NodeListOf<HTMLElement>} */ (byId("uploads").querySelectorAll("[data-ended]"))) {
     if (["", identity].includes(old.dataset.ended ?? "")) old.remove();
@@ -84,30 +106,37 @@ export const upload = async (items, fields, source) => {
       progress > before && timeLeft(key, elapsed * (1 - progress) / (progress - before)),
     ].filter(Boolean).join(" · "));
     setText(error, run.error);
+    setText(warning, (run.finish.warning ?? run.start.warning ?? "").replace(/^./, first => first.toUpperCase()));
     setText(method, uploadNotes[run.uploadReason]);
   };
   draw();
   const timer = setInterval(draw, drawIntervalMs);
   if (items.every(item => !item.key)) localStorage.setItem(settingsKey(source), JSON.stringify(fields));
   running.add(run);
-  await run.send();
+  await run.send(owner => follow(fields.batch, owner, owner));
+  if (fields.batch && !run.isStopped && !items.every(isInFolder)) {
+    // Loose files belong to the address that sent them. If that has changed, only the whole batch has them all.
+    const name = await request("GET", "caller").then(text => JSON.parse(text).name, () => "");
+    if (name && name !== (run.start.client ?? caller.name)) follow(fields.batch, name, "");
+  }
   running.delete(run);
   clearInterval(timer);
   draw();
 
-  const isComplete = !run.isStopped && items.every(item => item.outcome), notes = notesOf(run, isComplete);
-  if (isComplete) localStorage.removeItem(settingsKey(source));
+  const isComplete = !run.isStopped && items.every(item => item.outcome), notes = notesOf(run), changes = changesOf(run);
+  if (isComplete || run.isInvalid) localStorage.removeItem(settingsKey(source));
   const outcome = `${run.isStopped ? "Stopped: " : ""}${outcomeOf(items)}`;
   const dismiss = el("button", { type: "button", ariaLabel: `Dismiss: ${source}`, onclick: () => row.remove() }, "Dismiss");
   const again = el("button", { type: "button", onclick: () => upload(items, fields, source) }, "Try again");
   bar.remove();
   setText(label, outcome);
   label.className = "";
-  actions.replaceChildren(...run.isStopped || items.some(item => item.body && !item.outcome) ? [again] : [], dismiss);
-  row.append(...notes);
+  actions.replaceChildren(...run.isStopped && !run.isInvalid ? [again] : [], dismiss);
+  row.append(...changes, ...notes);
   row.className = isComplete ? "" : "wait";
   row.dataset.ended = isComplete && notes.length === 0 ? "" : identity;
-  if (isComplete && notes.length === 0 && !run.uploadReason && items.every(item => item.outcome === "created")) row.remove();
+  const isPlain = notes.length + changes.length === 0 && !warning.textContent && !run.uploadReason;
+  if (isComplete && isPlain && items.every(item => item.outcome === "created")) row.remove();
   announce(`${source}: ${outcome}`);
   dispatchEvent(new Event("changed"));
 };
