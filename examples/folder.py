@@ -11,9 +11,8 @@ if len(sys.argv) not in (2, 3):
     sys.exit(__doc__)
 folder, cluster = sys.argv[1], Cluster(sys.argv[2:] or None)
 try:
-    jobs = set(cluster.enqueue_files(folder, iterations=1, batch=folder))
+    cluster.enqueue_files(folder, iterations=1, batch=folder)
     cluster.wait_batch(folder)
-    # The batch also holds the results of earlier runs, for files that have changed since.
-    sys.stdout.buffer.writelines(result.sum_line() for result in cluster.batch_results(folder, pull=True) if result.id in jobs)
+    sys.stdout.buffer.writelines(result.sum_line() for result in cluster.batch_results(folder, pull=True))
 except (EnqueueError, IncompleteBatch) as error:
     sys.exit(str(error))

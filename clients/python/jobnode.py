@@ -164,7 +164,8 @@ class Result:
 class Job:
     """The current state of a job: pending, running, completed, pulled or cancelled. `progress` goes from 0 to 1.
 
-    `eta_seconds` estimates the time to completion, and `starts_in_seconds` the time until a pending job starts."""
+    `eta_seconds` estimates the time to completion, and `starts_in_seconds` the time until a pending job starts. A job is
+    `superseded` if a later run has taken it off its batch's list."""
 
     id: str
     state: str
@@ -177,6 +178,7 @@ class Job:
     paused: bool = False
     client: str | None = None
     hash: str = _DEFAULT_HASH
+    superseded: bool = False
 
 
 @dataclass(frozen=True)
@@ -194,7 +196,7 @@ class Batch:
     """A batch, or one client's part of it. `state` is running, paused, sending, incomplete, done or cancelled.
 
     `pending` counts all unfinished jobs, including the `paused` ones. `expired` counts results that nobody pulled in time.
-    `progress` goes from 0 to 1.
+    `progress` goes from 0 to 1. No figure but `superseded` counts the jobs that a later run has taken off the list.
     """
 
     name: str
@@ -210,6 +212,7 @@ class Batch:
     progress: float
     eta_seconds: float | None
     senders: tuple[Sender, ...] = ()
+    superseded: int = 0
 
 
 @dataclass(frozen=True)
@@ -227,19 +230,19 @@ class _Scope:
     def __init__(self, cluster: Cluster, client: str, all_clients: bool) -> None:
         self._cluster = cluster
         self._client = _to_query(client=client)
-        self._is_own: bool | None = False if all_clients or self._client else None
+        self.is_own: bool | None = False if all_clients or self._client else None
 
     def get(self, path: str, query: dict[str, str], limit: float = math.inf) -> Any:
         def parse(response: Any) -> Any:
             found = json.load(response)
-            if self._is_own is None:
-                self._is_own = "Preference-Applied" in response.headers
+            if self.is_own is None:
+                self.is_own = "Preference-Applied" in response.headers
             return found
 
-        if self._is_own and not self._client:
+        if self.is_own and not self._client:
             self._client = {"client": self._cluster._call("GET", "/caller", {}, limit=limit)["name"]}
         query = {**query, **self._client}
-        return self._cluster._call("GET", path, query, limit=limit, own_jobs=self._is_own is None, parse=parse)
+        return self._cluster._call("GET", path, query, limit=limit, own_jobs=self.is_own is None, parse=parse)
 
 
 class Cluster:
@@ -357,35 +360,43 @@ class Cluster:
 
     def enqueue_files(
         self, paths: _AnyPath | Iterable[_AnyPath], iterations: int | str, *, batch: str | None = "", priority: int = 0,
-        proof: bool = False, hash: str = _DEFAULT_HASH,
+        proof: bool = False, hash: str = _DEFAULT_HASH, exclude: _AnyPath | Iterable[_AnyPath] = (),
     ) -> list[str]:
         """Enqueues files, and directories recursively in sorted order, as `jobnode enqueue` does. Returns the IDs in that order.
 
-        A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed.
+        A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed. Once
+        it succeeds, the `batch` lists these paths as it has sent them, and the other jobs of earlier calls are superseded.
+
+        `exclude` leaves out files and directories by name, or by whole path if a pattern has a slash. Only * and ? are special.
         Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but
         then EnqueueError is raised, and the `batch` is incomplete until a call with the same paths succeeds.
         """
-        inputs = _InputFiles([paths] if isinstance(paths, (str, bytes, os.PathLike)) else paths)
+        inputs = _InputFiles(_to_paths(paths), _to_paths(exclude))
         if not inputs.source:
             return []
-        submission = _Submission(self, _to_settings(iterations, batch, priority, proof, hash), None, inputs.source)
-        submission.unreadable += inputs.errors
+        submission = _Submission(self, _to_settings(iterations, batch, priority, proof, hash), None)
+        errors = submission.unreadable = inputs.errors
         sender = _SenderLease(self, batch, inputs.source)
+        summary = "Stopped after {}"
         try:
-            sender.start(len(inputs.files))
+            submission.origin = sender.start(len({path for _, path in inputs.files}), is_run=True)
             with submission:
                 for file, path in inputs.files:
                     submission.add(_to_name(file), _RawPath(file), is_stable=True, path=_escape(path))
-            if not submission.unreadable:
-                sender.finish()
+            if not errors:
+                summary = "Enqueued {}, but could not finish the run"
+                if batch and inputs.list_source != inputs.source:
+                    # Up to 0.17, a wildcard's sender was named after its paths.
+                    self._call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
+                _report_run(sender.finish(), batch, inputs.is_list)
                 return [job for job in submission.ids if job]
         except Exception as error:
-            raise submission.stopped_by(error) from error
+            raise submission.stopped_by(error, summary) from error
         finally:
             sender.stop()
-        errors = submission.unreadable
         reasons = _enumerate([f"{_escape(os.fsencode(error.filename))} ({error.strerror})" for error in errors])
-        message = f"Could not read {reasons}. Enqueued {_count(sum(map(bool, submission.ids)), 'other file')}."
+        message = (f"Could not read {reasons}. Enqueued {_count(sum(map(bool, submission.ids)), 'other file')}. "
+                   "Repeat the call once the rest can be read, or with exclude to leave it out.")
         raise EnqueueError(message, submission.ids, errors) from errors[0]
 
     def pull(
@@ -535,20 +546,31 @@ class Cluster:
     def batch_results(self, name: str, *, pull: bool = False, client: str = _UNSET, all_clients: bool = False) -> list[Result]:
         """Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
 
-        Raises IncompleteBatch if anything is missing. Otherwise, `pull` also takes the results out of the queue. Logs a warning
-        if a name has different results, or was shortened.
+        Raises IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue. Logs a
+        warning if a name has different results or was shortened, and if other clients have jobs in the batch.
         """
-        pages = list(self._pages("/results", _to_query(batch=name), _Scope(self, client, all_clients)))
+        scope = _Scope(self, client, all_clients)
+        pages = list(self._pages("/results", _to_query(batch=name), scope))
         jobs, expired = [job for page in pages for job in page["jobs"]], pages[-1]["expired"]
         results = [_to_result(job) for job in jobs if job["result"]]
         _warn_of_names(results)
+        # Without a token, a client is its address. If that changes, `enqueue_many` leaves its jobs with two clients.
+        whole = self.batch(name, all_clients=True) if scope.is_own else None
+        if whole and len(whole.owners) > 1 and whole.total > len(jobs) + expired:
+            _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
+                  "To include all, for example because your address has changed, pass all_clients=True.")
         missing = [job for job in jobs if not job["result"]]
         gaps = [_describe_sender(sender) for sender in _to_senders(pages[-1])]
         for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
             if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
                 gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
         if expired:
-            gaps.append(f"{_count(expired, 'job')} expired: enqueue the data again, in a new batch.")
+            gaps.append(f"{_count(expired, 'job')} expired.")
+        if expired or any(job["state"] == "cancelled" for job in missing):
+            gaps.append("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.")
+        # Nodes up to 0.17 give no verdict, only its reasons.
+        if not gaps and pages[-1].get("complete") is False:
+            gaps.append("It changed while it was read: repeat the call.")
         if gaps:
             raise IncompleteBatch(f"Batch {name} is incomplete. {' '.join(gaps)}", results, (job["id"] for job in missing))
         if pull:
@@ -782,19 +804,18 @@ class _NewJob:
 class _Submission:
     """Hashes jobs on all cores, and meanwhile submits their digests in chunks. Leaving the `with` block submits the rest.
 
-    Jobs have either idempotency keys, which `keys` derives from their index and size, or a `source`. The latter are files: the
-    node derives their keys, a slow one may be overtaken, and an unreadable one does not stop the others.
+    Jobs have either idempotency keys, which `keys` derives from their index and size, or an `origin`: the parameters that name
+    their source and run. The latter are files: the node derives their keys, a slow one may be overtaken, and an unreadable one
+    does not stop the others.
     """
 
-    def __init__(
-        self, cluster: Cluster, settings: dict[str, Any], keys: Callable[[int, int | None], str] | None, source: str = "",
-    ) -> None:
+    def __init__(self, cluster: Cluster, settings: dict[str, Any], keys: Callable[[int, int | None], str] | None) -> None:
+        self.origin: dict[str, str] = {}
         self.ids: list[str | None] = []
         self.unreadable: list[OSError] = []
         self._cluster = cluster
         self._settings = settings
         self._keys = keys
-        self._source = source
         # Data for any other function is uploaded, and the node validates the name.
         known = re.fullmatch(r"\s*sha-?(256|384|512)\s*", str(settings.get("hash") or _DEFAULT_HASH), re.IGNORECASE)
         self._new_hash: Callable[..., hashlib._Hash] = getattr(hashlib, f"sha{known[1]}") if known else hashlib.sha512
@@ -848,8 +869,10 @@ class _Submission:
                 self._drain()
         self._collect(self._max_hashing)
 
-    def stopped_by(self, error: Exception) -> EnqueueError:
-        return EnqueueError(f"Stopped after {_count(sum(map(bool, self.ids)), 'job')}: {error}", self.ids, self.unreadable)
+    def stopped_by(self, error: Exception, summary: str = "Stopped after {}") -> EnqueueError:
+        advice = " Repeating the call does that." if getattr(error, "kind", "") == "run-ended" else ""
+        message = f"{summary.format(_count(sum(map(bool, self.ids)), 'job'))}: {error}{advice}"
+        return EnqueueError(message, self.ids, self.unreadable)
 
     def _hash(self, data: Any) -> str:
         if isinstance(data, bytes):
@@ -865,7 +888,7 @@ class _Submission:
 
     def _fail(self, data: Any, error: BaseException) -> None:
         """Records an unreadable file. Any other failure ends the submission, after the jobs that precede it."""
-        if not (self._source and isinstance(error, OSError)):
+        if not (self.origin and isinstance(error, OSError)):
             self._drain()
             raise error
         self.unreadable.append(OSError(error.errno, error.strerror, os.fsdecode(data)))
@@ -885,11 +908,11 @@ class _Submission:
                     self._flush()
                 if not futures.wait([job.digest], 1).done:
                     self._flush()
-                    job.is_slow = bool(self._source) and job.digest.running()
+                    job.is_slow = bool(self.origin) and job.digest.running()
                 continue
             self._hashing.remove(job)
             if error := job.digest.exception():
-                if not self._source:
+                if not self.origin:
                     self._hashing.clear()
                 self._fail(job.data, error)
                 continue
@@ -919,11 +942,11 @@ class _Submission:
             try:
                 stream = _stream(job.data, files)
             except OSError as error:
-                if not self._source:
+                if not self.origin:
                     raise
                 self._fail(job.data, error)
                 return
-            identity = {"source": self._source, "path": job.path} if self._source else {}
+            identity = {**self.origin, "path": job.path} if self.origin else {}
             self.ids[job.index] = self._cluster._upload(stream, {**self._settings, "name": job.name, **identity}, job.key)
 
     def _send_lines(self, jobs: list[_NewJob], with_data: bool) -> None:
@@ -939,7 +962,7 @@ class _Submission:
                 if "id" not in entry:
                     raise _to_refused(entry["status"], {**entry, "detail": re.sub(r"^Line \d+: ", "", entry["detail"])})
 
-        query = self._settings if jobs[0].key else {**self._settings, "source": self._source}
+        query = {**self._settings, **self.origin}
         body = io.BytesIO(json.dumps([to_line(job) for job in jobs], separators=(",", ":")).encode())
         try:
             self._cluster._call("POST", "/jobs", query, body, media_type="application/json", read=read_ids)
@@ -985,23 +1008,40 @@ class _SenderLease:
 
     def __init__(self, cluster: Cluster, batch: str | None, source: str) -> None:
         self._cluster = cluster
-        self._query = {"batch": batch, "source": source}
+        self._batch = batch
+        self._origin = {"source": source}
         self._is_registered = False
         self._stopped = threading.Event()
         self._heartbeat = threading.Thread(target=self._renew, name="jobnode sender", daemon=True)
 
-    def start(self, files: int) -> None:
-        if self._query["batch"]:
-            self._send("POST", {"lease": "10s", **({"files": files} if files else {})})
+    def start(self, files: int, is_run: bool = False) -> dict[str, str]:
+        """Returns the parameters that tie a file to this sender. A finished run supersedes the earlier ones of its source."""
+        if self._batch:
+            query = {"lease": "10s", **({"files": files} if files else {})}
+            # By this hash, a cluster without tokens recognizes the machine at a new address.
+            run = {"run": uuid.uuid4().hex, "machine": _short_hash(socket.gethostname().split(".")[0].lower())} if is_run else {}
+            try:
+                begun = self._send("POST", {**query, **run})
+            except Refused as rejection:
+                if not is_run or rejection.kind not in ("parameter-invalid", "node-outdated"):
+                    raise
+                self._send("POST", query)
+                begun = {"warning": (
+                    "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.")}
+            if "run" in begun:
+                self._origin["run"] = begun["run"]
             self._is_registered = True
             self._heartbeat.start()
+            if "warning" in begun:
+                _warn(begun["warning"])
+        return self._origin
 
-    def finish(self) -> None:
-        """Says that every job has been sent."""
+    def finish(self) -> dict[str, Any]:
+        """Says that every job has been sent, and returns what that has changed."""
         self._stopped.set()
-        if self._is_registered:
-            self._send("DELETE", {})
-            self._is_registered = False
+        report = self._send("DELETE", {}) if self._is_registered else {}
+        self._is_registered = False
+        return report
 
     def stop(self, withdraw: bool = False) -> None:
         """Leaves an unfinished batch incomplete at once, rather than when the lease expires. Best effort."""
@@ -1017,34 +1057,71 @@ class _SenderLease:
             with contextlib.suppress(Refused, *_TRANSPORT_ERRORS):
                 self._send("PUT", {"lease": "10s"}, time.monotonic() + 2)
 
-    def _send(self, method: str, query: dict[str, Any], limit: float = math.inf) -> None:
-        self._cluster._call(method, "/senders", {**self._query, **query}, io.BytesIO(), limit=limit)
+    def _send(self, method: str, query: dict[str, Any], limit: float = math.inf) -> dict[str, Any]:
+        query = {"batch": self._batch, **self._origin, **query}
+        return dict(self._cluster._call(method, "/senders", query, io.BytesIO(), limit=limit))
 
 
 class _InputFiles:
-    """Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it."""
+    """Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it.
 
-    def __init__(self, paths: Iterable[_AnyPath]) -> None:
+    `source` names the paths however they are spelled, and `list_source` exactly these paths, even if they are a wildcard's.
+    """
+
+    def __init__(self, paths: list[bytes], exclude: list[bytes]) -> None:
         self.files: list[tuple[bytes, bytes]] = []
         self.errors: list[OSError] = []
         self._links: list[bytes] = []
+        self._excludes = {pattern: _to_regex(pattern) for pattern in map(os.fsdecode, exclude)}
+        self._used_excludes: set[str] = set()
         self._outputs: list[os.stat_result] = []
         for descriptor in 1, 2:
             with contextlib.suppress(OSError):
                 self._outputs.append(os.fstat(descriptor))
-        roots = []
-        for given in map(os.fsencode, paths):
-            if os.path.isdir(given):
-                roots.append(os.path.realpath(given))
-                prefix, real = os.path.join(given, b""), os.path.join(roots[-1], b"")
-                self.files += [(file, real + file[len(prefix):]) for file in sorted(self._walk(prefix))]
-            else:
-                directory, name = os.path.split(given)
-                roots.append(os.path.join(os.path.realpath(directory), name))
-                self.files.append((given, roots[-1]))
-        self.source = _to_source(roots)
+        roots = list(map(self._add, paths))
+        self.is_list = len(roots) > 1
+        self.list_source = _to_source(roots)
+        self.source = _to_source(self.is_list and self._find_wildcard(paths) or roots)
         if links := [_escape(link) for link in sorted(self._links)]:
             _warn(f"skipped {_count(len(links), 'symbolic link')}: {_enumerate(links)}.")
+        if unused := [pattern for pattern in self._excludes if pattern not in self._used_excludes]:
+            _warn(f"exclude matches nothing: {_enumerate(unused)}.")
+
+    def _add(self, given: bytes) -> bytes:
+        """Adds a file or a directory, and returns the path that stands for it in the source."""
+        if os.path.isdir(given):
+            root = os.path.realpath(given)
+            prefix, real = os.path.join(given, b""), os.path.join(root, b"")
+            if not self._is_excluded(given):
+                self.files += [(file, real + file[len(prefix):]) for file in sorted(self._walk(prefix))]
+            return root
+        directory, name = os.path.split(given)
+        root = os.path.join(os.path.realpath(directory), name)
+        if not self._is_excluded(given):
+            self.files.append((given, root))
+        # The real path of a pipe, such as /dev/fd/3, differs from process to process.
+        return root if os.path.isfile(given) or not os.path.exists(given) else given
+
+    def _find_wildcard(self, paths: list[bytes]) -> list[bytes]:
+        """Returns [DIRECTORY/*] or [DIRECTORY/*.EXTENSION] if the paths are exactly what that matches now."""
+        name, given = os.path.basename(paths[0]), set(paths)
+        prefix = paths[0].removesuffix(name)
+        with contextlib.suppress(OSError), os.scandir(prefix + b".") as entries:
+            listed = [prefix + entry.name for entry in entries
+                      if not entry.name.startswith(b".") and (prefix + entry.name in given or not self._is_output(entry))]
+            for suffix in b"", *re.findall(rb"\.[^.]+\Z", name):
+                if given == {path for path in listed if path.endswith(suffix)}:
+                    return [os.path.join(os.path.realpath(prefix), b"*" + suffix)]
+        return []
+
+    def _is_excluded(self, raw: bytes) -> bool:
+        if not self._excludes:
+            return False
+        path = _escape(raw).rstrip("/")
+        matching = [pattern for pattern, regex in self._excludes.items()
+                    if regex.fullmatch(path if "/" in regex.pattern else os.path.basename(path))]
+        self._used_excludes.update(matching)
+        return bool(matching)
 
     def _walk(self, root: bytes) -> Iterator[bytes]:
         directories = [root]
@@ -1052,6 +1129,8 @@ class _InputFiles:
             try:
                 with os.scandir(directories.pop()) as entries:
                     for entry in entries:
+                        if self._is_excluded(entry.path):
+                            continue
                         if entry.is_symlink():
                             self._links.append(entry.path)
                         elif entry.is_dir():
@@ -1216,14 +1295,14 @@ def _to_result(found: Any) -> Result:
 
 def _to_job(found: Any) -> Job:
     fields = "id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds", "paused", "client", "hash"
-    return Job(*map(found.get, fields))
+    return Job(*[*map(found.get, fields), found.get("superseded", False)])
 
 
 def _to_batch(found: dict[str, Any]) -> Batch:
     figures = {name: found[name] for name in ("total", "pending", "paused", "completed", "pulled", "cancelled", "expired")}
     return Batch(
         found["name"], found["state"], tuple(found["owners"]), progress=found["progress"], eta_seconds=found["etaSeconds"],
-        senders=_to_senders(found), **figures)
+        senders=_to_senders(found), superseded=found.get("superseded", 0), **figures)
 
 
 def _to_senders(found: dict[str, Any]) -> tuple[Sender, ...]:
@@ -1233,13 +1312,32 @@ def _to_senders(found: dict[str, Any]) -> tuple[Sender, ...]:
 def _describe_sender(sender: Sender) -> str:
     if not sender.stopped:
         return f"{sender.client} is still sending {sender.source}."
+    # The sources of files are paths.
+    hint = "" if sender.source.startswith("enqueue") else ", with exclude for files that cannot be read"
     remedy = "Enqueue what is missing, then call dismiss_senders." if " without a key (" in sender.source else (
-        "Repeat the same call or command to finish it, or accept the batch as it is with dismiss_senders.")
+        f"Repeat the same call or command to finish it{hint}, or accept the batch as it is with dismiss_senders.")
     return f"{sender.client} stopped sending {sender.source}. {remedy}"
 
 
 def _describe_incomplete(batch: Batch) -> str:
     return " ".join([f"Batch {batch.name} is incomplete.", *(_describe_sender(each) for each in batch.senders if each.stopped)])
+
+
+def _report_run(report: dict[str, Any], batch: str | None, is_list: bool) -> None:
+    """Says what a finished run has changed in its batch."""
+    owner = f", client={report['client']!r}" if "client" in report else ""
+    if "warning" in report:
+        _warn(report["warning"])
+    if owner:
+        _warn(f"your address has changed. To get this run's results, call batch_results({batch!r}{owner}).")
+    if jobs := report.get("superseded"):
+        _warn(f"superseded {_count(jobs, 'job')} of earlier runs, which the batch no longer lists.")
+    if jobs := report.get("supersededPending"):
+        _warn(f"the cluster is still computing {_count(jobs, 'superseded job')}. "
+              f"To stop that, call cancel_jobs(batch={batch!r}, state='superseded'{owner}).")
+    if is_list and (jobs := report.get("leftInOtherRun")):
+        _warn(f"the batch still lists {_count(jobs, 'other job')} of an earlier run with other paths. "
+              "For a list of only these files, use a new batch.")
 
 
 def _count(number: int, noun: str) -> str:
@@ -1414,8 +1512,17 @@ def _to_name(name: str | bytes) -> str:
     return stored
 
 
+def _to_paths(paths: _AnyPath | Iterable[_AnyPath]) -> list[bytes]:
+    return list(map(os.fsencode, [paths] if isinstance(paths, (str, bytes, os.PathLike)) else paths))
+
+
+def _to_regex(pattern: str) -> re.Pattern[str]:
+    """Unlike in fnmatch, brackets are not special."""
+    return re.compile("".join({"*": ".*", "?": "."}.get(each, re.escape(each)) for each in pattern.rstrip("/")))
+
+
 def _to_source(roots: list[bytes]) -> str:
-    """Describes what is being sent. `jobnode enqueue` uses the same text, so either can finish what the other began."""
+    """Describes what is being sent. `jobnode enqueue` uses the same text, so either can finish or supersede the other's run."""
     paths = sorted(map(_escape, roots), key=lambda path: path.encode("utf-16-be"))
     text = "\0".join(paths)
     if len(paths) < 2 and _shorten(text) == text:
