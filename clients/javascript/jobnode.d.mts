@@ -40,6 +40,8 @@ export interface Job {
   client?: string | null;
   /** A paused job is pending. */
   paused?: boolean;
+  /** True if a later run has taken the job off its batch's list; otherwise absent. */
+  superseded?: boolean;
 }
 
 /** A client that has more jobs to send to a batch. */
@@ -71,6 +73,8 @@ export interface Batch {
   progress: number;
   etaSeconds: number | null;
   senders: Sender[];
+  /** Jobs that a later run has taken off the list. No other figure counts them. Absent up to jobnode 0.17. */
+  superseded?: number;
 }
 
 /** Without either, a caller that has jobs selects only its own. */
@@ -85,7 +89,7 @@ export interface JobFilter extends OwnerFilter {
   /** Part of the name. */
   search?: string;
   /** "pending" selects all unfinished jobs. */
-  state?: Job["state"] | "paused";
+  state?: Job["state"] | "paused" | "superseded";
 }
 
 export interface Selection extends JobFilter {
@@ -170,12 +174,12 @@ export class Cluster {
   ): Promise<string[]>;
   /**
    * Enqueues files, and directories recursively, as `jobnode enqueue` does. Needs Node.js. A file that cannot be read does not
-   * stop the others, but then an EnqueueError is thrown.
+   * stop the others, but then an EnqueueError is thrown. `exclude` takes patterns as `--exclude` does.
    */
   enqueueFiles(
     paths: string | URL | Uint8Array | Iterable<string | URL | Uint8Array>,
     iterations: number | string,
-    options?: { batch?: string | null; priority?: number; proof?: boolean; hash?: Hash },
+    options?: { batch?: string | null; priority?: number; proof?: boolean; hash?: Hash; exclude?: string | Iterable<string> },
   ): Promise<string[]>;
   /** `lease` and `wait` are in seconds. */
   pull(

@@ -24,12 +24,14 @@ export class Refused extends Error {
  * could not read.
  */
 export class EnqueueError extends Error {
-  /** @param {Error} cause @param {(string | null)[]} ids @param {Error[]} unreadable */
-  constructor(cause, ids, unreadable = []) {
-    const accepted = ids.filter(id => id).length;
-    const reasons = () => enumerate(unreadable.map(error => `${error.path} (${error.code})`));
-    super(printable(unreadable.includes(cause) ? `Could not read ${reasons()}. Enqueued ${count(accepted, "other file")}.`
-      : `Stopped after ${count(accepted, "job")}: ${cause.message}`), { cause });
+  /** @param {Error & { kind?: string }} cause @param {(string | null)[]} ids @param {Error[]} unreadable */
+  constructor(cause, ids, unreadable = [], isAllSent = false) {
+    const accepted = ids.filter(id => id).length, jobs = count(accepted, "job");
+    super(printable(unreadable.includes(cause)
+      ? `Could not read ${enumerate(unreadable.map(error => `${error.path} (${error.code})`))}. Enqueued `
+        + `${count(accepted, "other file")}. Repeat the call once the rest can be read, or with exclude to leave it out.`
+      : `${isAllSent ? `Enqueued ${jobs}, but could not finish the run` : `Stopped after ${jobs}`}: ${cause.message}`
+        + (cause.kind === "run-ended" ? " Repeating the call does that." : "")), { cause });
     this.name = "EnqueueError";
     this.ids = ids;
     this.unreadable = unreadable;
@@ -185,8 +187,10 @@ const enumerate = names => names.slice(0, 10).join(", ") + (names.length > 10 ? 
 /** @param {import("./jobnode.mjs").Sender} sender */
 function describeSender({ client, source, stopped }) {
   if (!stopped) return `${client} is still sending ${source}.`;
+  // The sources of files are paths.
+  const hint = source.startsWith("enqueue") ? "" : ", with exclude for files that cannot be read";
   const remedy = source.includes(" without a key (") ? "Enqueue what is missing, then call dismissSenders."
-    : "Repeat the same call or command to finish it, or accept the batch as it is with dismissSenders.";
+    : `Repeat the same call or command to finish it${hint}, or accept the batch as it is with dismissSenders.`;
   return `${client} stopped sending ${source}. ${remedy}`;
 }
 
@@ -204,6 +208,26 @@ function warnOfNames(results) {
   const shortened = [...last.keys()].filter(name => name?.startsWith(SHORTENED));
   if (shortened.length > 0) {
     warn(`${count(shortened.length, "name")} had to be shortened: ${enumerate(shortened)}.`);
+  }
+}
+
+/**
+ * Says what a finished run has changed in its batch.
+ * @param {{ warning?: string, client?: string, superseded?: number, supersededPending?: number, leftInOtherRun?: number }} report
+ * @param {string} batch @param {boolean} isList
+ */
+function reportRun({ warning, client, superseded, supersededPending, leftInOtherRun }, batch, isList) {
+  const name = JSON.stringify(batch), owner = client && `client: ${JSON.stringify(client)}`;
+  if (warning) warn(warning);
+  if (owner) warn(`your address has changed. To get this run's results, call batchResults(${name}, { ${owner} }).`);
+  if (superseded) warn(`superseded ${count(superseded, "job")} of earlier runs, which the batch no longer lists.`);
+  if (supersededPending) {
+    warn(`the cluster is still computing ${count(supersededPending, "superseded job")}. `
+      + `To stop that, call cancelJobs({ batch: ${name}, state: "superseded"${owner ? `, ${owner}` : ""} }).`);
+  }
+  if (leftInOtherRun && isList) {
+    warn(`the batch still lists ${count(leftInOtherRun, "other job")} of an earlier run with other paths. `
+      + "For a list of only these files, use a new batch.");
   }
 }
 
@@ -557,7 +581,7 @@ function toName(raw) {
 }
 
 /**
- * Describes what is being sent. `jobnode enqueue` uses the same text, so either can finish what the other began.
+ * Describes what is being sent. `jobnode enqueue` uses the same text, so either can finish or supersede the other's run.
  * @param {string[]} roots
  */
 async function toSource(roots) {
@@ -569,12 +593,20 @@ async function toSource(roots) {
 /** Names the file in an error of the file system. @param {Error} error @param {string} raw */
 const withPath = (error, raw) => Object.assign(error, { path: escapeName(raw) });
 
+/** Only * and ? are special. @param {string} pattern */
+function toRegExp(pattern) {
+  const escaped = pattern.replace(/\/+$/, "").replace(/[$()+.[\\\]^{|}]/g, "\\$&");
+  return new RegExp(`^${escaped.replaceAll("*", ".*").replaceAll("?", ".")}$`, "su");
+}
+
 /**
  * Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it. Paths are
  * strings with one character per byte, because file names need not be UTF-8.
- * @param {(string | URL | Uint8Array)[]} paths
+ *
+ * `source` names the paths however they are spelled, and `listSource` exactly these paths, even if they are a wildcard's.
+ * @param {(string | URL | Uint8Array)[]} paths @param {string[]} exclude
  */
-async function listFiles(paths) {
+async function listFiles(paths, exclude) {
   const [{ readdir, realpath, stat }, { fstatSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
     await Promise.all(["fs/promises", "fs", "path", "url"].map(load));
   const bytesOf = raw => Buffer.from(raw, "latin1");
@@ -584,6 +616,15 @@ async function listFiles(paths) {
   const isOutput = path => stat(bytesOf(path))
     .then(({ dev, ino }) => outputs.some(output => output.dev === dev && output.ino === ino), () => false);
   const files = [], errors = [], links = [], roots = [];
+  const excludes = exclude.map(pattern => ({ pattern, regExp: toRegExp(pattern), isUsed: false }));
+  /** @param {string} raw */
+  function isExcluded(raw) {
+    if (excludes.length === 0) return false;
+    const path = escapeName(raw).replace(/\/+$/, "");
+    const matching = excludes.filter(({ regExp }) => regExp.test(regExp.source.includes("/") ? path : basename(path)));
+    for (const each of matching) each.isUsed = true;
+    return matching.length > 0;
+  }
   async function walk(prefix, found) {
     const entries = await readdir(bytesOf(prefix), { withFileTypes: true, encoding: "buffer" }).catch(error => {
       errors.push(withPath(error, prefix));
@@ -591,6 +632,7 @@ async function listFiles(paths) {
     });
     for (const entry of entries) {
       const path = prefix + entry.name.toString("latin1");
+      if (isExcluded(path)) continue;
       if (entry.isSymbolicLink()) links.push(path);
       else if (entry.isDirectory()) await walk(path + sep, found);
       else if (!entry.isFile()) errors.push(withPath(Object.assign(new Error("Not a regular file"), { code: "EINVAL" }), path));
@@ -599,11 +641,25 @@ async function listFiles(paths) {
     }
     return found;
   }
-  for (const path of paths) {
-    const given = Buffer.from(path.protocol ? fileURLToPath(path) : path).toString("latin1");
-    const isDirectory = await stat(bytesOf(given)).then(stats => stats.isDirectory(), () => false);
+  /** Returns [DIRECTORY/*] or [DIRECTORY/*.EXTENSION] if the paths are exactly what that matches now. @param {string[]} all */
+  async function findWildcard(all) {
+    const given = new Set(all), prefix = all[0].slice(0, all[0].lastIndexOf(sep) + 1);
+    const names = (await readdir(bytesOf(`${prefix}.`), "latin1").catch(() => [])).filter(name => !name.startsWith("."));
+    for (const suffix of ["", ...all[0].slice(prefix.length).match(/\.[^.]+$/) ?? []]) {
+      const matches = names.filter(name => name.endsWith(suffix)).map(name => prefix + name);
+      const others = matches.filter(path => !given.has(path));
+      const isExact = matches.length - others.length === given.size && others.length <= outputs.length
+        && (await Promise.all(others.map(isOutput))).every(Boolean);
+      if (isExact) return [`${asPrefix(await resolved(`${prefix}.`))}*${suffix}`];
+    }
+  }
+  const all = paths.map(path => Buffer.from(path.protocol ? fileURLToPath(path) : path).toString("latin1"));
+  for (const given of all) {
+    const stats = await stat(bytesOf(given)).catch(() => {}), isDirectory = stats?.isDirectory();
     const root = isDirectory ? await resolved(given) : asPrefix(await resolved(dirname(given))) + basename(given);
-    roots.push(root);
+    // The real path of a pipe, such as /dev/fd/3, differs from process to process.
+    roots.push(!stats || isDirectory || stats.isFile() ? root : given);
+    if (isExcluded(given)) continue;
     if (!isDirectory) {
       files.push([given, root]);
       continue;
@@ -614,7 +670,10 @@ async function listFiles(paths) {
   if (links.length > 0) {
     warn(`skipped ${count(links.length, "symbolic link")}: ${enumerate(links.sort().map(escapeName))}.`);
   }
-  return { files, errors, source: await toSource(roots) };
+  const unused = excludes.filter(each => !each.isUsed).map(each => each.pattern);
+  if (unused.length > 0) warn(`exclude matches nothing: ${enumerate(unused)}.`);
+  const isList = roots.length > 1, wildcard = isList ? await findWildcard(all) : undefined;
+  return { files, errors, isList, source: await toSource(wildcard ?? roots), listSource: await toSource(roots) };
 }
 
 /**
@@ -643,29 +702,29 @@ function jobKeys(cluster, key) {
 
 /**
  * Hashes jobs, and submits their digests in chunks. Jobs have either idempotency keys, which `keys` derives from their index and
- * size, or a `source`. The latter are files: the node derives their keys, a slow one may be overtaken, and an unreadable one does
- * not stop the others.
+ * size, or an `origin`. The latter are files: the node derives their keys, a slow one may be overtaken, and an unreadable one
+ * does not stop the others.
  */
 class Submission {
   /** @type {(string | null)[]} */
   ids = [];
   /** @type {Error[]} */
   unreadable = [];
+  /** The parameters that name the source and the run. @type {{ source: string, run?: string } | undefined} */
+  origin;
   #connection;
   #settings;
   #keys;
-  #source;
   #slow = new Set();
   #chunk = [];
   #chunkBytes = 0;
   #flushAt = performance.now() + 1000;
   #closed = new AbortController();
 
-  constructor(connection, settings, { keys, source }) {
+  constructor(connection, settings, keys) {
     this.#connection = connection;
     this.#settings = settings;
     this.#keys = keys;
-    this.#source = source;
   }
 
   /**
@@ -719,7 +778,7 @@ class Submission {
     await Promise.race([job.hashing, new Promise(done => { timer = setTimeout(done, 1000); })]);
     clearTimeout(timer);
     if (job.hashing) await this.#flush();
-    if (job.hashing && this.#source) {
+    if (job.hashing && this.origin) {
       this.#slow.add(job);
       await this.#collect(MAX_SLOW_FILES);
       return false;
@@ -740,7 +799,7 @@ class Submission {
 
   /** Records an unreadable file. Any other failure ends the submission, after the jobs that precede it. */
   async #fail(job, error) {
-    if (this.#source && error.syscall) {
+    if (this.origin && error.syscall) {
       this.unreadable.push(withPath(error, binary(job.data.rawPath)));
       return;
     }
@@ -783,7 +842,7 @@ class Submission {
       key = undefined;
     }
     const put = async body => {
-      const query = { ...this.#settings, name: job.name, ...this.#source && { source: this.#source, path: job.path } };
+      const query = { ...this.#settings, name: job.name, ...this.origin && { ...this.origin, path: job.path } };
       this.ids[job.index] = (await this.#connection.call("PUT", "/enqueue", query, { key, ...body })).id;
     };
     await (job.body ? put(job.body) : withBody(data, put).catch(error => this.#fail(job, error)));
@@ -801,7 +860,7 @@ class Submission {
       const problem = entries.find(entry => !entry.id);
       return problem && toRefused(problem.status, { ...problem, detail: problem.detail.replace(/^Line \d+: /, "") });
     };
-    const query = jobs[0].key ? this.#settings : { ...this.#settings, source: this.#source };
+    const query = { ...this.#settings, ...this.origin };
     try {
       await this.#connection.call("POST", "/jobs", query, { type: "application/json", size: body.length, body, findRejection });
     } catch (error) {
@@ -833,7 +892,9 @@ async function isRereadable(data) {
 /** Tells the cluster that a batch has more to come. Does nothing without a batch. */
 class SenderLease {
   #connection;
-  #query;
+  /** The parameters that tie a file to this sender. @type {{ source: string, run?: string }} */
+  origin;
+  #batch;
   #isRegistered = false;
   #timer;
   #renewer;
@@ -841,26 +902,42 @@ class SenderLease {
 
   constructor(connection, batch, source) {
     this.#connection = connection;
-    this.#query = { batch, source };
+    this.#batch = batch;
+    this.origin = { source };
   }
 
-  /** `mayBlock` says that the program may keep the event loop busy, as a generator does while it computes the next job. */
-  async start(files, mayBlock) {
-    if (!this.#query.batch) return;
-    await this.#send("POST", { lease: "10s", ...files && { files } });
+  /**
+   * `mayBlock` says that the program may keep the event loop busy, as a generator does while it computes the next job. A finished
+   * run supersedes the earlier ones of its source.
+   */
+  async start(files, { mayBlock = false, isRun = false }) {
+    if (!this.#batch) return;
+    const query = { lease: "10s", ...files && { files } };
+    // By this hash, a cluster without tokens recognizes the machine at a new address.
+    const asRun = isRun
+      && { run: await newKey(), machine: await shortHash((await load("os")).hostname().split(".")[0].toLowerCase()) };
+    const { run, warning } = await this.#send("POST", { ...query, ...asRun }).catch(async error => {
+      if (!isRun || !["parameter-invalid", "node-outdated"].includes(error.kind)) throw error;
+      await this.#send("POST", query);
+      return { warning: "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed." };
+    });
+    if (run) this.origin.run = run;
+    if (warning) warn(warning);
     this.#isRegistered = true;
     this.#timer = setInterval(() => { this.#heartbeat = this.#trySend("PUT", { lease: "10s" }); }, 2500);
     this.#timer.unref?.();
     this.#renewer = mayBlock ? await startRenewer() : null;
     const { nodes, headers, ca } = this.#connection.getTarget();
-    const urls = nodes.map(node => `${node}/senders?${new URLSearchParams({ ...this.#query, lease: "10s" })}`);
+    const renewal = new URLSearchParams({ batch: this.#batch, ...this.origin, lease: "10s" });
+    const urls = nodes.map(node => `${node}/senders?${renewal}`);
     this.#renewer?.postMessage({ method: "PUT", urls, headers, ca, everyMs: 3000 });
   }
 
-  /** Says that every job has been sent. */
+  /** Says that every job has been sent, and returns what that has changed. */
   async finish() {
-    if (this.#isRegistered) await this.#send("DELETE", {});
+    const report = this.#isRegistered ? await this.#send("DELETE", {}) : {};
     this.#isRegistered = false;
+    return report;
   }
 
   /** Leaves an unfinished batch incomplete at once, rather than when the lease expires. Best effort. */
@@ -878,7 +955,7 @@ class SenderLease {
   }
 
   #send(method, query, limit) {
-    return this.#connection.call(method, "/senders", { ...this.#query, ...query }, { limit });
+    return this.#connection.call(method, "/senders", { batch: this.#batch, ...this.origin, ...query }, { limit });
   }
 }
 
@@ -976,7 +1053,7 @@ export class Cluster {
     }
     // As a header, which is how uploads send it, the key loses surrounding white space.
     const keys = async () => `${await key || await newKey()}`.replace(/^[ \t]+|[ \t]+$/g, "");
-    const submission = new Submission(this.#connection, settings, { keys });
+    const submission = new Submission(this.#connection, settings, keys);
     await submission.add(`${name ?? ""}`, data, { slots: fileSlots });
     await submission.finish();
     return submission.ids[0];
@@ -1003,13 +1080,13 @@ export class Cluster {
     const source = stopped?.source
       ?? (key ? `enqueueMany with key ${await shortHash(`${key}`)}` : `enqueueMany without a key (${await shortHash(random)})`);
     const keys = key ? jobKeys(this, key) : index => `${random}-${index}`;
-    const submission = new Submission(this.#connection, settingsOf(iterations, options), { keys });
+    const submission = new Submission(this.#connection, settingsOf(iterations, options), keys);
     const sender = new SenderLease(this.#connection, batch, source);
     // A generator may change a file or a buffer once it is resumed.
     const size = jobs.length ?? jobs.size, isStable = size !== undefined;
     let withdraw = false;
     try {
-      await sender.start(size, !isStable);
+      await sender.start(size, { mayBlock: !isStable });
       for await (const job of jobs) {
         const [name, data] = Array.isArray(job) ? job : [nameOf(job), job];
         await submission.add(toName(binary(utf8(name ?? ""))), data, { isStable });
@@ -1031,31 +1108,40 @@ export class Cluster {
    * Enqueues files, and directories recursively in sorted order, as `jobnode enqueue` does. Returns the IDs in that order. Needs
    * Node.js.
    *
-   * A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed.
+   * A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed. Once it
+   * succeeds, the `batch` lists these paths as it has sent them, and the other jobs of earlier calls are superseded.
+   *
+   * `exclude` leaves out files and directories by name, or by whole path if a pattern has a slash. Only * and ? are special.
    * Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but then
    * an EnqueueError is thrown, and the `batch` is incomplete until a call with the same paths succeeds.
    */
   async enqueueFiles(paths, iterations, options = {}) {
-    const optionError = findOptionError("enqueueFiles", options, JOB_SETTINGS);
+    const optionError = findOptionError("enqueueFiles", options, [...JOB_SETTINGS, "exclude"]);
     if (optionError) throw new TypeError(optionError);
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
-    const { files, errors, source } = await listFiles(isOne ? [paths] : [...paths]);
+    const { batch, exclude } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
+    const { files, errors, isList, source, listSource } = await listFiles(isOne ? [paths] : [...paths], patterns);
     if (!source) return [];
-    const submission = new Submission(this.#connection, settingsOf(iterations, options), { source });
+    const submission = new Submission(this.#connection, settingsOf(iterations, options));
+    const sender = new SenderLease(this.#connection, batch, source);
     submission.unreadable = errors;
-    const sender = new SenderLease(this.#connection, options.batch, source);
+    let isAllSent = false;
     try {
-      await sender.start(files.length, false);
+      await sender.start(new Set(files.map(([, path]) => path)).size, { isRun: true });
+      submission.origin = sender.origin;
       for (const [file, path] of files) {
         await submission.add(toName(file), fileAt(Buffer.from(file, "latin1")), { isStable: true, path: escapeName(path) });
       }
       await submission.finish();
       if (errors.length > 0) throw errors[0];
-      await sender.finish();
+      isAllSent = true;
+      // Up to 0.17, a wildcard's sender was named after its paths.
+      if (batch && listSource !== source) await this.#call("DELETE", "/senders", { batch, source: listSource });
+      reportRun(await sender.finish(), batch, isList);
       return submission.ids;
     } catch (error) {
-      throw new EnqueueError(error, submission.ids, errors);
+      throw new EnqueueError(error, submission.ids, errors, isAllSent);
     } finally {
       submission.close();
       await sender.stop();
@@ -1262,27 +1348,36 @@ export class Cluster {
   /**
    * Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
    *
-   * Throws IncompleteBatch if anything is missing. Otherwise, `pull` also takes the results out of the queue. Warns if a name has
-   * different results, or was shortened.
+   * Throws IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue. Warns if a
+   * name has different results or was shortened, and if other clients have jobs in the batch.
    * @param {string} name @param {import("./jobnode.mjs").OwnerFilter & { pull?: boolean }} options
    */
   async batchResults(name, options = {}) {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
-    const pages = [];
-    for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scopeOf(options))) {
-      pages.push(page);
-    }
-    const jobs = pages.flatMap(page => page.jobs), { expired, senders } = pages.at(-1);
+    const pages = [], scope = scopeOf(options);
+    for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scope)) pages.push(page);
+    const jobs = pages.flatMap(page => page.jobs), { expired, senders, complete } = pages.at(-1);
     const results = jobs.filter(job => job.result)
       .map(({ id, name, result, iterations, hash }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
+    // Without a token, a client is its address. If that changes, `enqueueMany` leaves its jobs with two clients.
+    const whole = scope.isOwn && await this.batch(name, { allClients: true });
+    if (whole && whole.owners.length > 1 && whole.total > jobs.length + expired) {
+      warn(`this list has only your part of batch ${name}, which has jobs of ${enumerate(whole.owners)}. `
+        + "To include all, for example because your address has changed, pass allClients: true.");
+    }
     const missing = jobs.filter(job => !job.result);
     const gaps = senders.map(describeSender);
     for (const state of ["unfinished", "cancelled"]) {
       const names = missing.filter(job => (job.state === "cancelled") === (state === "cancelled")).map(job => job.name ?? job.id);
       if (names.length > 0) gaps.push(`${count(names.length, `${state} job`)}: ${enumerate(names)}.`);
     }
-    if (expired > 0) gaps.push(`${count(expired, "job")} expired: enqueue the data again, in a new batch.`);
+    if (expired > 0) gaps.push(`${count(expired, "job")} expired.`);
+    if (expired > 0 || missing.some(job => job.state === "cancelled")) {
+      gaps.push("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.");
+    }
+    // Nodes up to 0.17 give no verdict, only its reasons.
+    if (gaps.length === 0 && complete === false) gaps.push("It changed while it was read: repeat the call.");
     if (gaps.length > 0) {
       throw new IncompleteBatch(`Batch ${name} is incomplete. ${gaps.join(" ")}`, results, missing.map(job => job.id));
     }
