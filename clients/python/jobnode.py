@@ -30,6 +30,7 @@ import random
 import re
 import socket
 import ssl
+import stat
 import tempfile
 import threading
 import time
@@ -55,7 +56,7 @@ _TINY_BYTES = 16 << 10
 # Up to this size, a job is read into memory. Idempotency keys depend on this limit: see _JobKeys.
 _SMALL_BYTES = 1 << 20
 
-# A request is sent on reaching either limit. The second one bounds the content that is kept in case it must be uploaded.
+# A request is sent on reaching either limit. The second one bounds the content that is kept because it must be uploaded.
 _CHUNK_JOBS = 1000
 _CHUNK_BYTES = 16 << 20
 
@@ -797,7 +798,7 @@ class _NewJob:
     data: Any
     size: int | None
     key: str
-    digest: futures.Future[str]
+    digest: str = ""
     is_slow: bool = False
 
 
@@ -823,7 +824,7 @@ class _Submission:
         cores = os.cpu_count() or 1
         self._pool = futures.ThreadPoolExecutor(cores + 1, "jobnode hashing")
         self._max_hashing = 32 + 2 * cores
-        self._hashing: list[_NewJob] = []
+        self._hashing: dict[_NewJob, futures.Future[str]] = {}
         self._chunk: list[_NewJob] = []
         self._chunk_bytes = 0
         self._flush_at = time.monotonic() + 1
@@ -846,9 +847,11 @@ class _Submission:
         self.ids.append(None)
         with contextlib.ExitStack() as files:
             try:
-                stream = _stream(data, files)
-                start = stream.tell()
-                content = stream.read(_SMALL_BYTES + 1)
+                content = _read_small(data.path) if isinstance(data, _RawPath) else None
+                if content is None:
+                    stream = _stream(data, files)
+                    start = stream.tell()
+                    content = stream.read(_SMALL_BYTES + 1)
             except Exception as error:
                 self._fail(data, error)
                 return
@@ -858,16 +861,23 @@ class _Submission:
             if is_held:
                 stream.seek(start)
             data = stream if is_held else data if size is None else content
-            if is_held or len(content) <= _TINY_BYTES:
-                digest: futures.Future[str] = futures.Future()
-                digest.set_result(self._hash(data))
-            else:
-                digest = self._pool.submit(self._hash, data)
-            self._hashing.append(_NewJob(index, name, path, data, size, self._keys(index, size) if self._keys else "", digest))
+            job = _NewJob(index, name, path, data, size, self._keys(index, size) if self._keys else "")
             if is_held:
+                job.digest = self._hash(data)
                 stream.seek(start)
-                self._drain()
-        self._collect(self._max_hashing)
+                self._collect(0)
+                self._append(job)
+                self._flush()
+            elif len(content) <= _TINY_BYTES and not self._hashing:
+                job.digest = self._hash(data)
+                self._append(job)
+            else:
+                if len(content) <= _TINY_BYTES:
+                    self._hashing[job] = futures.Future()
+                    self._hashing[job].set_result(self._hash(data))
+                else:
+                    self._hashing[job] = self._pool.submit(self._hash, data)
+                self._collect(self._max_hashing)
 
     def stopped_by(self, error: Exception, summary: str = "Stopped after {}") -> EnqueueError:
         advice = " Repeating the call does that." if getattr(error, "kind", "") == "run-ended" else ""
@@ -900,26 +910,36 @@ class _Submission:
     def _collect(self, keep: int) -> None:
         """Moves jobs to the chunk as their digests are ready, and waits until at most `keep` are left."""
         while self._hashing:
-            job = next((job for job in self._hashing if not job.is_slow or job.digest.done()), self._hashing[0])
-            if not job.digest.done():
+            job = next((job for job, digest in self._hashing.items() if not job.is_slow or digest.done()), None)
+            job = job or next(iter(self._hashing))
+            digest = self._hashing[job]
+            if not digest.done():
                 if len(self._hashing) <= keep:
                     return
                 if job.is_slow:
                     self._flush()
-                if not futures.wait([job.digest], 1).done:
+                if not futures.wait([digest], 1).done:
                     self._flush()
-                    job.is_slow = bool(self.origin) and job.digest.running()
+                    job.is_slow = bool(self.origin) and digest.running()
                 continue
-            self._hashing.remove(job)
-            if error := job.digest.exception():
+            del self._hashing[job]
+            if error := digest.exception():
                 if not self.origin:
                     self._hashing.clear()
                 self._fail(job.data, error)
                 continue
-            self._chunk.append(job)
+            job.digest = digest.result()
+            self._append(job)
+
+    def _append(self, job: _NewJob) -> None:
+        self._chunk.append(job)
+        if self._knows_function:
+            # Memory that is freed early is reused, which saves page faults.
+            job.data = None
+        else:
             self._chunk_bytes += job.size or 0
-            if len(self._chunk) == _CHUNK_JOBS or self._chunk_bytes >= _CHUNK_BYTES or time.monotonic() > self._flush_at:
-                self._flush()
+        if len(self._chunk) == _CHUNK_JOBS or self._chunk_bytes >= _CHUNK_BYTES or time.monotonic() > self._flush_at:
+            self._flush()
 
     def _flush(self) -> None:
         jobs, self._chunk, self._chunk_bytes = self._chunk, [], 0
@@ -951,7 +971,7 @@ class _Submission:
 
     def _send_lines(self, jobs: list[_NewJob], with_data: bool) -> None:
         def to_line(job: _NewJob) -> dict[str, str]:
-            content = {"data": base64.b64encode(job.data).decode()} if with_data else {"digest": job.digest.result()}
+            content = {"data": base64.b64encode(job.data).decode()} if with_data else {"digest": job.digest}
             return {**content, "name": job.name, **({"idempotencyKey": job.key} if job.key else {"path": job.path})}
 
         def read_ids(entries: list[dict[str, Any]]) -> None:
@@ -1017,7 +1037,7 @@ class _SenderLease:
     def start(self, files: int, is_run: bool = False) -> dict[str, str]:
         """Returns the parameters that tie a file to this sender. A finished run supersedes the earlier ones of its source."""
         if self._batch:
-            query = {"lease": "10s", **({"files": files} if files else {})}
+            query: dict[str, Any] = {"lease": "10s", **({"files": files} if files else {})}
             # By this hash, a cluster without tokens recognizes the machine at a new address.
             run = {"run": uuid.uuid4().hex, "machine": _short_hash(socket.gethostname().split(".")[0].lower())} if is_run else {}
             try:
@@ -1493,6 +1513,8 @@ def _escape(name: str | bytes) -> str:
         return "".join(f"␛{byte:02X}" for byte in text.encode(errors="surrogateescape"))
 
     text = name.decode(errors="surrogateescape") if isinstance(name, bytes) else name
+    if text.isprintable() and not text.isspace() and "␛" not in text:
+        return text
     return escape(text) if re.fullmatch(r"[^\S\x1c-\x1f]+", text) else _NEEDS_ESCAPE.sub(lambda found: escape(found[0]), text)
 
 
@@ -1528,6 +1550,16 @@ def _to_source(roots: list[bytes]) -> str:
     if len(paths) < 2 and _shorten(text) == text:
         return text
     return _shorten(f"{paths[0]}{f' and {len(paths) - 1} more' if len(paths) > 1 else ''} ({_short_hash(text)})")
+
+
+def _read_small(path: bytes) -> bytes | None:
+    """Returns a small regular file's content, which costs less than reading it as a buffered stream."""
+    status = os.stat(path)
+    if not stat.S_ISREG(status.st_mode) or status.st_size > _SMALL_BYTES:
+        return None
+    with io.FileIO(path) as file:
+        content = file.readall()
+    return content if len(content) <= _SMALL_BYTES else None
 
 
 def _is_rereadable(data: Data) -> bool:
