@@ -607,14 +607,22 @@ function toRegExp(pattern) {
  * @param {(string | URL | Uint8Array)[]} paths @param {string[]} exclude
  */
 async function listFiles(paths, exclude) {
-  const [{ readdir, realpath, stat }, { fstatSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
+  const [{ readdir, realpath, stat }, { fstatSync, statSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
     await Promise.all(["fs/promises", "fs", "path", "url"].map(load));
   const bytesOf = raw => Buffer.from(raw, "latin1");
   const asPrefix = directory => directory.endsWith(sep) ? directory : directory + sep;
   const resolved = path => realpath(bytesOf(path), "latin1").catch(() => resolve(binary(utf8(process.cwd())), path));
   const outputs = [fstatSync(1), fstatSync(2)].filter(output => output.isFile());
-  const isOutput = path => stat(bytesOf(path))
-    .then(({ dev, ino }) => outputs.some(output => output.dev === dev && output.ino === ino), () => false);
+  /** @param {string} path */
+  function isOutput(path) {
+    try {
+      // The overhead of async I/O exceeds the call itself.
+      const { dev, ino } = statSync(bytesOf(path));
+      return outputs.some(output => output.dev === dev && output.ino === ino);
+    } catch {
+      return false;
+    }
+  }
   const files = [], errors = [], links = [], roots = [];
   const excludes = exclude.map(pattern => ({ pattern, regExp: toRegExp(pattern), isUsed: false }));
   /** @param {string} raw */
@@ -636,7 +644,7 @@ async function listFiles(paths, exclude) {
       if (entry.isSymbolicLink()) links.push(path);
       else if (entry.isDirectory()) await walk(path + sep, found);
       else if (!entry.isFile()) errors.push(withPath(Object.assign(new Error("Not a regular file"), { code: "EINVAL" }), path));
-      else if (outputs.length === 0 || !await isOutput(path)) found.push(path);
+      else if (outputs.length === 0 || !isOutput(path)) found.push(path);
       else warn(`skipped ${escapeName(path)}, which is this program's output.`);
     }
     return found;
@@ -648,9 +656,9 @@ async function listFiles(paths, exclude) {
     for (const suffix of ["", ...all[0].slice(prefix.length).match(/\.[^.]+$/) ?? []]) {
       const matches = names.filter(name => name.endsWith(suffix)).map(name => prefix + name);
       const others = matches.filter(path => !given.has(path));
-      const isExact = matches.length - others.length === given.size && others.length <= outputs.length
-        && (await Promise.all(others.map(isOutput))).every(Boolean);
-      if (isExact) return [`${asPrefix(await resolved(`${prefix}.`))}*${suffix}`];
+      if (matches.length - others.length === given.size && others.every(isOutput)) {
+        return [`${asPrefix(await resolved(`${prefix}.`))}*${suffix}`];
+      }
     }
   }
   const all = paths.map(path => Buffer.from(path.protocol ? fileURLToPath(path) : path).toString("latin1"));
@@ -714,7 +722,9 @@ class Submission {
   origin;
   #connection;
   #settings;
+  #knowsFunction;
   #keys;
+  #buffer;
   #slow = new Set();
   #chunk = [];
   #chunkBytes = 0;
@@ -724,6 +734,7 @@ class Submission {
   constructor(connection, settings, keys) {
     this.#connection = connection;
     this.#settings = settings;
+    this.#knowsFunction = Boolean(bitsOf(settings.hash));
     this.#keys = keys;
   }
 
@@ -734,12 +745,14 @@ class Submission {
   async add(name, data, { isStable, path, slots }) {
     const job = { index: this.ids.push(null) - 1, name, data, path };
     try {
-      job.content = slots ? undefined : await readSmall(data);
+      job.digest = this.origin && this.#knowsFunction ? await this.#hashSmallFile(data.rawPath) : undefined;
+      job.content = slots || job.digest ? undefined : await readSmall(data);
     } catch (error) {
       return this.#fail(job, error);
     }
     const assignKey = async () => { job.key = await this.#keys?.(job.index, job.content?.length); };
     const hash = async content => { job.digest = await digestOf(content, this.#settings.hash, this.#closed.signal); };
+    if (job.digest) return this.#accept(job);
     if (job.content) {
       await assignKey();
       await hash(job.content);
@@ -758,8 +771,7 @@ class Submission {
         await this.#flush();
       }, slots).catch(error => isOpen ? Promise.reject(error) : this.#fail(job, error));
     }
-    if (this.#slow.size > 0) await this.#collect(MAX_SLOW_FILES);
-    await this.#append(job);
+    await this.#accept(job);
   }
 
   /** Submits the remaining jobs. */
@@ -770,6 +782,28 @@ class Submission {
 
   close() {
     this.#closed.abort();
+  }
+
+  /**
+   * Hashes a small regular file through one buffer, since allocating one per file costs more than the read.
+   * @param {Uint8Array} path @returns {Promise<string | undefined>}
+   */
+  async #hashSmallFile(path) {
+    const { closeSync, openSync, readSync, statSync } = await load("fs"), stats = statSync(path);
+    if (!stats.isFile() || stats.size > SMALL_BYTES) return undefined;
+    const buffer = this.#buffer ??= Buffer.allocUnsafe(SMALL_BYTES), file = openSync(path, "r");
+    try {
+      // A file that has grown, or whose size is wrong as in /proc, is left to the general case.
+      return readSync(file, buffer) === stats.size ? digestOf(buffer.subarray(0, stats.size), this.#settings.hash) : undefined;
+    } finally {
+      closeSync(file);
+    }
+  }
+
+  /** Appends a job, after the slow files that have become ready. */
+  async #accept(job) {
+    if (this.#slow.size > 0) await this.#collect(MAX_SLOW_FILES);
+    await this.#append(job);
   }
 
   /** Waits for a job's digest, or returns false after setting a slow file aside. */
@@ -820,7 +854,7 @@ class Submission {
     [this.#chunk, this.#chunkBytes] = [[], 0];
     for (const run of runsOf(jobs, job => Boolean(job.digest))) {
       if (!run[0].digest && !isNode) this.#connection.warnOfUploads();
-      await (run[0].digest && bitsOf(this.#settings.hash) ? this.#sendLines(run, false) : this.#sendData(run));
+      await (run[0].digest && this.#knowsFunction ? this.#sendLines(run, false) : this.#sendData(run));
     }
     this.#flushAt = performance.now() + 1000;
   }
