@@ -57,7 +57,8 @@ public sealed class ClientFolderTests : IAsyncLifetime
             FOLDER={{_directory}}/d {{Fill(program, Node, code)}} >{{_directory}}/d/sums
             mv {{_directory}}/d/sums {{_directory}}
             cmp {{_directory}}/expected {{_directory}}/sums
-            FOLDER={{_directory}}/./alias/ {{Fill(other, Node, otherCode)}} | cmp {{_directory}}/expected
+            FOLDER={{_directory}}/./alias/ {{Fill(other, Node, otherCode)}} | sed 's|/\./alias/|/d/|' \
+                | cmp {{_directory}}/expected
             """);
         Assert.Equal(
             $"""
@@ -75,10 +76,10 @@ public sealed class ClientFolderTests : IAsyncLifetime
     {
         string name = $"{_directory}/{new string('ü', 126)}";
         string output = await Shell.RunAsync($"""
-            for content in old new; do
-                echo $content >{name}
-                FOLDER={_directory} {Fill(program, Node, code)}
-            done
+            echo old >{name}
+            FOLDER={_directory} {Fill(program, Node, code)}
+            echo new >{name}
+            FOLDER={name} {Fill(program, Node, code)}
             """);
         Assert.Contains($"so only its end is stored: {name}\n", output);
         Assert.Contains($"1 name had to be shortened: ␛…{new string('ü', 124)}.\n", output);
@@ -118,10 +119,10 @@ public sealed class ClientFolderTests : IAsyncLifetime
     public async Task A_missing_file_leaves_the_batch_incomplete_until_the_call_is_repeated(string program, string code) =>
         Assert.Matches(
             $"""
-            ^id - id b Could not read b \(.+\)\. Enqueued 2 other files\.
+            ^id - id b Could not read b \(.+\)\. Enqueued 2 other files\. Repeat the call once .*
             Batch b is incomplete\. 127.0.0.1 stopped sending {_directory}/a and 2 more \(\w+\)\. Repeat the same call .*
             a c 0
-            done a c b
+            done c b ./a
             3 3$
             """,
             await RunAsync(program, Node, code.Replace("DIRECTORY", _directory)));
@@ -189,7 +190,8 @@ public sealed class ClientFolderTests : IAsyncLifetime
         Assert.StartsWith("Batch b is still sending after 0.2 s.", await RunAsync(program, Node, code));
         await SendAsync("/jobs?batch=b&iterations=1e12", """{"text":"x","name":"long"}""");
         Assert.EndsWith(
-            "1 2 Batch b is incomplete. 127.0.0.1 is still sending photos. 1 unfinished job: long. 1 cancelled job: gone.\n",
+            "1 2 Batch b is incomplete. 127.0.0.1 is still sending photos. 1 unfinished job: long. 1 cancelled job: gone. "
+            + "To replace lost jobs, send their files again or, for jobs without a file, use a new batch.\n",
             await RunAsync(program, Node, code));
     }
 
