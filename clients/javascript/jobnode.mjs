@@ -214,9 +214,9 @@ function warnOfNames(results) {
 /**
  * Says what a finished run has changed in its batch.
  * @param {{ warning?: string, client?: string, superseded?: number, supersededPending?: number, leftInOtherRun?: number }} report
- * @param {string} batch @param {boolean} isList
+ * @param {string} batch
  */
-function reportRun({ warning, client, superseded, supersededPending, leftInOtherRun }, batch, isList) {
+function reportRun({ warning, client, superseded, supersededPending, leftInOtherRun }, batch) {
   const name = JSON.stringify(batch), owner = client && `client: ${JSON.stringify(client)}`;
   if (warning) warn(warning);
   if (owner) warn(`your address has changed. To get this run's results, call batchResults(${name}, { ${owner} }).`);
@@ -225,7 +225,7 @@ function reportRun({ warning, client, superseded, supersededPending, leftInOther
     warn(`the cluster is still computing ${count(supersededPending, "superseded job")}. `
       + `To stop that, call cancelJobs({ batch: ${name}, state: "superseded"${owner ? `, ${owner}` : ""} }).`);
   }
-  if (leftInOtherRun && isList) {
+  if (leftInOtherRun) {
     warn(`the batch still lists ${count(leftInOtherRun, "other job")} of an earlier run with other paths. `
       + "For a list of only these files, use a new batch.");
   }
@@ -680,8 +680,8 @@ async function listFiles(paths, exclude) {
   }
   const unused = excludes.filter(each => !each.isUsed).map(each => each.pattern);
   if (unused.length > 0) warn(`exclude matches nothing: ${enumerate(unused)}.`);
-  const isList = roots.length > 1, wildcard = isList ? await findWildcard(all) : undefined;
-  return { files, errors, isList, source: await toSource(wildcard ?? roots), listSource: await toSource(roots) };
+  const wildcard = roots.length > 1 ? await findWildcard(all) : undefined;
+  return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots) };
 }
 
 /**
@@ -1155,7 +1155,7 @@ export class Cluster {
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
-    const { files, errors, isList, source, listSource } = await listFiles(isOne ? [paths] : [...paths], patterns);
+    const { files, errors, source, listSource } = await listFiles(isOne ? [paths] : [...paths], patterns);
     if (!source) return [];
     const submission = new Submission(this.#connection, settingsOf(iterations, options));
     const sender = new SenderLease(this.#connection, batch, source);
@@ -1172,7 +1172,7 @@ export class Cluster {
       isAllSent = true;
       // Up to 0.17, a wildcard's sender was named after its paths.
       if (batch && listSource !== source) await this.#call("DELETE", "/senders", { batch, source: listSource });
-      reportRun(await sender.finish(), batch, isList);
+      reportRun(await sender.finish(), batch);
       return submission.ids;
     } catch (error) {
       throw new EnqueueError(error, submission.ids, errors, isAllSent);

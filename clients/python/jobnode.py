@@ -389,7 +389,7 @@ class Cluster:
                 if batch and inputs.list_source != inputs.source:
                     # Up to 0.17, a wildcard's sender was named after its paths.
                     self._call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
-                _report_run(sender.finish(), batch, inputs.is_list)
+                _report_run(sender.finish(), batch)
                 return [job for job in submission.ids if job]
         except Exception as error:
             raise submission.stopped_by(error, summary) from error
@@ -1099,9 +1099,8 @@ class _InputFiles:
             with contextlib.suppress(OSError):
                 self._outputs.append(os.fstat(descriptor))
         roots = list(map(self._add, paths))
-        self.is_list = len(roots) > 1
         self.list_source = _to_source(roots)
-        self.source = _to_source(self.is_list and self._find_wildcard(paths) or roots)
+        self.source = _to_source(len(roots) > 1 and self._find_wildcard(paths) or roots)
         if links := [_escape(link) for link in sorted(self._links)]:
             _warn(f"skipped {_count(len(links), 'symbolic link')}: {_enumerate(links)}.")
         if unused := [pattern for pattern in self._excludes if pattern not in self._used_excludes]:
@@ -1343,7 +1342,7 @@ def _describe_incomplete(batch: Batch) -> str:
     return " ".join([f"Batch {batch.name} is incomplete.", *(_describe_sender(each) for each in batch.senders if each.stopped)])
 
 
-def _report_run(report: dict[str, Any], batch: str | None, is_list: bool) -> None:
+def _report_run(report: dict[str, Any], batch: str | None) -> None:
     """Says what a finished run has changed in its batch."""
     owner = f", client={report['client']!r}" if "client" in report else ""
     if "warning" in report:
@@ -1355,7 +1354,7 @@ def _report_run(report: dict[str, Any], batch: str | None, is_list: bool) -> Non
     if jobs := report.get("supersededPending"):
         _warn(f"the cluster is still computing {_count(jobs, 'superseded job')}. "
               f"To stop that, call cancel_jobs(batch={batch!r}, state='superseded'{owner}).")
-    if is_list and (jobs := report.get("leftInOtherRun")):
+    if jobs := report.get("leftInOtherRun"):
         _warn(f"the batch still lists {_count(jobs, 'other job')} of an earlier run with other paths. "
               "For a list of only these files, use a new batch.")
 

@@ -104,7 +104,8 @@ public sealed class FolderRunTests : IAsyncLifetime
     public async Task A_wildcard_is_one_source_whatever_it_matches(string extension)
     {
         Write("1.jpg", "2.jpg", "3.jpg", "notes.txt", "deep/4");
-        string Expand() => string.Join(' ', Directory.GetFileSystemEntries(Folder, $"*{extension}").Order(StringComparer.Ordinal));
+        string Expand() =>
+            string.Join(' ', Directory.GetFileSystemEntries(Folder, $"*{extension}").Order(StringComparer.Ordinal));
         await RunAsync($"enqueue {Expand()} -i 1 -b b");
         File.Delete($"{Folder}/1.jpg");
         CliRun run = await RunAsync($"enqueue {Expand()} -i 1 -b b --wait");
@@ -199,7 +200,8 @@ public sealed class FolderRunTests : IAsyncLifetime
         Assert.EndsWith(lines, (await RunAsync("results -b b")).Output, StringComparison.Ordinal);
 
         // The list of another count is there whole, or not at all.
-        Assert.True(actual.TrueForAll(list => _lists.Contains(list) || !_lists.Exists(known => known.Count == list.Count)), where);
+        Assert.True(
+            actual.TrueForAll(list => _lists.Contains(list) || !_lists.Exists(known => known.Count == list.Count)), where);
         Assert.True(_mayLoseLists || actual.SequenceEqual(_lists), where);
         _lists.Clear();
         _lists.AddRange(actual);
@@ -276,6 +278,7 @@ public sealed class FolderRunTests : IAsyncLifetime
 
     private string PlainLoop(string spelling, int count) => string.Concat(
         Directory.GetFiles(Folder, "*", SearchOption.AllDirectories).Order(StringComparer.Ordinal).Select(path =>
-            Convert.ToHexStringLower(Enumerable.Range(0, count).Aggregate(File.ReadAllBytes(path), (data, _) => SHA512.HashData(data)))
+            Convert.ToHexStringLower(
+                Enumerable.Range(0, count).Aggregate(File.ReadAllBytes(path), (data, _) => SHA512.HashData(data)))
             + $"  {spelling.TrimEnd('/')}{path[Folder.Length..]}\n"));
 }

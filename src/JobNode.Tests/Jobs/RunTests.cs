@@ -9,7 +9,7 @@ using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Jobs;
 
-/// <summary>A file is a letter, and an edited one its capital. The state passes through a snapshot whenever it is listed.</summary>
+/// <summary>A file is a letter, and an edited one its capital. Every listing passes through a snapshot.</summary>
 public sealed class RunTests
 {
     private readonly JobStateMachine _machine = new();
@@ -161,7 +161,8 @@ public sealed class RunTests
     {
         Send(1, "b");
         Begin(2, files: 2);
-        var entry = new Entry { Commands = { "ab".Select(file => LogProtocol.ToEnqueue(new(FileOf(2, file)) { ClientJobsMax = 1 })) } };
+        var entry = new Entry();
+        entry.Commands.Add("ab".Select(file => LogProtocol.ToEnqueue(new(FileOf(2, file)) { ClientJobsMax = 1 })));
         Assert.All(_machine.Apply(entry).Outcomes, outcome => Assert.Equal(Code.ClientFull, outcome.Code));
         Enqueue(2, "ab");
         Assert.Equal("ab", List());
@@ -184,7 +185,7 @@ public sealed class RunTests
     [InlineData("quarantine", false)]
     public void A_job_that_comes_with_its_result_is_completed_unless_paused_or_quarantined(string rule, bool isCompleted)
     {
-        Apply(rule == "pause" ? new Command { Pause = new Pause() } : new Command { Quarantine = new Quarantine { Node = rule } });
+        Apply(rule == "pause" ? new Command { Pause = new() } : new Command { Quarantine = new() { Node = rule } });
         var job = new Job(FileOf(0, 'a', iterations: 3)) { Result = Digest(7), ComputedBy = "quarantine" };
         Outcome outcome = Apply(LogProtocol.ToEnqueue(job));
         JobState state = isCompleted ? JobState.Completed : JobState.Pending;

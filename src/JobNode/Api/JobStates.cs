@@ -20,7 +20,7 @@ internal static class JobStates
     public const string Pulled = "pulled";
     public const string Cancelled = "cancelled";
 
-    /// <summary>Only a filter and a label. Such a job has left its batch's list, and is reported in its state, with a flag.</summary>
+    /// <summary>Only a filter and a label: such a job has left its batch's list, but keeps its state.</summary>
     public const string Superseded = "superseded";
 
     public static string[] Unfinished => [Pending, Running, Paused];

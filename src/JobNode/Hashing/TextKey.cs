@@ -8,5 +8,6 @@ internal static class TextKey
 {
     public static UInt128 Of(string text) => Of(Encoding.UTF8.GetBytes(text));
 
-    public static UInt128 Of(ReadOnlySpan<byte> utf8) => BinaryPrimitives.ReadUInt128BigEndian(HashFunction.Sha512.Hash(utf8).Bytes);
+    public static UInt128 Of(ReadOnlySpan<byte> utf8) =>
+        BinaryPrimitives.ReadUInt128BigEndian(HashFunction.Sha512.Hash(utf8).Bytes);
 }

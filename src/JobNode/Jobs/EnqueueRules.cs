@@ -57,7 +57,8 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs)
         }
 
         // What has no name, such as a pipe, is not a file that a later run could send again.
-        var label = new NewLabel(command.Name, command.BatchKey.ToUInt128(), command.Batch, source, command.Name == "" ? -1 : run);
+        var label = new NewLabel(
+            command.Name, command.BatchKey.ToUInt128(), command.Batch, source, command.Name == "" ? -1 : run);
         Outcome outcome = Apply(command, job, label, owner);
         if (run >= 0 && outcome.Code is Code.ClientFull or Code.QueueFull)
         {

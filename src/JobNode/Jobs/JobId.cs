@@ -22,14 +22,19 @@ internal readonly record struct JobId(UInt128 Value) : IComparable<JobId>
 
     public static JobId From(ByteString bytes) => new(bytes.ToUInt128());
 
+    public static JobId From(Guid guid)
+    {
+        Span<byte> bytes = stackalloc byte[16];
+        guid.TryWriteBytes(bytes, bigEndian: true, out _);
+        return new JobId(BinaryPrimitives.ReadUInt128BigEndian(bytes));
+    }
+
     /// <summary>Parses 32 hex digits. Hyphens and enclosing quotes or braces are optional.</summary>
     public static bool TryParse(ReadOnlySpan<char> text, out JobId id)
     {
         ReadOnlySpan<char> digits = text.Trim(" \t\r\n\"'{}()");
         bool isGuid = Guid.TryParseExact(digits, "D", out Guid guid) || Guid.TryParseExact(digits, "N", out guid);
-        Span<byte> bytes = stackalloc byte[16];
-        guid.TryWriteBytes(bytes, bigEndian: true, out _);
-        id = new JobId(BinaryPrimitives.ReadUInt128BigEndian(bytes));
+        id = From(guid);
         return isGuid;
     }
 

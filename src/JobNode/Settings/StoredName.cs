@@ -95,6 +95,10 @@ internal static class StoredName
         return $"{Ellipsis}{tail}";
     }
 
+    /// <summary>Whether <see cref="Shorten"/> would cut a path. An escaped byte takes five.</summary>
+    public static bool IsTooLong(ReadOnlySpan<byte> path) =>
+        5 * path.Length > Limits.MaxNameBytes && Encoding.UTF8.GetByteCount(Escape(path)) > Limits.MaxNameBytes;
+
     public static bool IsShortened(string? name) => name?.StartsWith(Ellipsis, StringComparison.Ordinal) == true;
 
     private static bool StartsWithEscape(ReadOnlySpan<char> text) =>

@@ -28,6 +28,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     private const int BackoffFactor = 1;
     private static readonly TimeSpan LatencyAllowance = TimeSpan.FromMilliseconds(8);
 
+    private int _invalidLines;
+
     public static void Map(IEndpointRouteBuilder routes) =>
         routes.MapPost("/jobs", EnqueueManyAsync).RequireScope("enqueue")
             .WithMetadata(JobField.ParametersOf(Places.BulkQuery))
@@ -83,7 +85,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     {
         await foreach (Job[] chunk in form.ReadChunksAsync())
         {
-            await SendAsync(await Task.WhenAll(chunk.Select(RequireSupportAsync)));
+            JobLine[] lines = await Task.WhenAll(chunk.Select(RequireSupportAsync));
+            await SendAsync(lines, ToCommands(lines));
         }
 
         async Task<JobLine> RequireSupportAsync(Job job)
@@ -100,53 +103,71 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         }
     }
 
+    /// <summary>Reads each chunk while the one before it is committed. To keep their order, only one is in flight.</summary>
     private async Task EnqueueLinesAsync(JobLineReader lines, Backpressure backpressure, TimeProvider time)
     {
-        int invalidLines = 0;
-        bool isRejected = false;
-        while (!isRejected
-            && await lines.ReadChunkAsync(backpressure.HasSingleJobs ? MaxChunkJobs : MaxUncontendedChunkJobs) is [_, ..] chunk)
+        Task<bool> sending = Task.FromResult(true);
+        try
         {
-            long startedAt = time.GetTimestamp();
-            foreach (Problem problem in await SendAsync(chunk))
+            while (await lines.ReadChunkAsync(backpressure.HasSingleJobs ? MaxChunkJobs : MaxUncontendedChunkJobs)
+                is [_, ..] chunk)
             {
-                invalidLines += problem.Status == StatusCodes.Status400BadRequest ? 1 : 0;
+                Command[] commands = ToCommands(chunk);
+                if (!await sending)
+                {
+                    break;
+                }
 
-                // The cluster is rejecting jobs, so stop reading.
-                isRejected |= problem.Status is StatusCodes.Status429TooManyRequests
-                    or >= StatusCodes.Status500InternalServerError;
+                sending = Task.Run(() => SendAndBackOffAsync(chunk, commands, backpressure, time));
             }
-
-            if (invalidLines >= MaxInvalidLines)
-            {
-                throw new ProblemException(Problems.LineInvalid(
-                    $"{invalidLines} lines were invalid, so the rest was not read. Fix them, and resend every line that did "
-                    + "not get an ID."));
-            }
-
-            // Back off so that single enqueues do not starve. Those arriving at other nodes are invisible here, so high
-            // latency also counts as contention.
-            TimeSpan allowance = backpressure.HasSingleJobs ? TimeSpan.Zero : LatencyAllowance;
-            TimeSpan elapsed = time.GetElapsedTime(startedAt);
-            if (elapsed > allowance)
-            {
-                await Task.Delay(BackoffFactor * (elapsed - allowance), time, http.RequestAborted);
-            }
+        }
+        finally
+        {
+            await sending;
         }
     }
 
-    /// <summary>Enqueues the valid jobs, responds to each line, and returns the problems among them.</summary>
-    private async Task<List<Problem>> SendAsync(JobLine[] chunk)
+    /// <returns>Whether to go on with the next chunk.</returns>
+    private async Task<bool> SendAndBackOffAsync(
+        JobLine[] chunk, Command[] commands, Backpressure backpressure, TimeProvider time)
     {
-        Job[] valid = [.. chunk.Select(line => line.Job).OfType<Job>()];
+        long startedAt = time.GetTimestamp();
+        List<Problem> problems = await SendAsync(chunk, commands);
+        _invalidLines += problems.Count(problem => problem.Status == StatusCodes.Status400BadRequest);
+        if (_invalidLines >= MaxInvalidLines)
+        {
+            response.Write(Problems.LineInvalid(
+                $"{_invalidLines} lines were invalid, so the rest was not read. Fix them, and resend every line that did not get "
+                + "an ID."));
+            await response.FlushAsync();
+            return false;
+        }
+
+        // Back off so that single enqueues do not starve. Those arriving at other nodes are invisible here, so high latency also
+        // counts as contention.
+        TimeSpan excess = time.GetElapsedTime(startedAt) - (backpressure.HasSingleJobs ? TimeSpan.Zero : LatencyAllowance);
+        if (excess > TimeSpan.Zero)
+        {
+            await Task.Delay(BackoffFactor * excess, time, http.RequestAborted);
+        }
+
+        return !problems.Exists(
+            problem => problem.Status is StatusCodes.Status429TooManyRequests or >= StatusCodes.Status500InternalServerError);
+    }
+
+    private Command[] ToCommands(JobLine[] chunk) => enqueuer.ToCommands([.. chunk.Select(line => line.Job).OfType<Job>()], http);
+
+    /// <summary>Enqueues the valid jobs, responds to each line, and returns the problems among them.</summary>
+    private async Task<List<Problem>> SendAsync(JobLine[] chunk, Command[] commands)
+    {
         Enqueued[] results;
         try
         {
-            results = await enqueuer.EnqueueAsync(valid, http);
+            results = await enqueuer.EnqueueAsync(commands, http);
         }
         catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
         {
-            results = Array.ConvertAll(valid, _ => new Enqueued(problem));
+            results = Array.ConvertAll(commands, _ => new Enqueued(problem));
         }
 
         var problems = new List<Problem>();

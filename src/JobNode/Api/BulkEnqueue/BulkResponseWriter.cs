@@ -41,7 +41,7 @@ internal sealed class BulkResponseWriter
 
     public bool HasLines { get; private set; }
 
-    /// <summary>Writes an <see cref="EnqueuedJob"/>. No field needs escaping, so this skips the serializer and its strings.</summary>
+    /// <summary>Writes an <see cref="EnqueuedJob"/>. No field needs escaping, so this skips the serializer.</summary>
     public void Write(Enqueued job)
     {
         const int MaxBytes = 256;

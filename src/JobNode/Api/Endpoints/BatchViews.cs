@@ -191,7 +191,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
 
         IEnumerable<int> owners =
             client is { } own && (hideOthers || batch.Parts.Count > MaxOwnersOfPart) ? [own] : batch.Parts.Keys;
-        var listed = new Listing(totals, tables.Labels.Runs.TotalsOf(key, client is null ? null : tables.Clients[client.Value].Name));
+        var listed = new Listing(
+            totals, tables.Labels.Runs.TotalsOf(key, client is null ? null : tables.Clients[client.Value].Name));
         var view = new BatchView(
             tables.Labels.BatchNameOf(key),
             listed[JobState.Pending],

@@ -40,9 +40,13 @@ internal sealed class Enqueuer(
         return enqueued.Problem is { } problem ? throw new ProblemException(problem) : enqueued;
     }
 
-    /// <summary>Enqueues jobs in order, in one log entry. The caller has checked that the voters support them.</summary>
+    /// <summary>Enqueues jobs in order, in one log entry.</summary>
     /// <exception cref="NoQuorumException">They were not all committed in time.</exception>
-    public async Task<Enqueued[]> EnqueueAsync(Job[] jobs, HttpContext http)
+    public async Task<Enqueued[]> EnqueueAsync(Command[] commands, HttpContext http) => commands.Length == 0 ? []
+        : [.. commands.Zip(await router.SendAsync(commands, http.RequestAborted), ToResult)];
+
+    /// <summary>The caller has checked that the voters support the jobs.</summary>
+    public Command[] ToCommands(Job[] jobs, HttpContext http)
     {
         Caller caller = Caller.Of(http);
         uint bucket = legacy.BucketOf(caller);
@@ -54,8 +58,11 @@ internal sealed class Enqueuer(
             commands[i] = ToCommand(jobs[i], batchKey, caller, bucket);
         }
 
-        return jobs.Length == 0 ? [] : [.. jobs.Zip(await router.SendAsync(commands, http.RequestAborted), ToResult)];
+        return commands;
     }
+
+    private static Enqueued ToResult(Command command, Outcome outcome) =>
+        ToResult(command.EnqueueFile ?? command.EnqueueWithHash ?? command.EnqueueWithProof ?? command.Enqueue, outcome);
 
     private static Enqueued ToResult(Job job, Outcome outcome) => outcome.Code switch
     {

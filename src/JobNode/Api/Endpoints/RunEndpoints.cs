@@ -35,7 +35,8 @@ internal sealed class RunEndpoints(ReplicatedJobs jobs, CommandRouter router, Pr
         }
 
         // Taking over a part supersedes its jobs, which only an operator may do. Without a token file, everybody is one.
-        if (caller.IsOperator && sender.Machine != 0 && Array.Find(earlier, each => each.Machine == sender.Machine).Client is { } own)
+        if (caller.IsOperator && sender.Machine != 0
+            && Array.Find(earlier, each => each.Machine == sender.Machine).Client is { } own)
         {
             sender.Client = own;
             return $"this machine sent {sender.Source} as client {own} before, so its jobs stay under that name.";

@@ -34,7 +34,7 @@ internal static class SenderEndpoints
         group.MapDelete("/senders", FinishAsync)
             .WithName("FinishSending")
             .WithSummary("Declare that a sender has sent everything")
-            .WithDescription("With a run, supersedes the earlier runs of its source. Without a source, accepts the batch as it is.")
+            .WithDescription("With a run, supersedes its source's earlier runs. Without a source, accepts the batch as it is.")
             .Produces<RunView>();
     }
 
@@ -81,7 +81,13 @@ internal static class SenderEndpoints
     }
 
     private static async Task<IResult> FinishAsync(
-        HttpContext http, string? batch, string? source, string? run, ReplicatedJobs jobs, CommandRouter router, RunEndpoints runs)
+        HttpContext http,
+        string? batch,
+        string? source,
+        string? run,
+        ReplicatedJobs jobs,
+        CommandRouter router,
+        RunEndpoints runs)
     {
         if (run is not null)
         {

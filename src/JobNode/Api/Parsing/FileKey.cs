@@ -4,6 +4,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
 using JobNode.Hashing;
+using JobNode.Jobs;
 using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;
@@ -16,6 +17,9 @@ internal static class FileKey
 {
     /// <summary>For the numbers, the digest and the separators.</summary>
     private const int MaxOtherBytes = 256;
+    private const int HashBytes = 16;
+
+    private static ReadOnlySpan<byte> Prefix => "enqueue\0file-"u8;
 
     /// <summary>
     /// Hashes a job's client, batch, settings, path and content. Returns what <see cref="Query.ParseKey"/> would for the
@@ -25,15 +29,17 @@ internal static class FileKey
     {
         byte[] text = ArrayPool<byte>.Shared.Rent(
             Encoding.UTF8.GetMaxByteCount(job.ClientName.Length + job.Batch.Length + job.Path.Length) + MaxOtherBytes);
+        int proof = job.HasProof ? 1 : 0;
         Utf8.TryWrite(
             text,
             CultureInfo.InvariantCulture,
-            $"{job.ClientName}\0{job.Batch}\0{(int)job.Hash} {job.Iterations} {job.Priority} {(job.HasProof ? 1 : 0)}\0{job.Path}\0",
+            $"{job.ClientName}\0{job.Batch}\0{(int)job.Hash} {job.Iterations} {job.Priority} {proof}\0{job.Path}\0",
             out int length);
         Base64.EncodeToUtf8(job.Digest.Span, text.AsSpan(length), out _, out int digestLength);
-        UInt128 hash = TextKey.Of(text.AsSpan(0, length + digestLength));
-        Utf8.TryWrite(text, CultureInfo.InvariantCulture, $"enqueue\0file-{(ulong)(hash >> 64):x16}{(ulong)hash:x16}", out length);
-        UInt128 key = TextKey.Of(text.AsSpan(0, length));
+        Digest512 hash = HashFunction.Sha512.Hash(text.AsSpan(0, length + digestLength));
+        Prefix.CopyTo(text);
+        Convert.TryToHexStringLower(hash.Bytes[..HashBytes], text.AsSpan(Prefix.Length), out length);
+        UInt128 key = TextKey.Of(text.AsSpan(0, Prefix.Length + length));
         ArrayPool<byte>.Shared.Return(text);
         return key;
     }

@@ -139,13 +139,14 @@ internal sealed class ClusterHasher
                 {"data":"{{Convert.ToBase64String(BodyOf(job.Piece))}}","iterations":{{job.Piece.Left}},
                 "name":"piece {{job.Number}} of {{_pieces.Length}}","idempotencyKey":"{{_batch}}-{{job.Number}}-{{job.After}}"}
                 """.ReplaceLineEndings(""));
-        var jobs = new EnqueuedJob?[indexes.Length];
+        string[] ids = new string[indexes.Length];
         try
         {
             var options = new JobOptions { Function = _function, Batch = _batch };
-            await BulkEnqueue.SendAsync(
-                _client, options.Query, Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n"), jobs, cancellation);
-            return Array.ConvertAll(jobs, job => job!.Id);
+            byte[] body = Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n");
+            await new BulkEnqueue(_client, _function).SendAsync(
+                options.Query, body, (i, job) => ids[i] = job.Id.ToString(), cancellation);
+            return ids;
         }
         catch (CliException failure) when (failure is
         {

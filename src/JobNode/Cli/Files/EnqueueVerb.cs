@@ -39,7 +39,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     private bool IsRepeatable => options is { Key: null, IsAgain: false } && !inputs.Files.Exists(file => file.IsStream);
 
     /// <summary>The files that are in the cluster.</summary>
-    private IEnumerable<(InputFile File, FileJob Job)> Sent => inputs.Files.Zip(_run.Jobs).Where(file => file.Second.Exists);
+    private IEnumerable<(InputFile File, SentJob Job)> Sent => inputs.Files.Zip(_run.Jobs).Where(file => file.Second.Exists);
 
     private JobSelection Batch =>
         new() { Batch = options.Batch, Client = _finished?.Client, Connection = ConnectionFlags.Repeat(parsed) };
@@ -213,15 +213,21 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         // After an interruption, IDs stand in for the missing results, unless they would only spoil a list of checksums.
         bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1 || asJson;
         int next = 0;
-        foreach ((InputFile file, FileJob job) in Sent)
+        foreach ((InputFile file, SentJob job) in Sent)
         {
-            string? result = job.Result is { } known ? options.Function.Format(known) : null;
-            int index = waits && result is null ? next++ : -1;
+            int index = waits && job.Result is null ? next++ : -1;
             if (output.IsFull || (index >= 0 && waiter.ResultOf(index) is null))
             {
                 output.Flush();
             }
 
+            if (job.Result is { } digest && !asJson)
+            {
+                output.Add(digest.Bytes[..options.Function.DigestBytes], file.Path);
+                continue;
+            }
+
+            string? result = job.Result is { } known ? options.Function.Format(known) : null;
             try
             {
                 result ??= index >= 0 && (_fatal is null || waiter.ResultOf(index) is not null)
@@ -260,10 +266,11 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         parsed.WriteNotices(inputs.Skipped);
         parsed.WriteNotices([.. inputs.Special, .. inputs.Errors, .. _failures]);
         if ((!waits || options.Batch is not null)
-            && Sent.Select(each => each.File.Name).Where(name => StoredName.Shorten(name) != name).ToArray() is [var first, ..] all)
+            && inputs.Files.Where((file, i) => StoredName.IsTooLong(file.Path) && _run.Jobs[i].Exists).ToArray()
+                is [var first, ..] all)
         {
             parsed.WriteNotice($"{HumanFormat.Count(all.Length, "path is", "paths are")} too long to be stored whole, "
-                + $"such as {first}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
+                + $"such as {first.Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
         }
 
         if (_run.Jobs.Count(job => job.IsReplay) is > 0 and int duplicates)
@@ -286,7 +293,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             _finished?.SupersededPending is not (> 0 and long pending) ? null
                 : $"{HumanFormat.Count(pending, "superseded job is", "superseded jobs are")} still computing. To stop that, run: "
                     + $"jobnode cancel --state {JobStates.Superseded}{Batch.AsFlags}",
-            _finished?.LeftInOtherRun is not (> 0 and long left) || !inputs.Source.IsList ? null
+            _finished?.LeftInOtherRun is not (> 0 and long left) ? null
                 : $"the batch still lists {HumanFormat.Count(left, "other job")} of an earlier command with other arguments. For "
                     + "a list of only these files, use a new batch.",
         ];

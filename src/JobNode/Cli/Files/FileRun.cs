@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.CommandLine;
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
@@ -11,15 +12,6 @@ using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli.Files;
-
-/// <summary>The job of a file. The default value means that it has none.</summary>
-/// <param name="Id">Its ID.</param>
-/// <param name="IsReplay">Whether the cluster already had it.</param>
-/// <param name="Result">Null unless the response had it.</param>
-internal readonly record struct FileJob(JobId Id, bool IsReplay, Digest512? Result)
-{
-    public bool Exists => Id != default;
-}
 
 /// <summary>Hashes files on all cores, and submits their digests in bulk while it hashes.</summary>
 /// <remarks>
@@ -39,13 +31,17 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     private const int BytesPerFile = 16 << 10;
 
     private readonly LegacyRun _legacy = new(parsed, client, options, inputs);
+    private readonly BulkEnqueue _bulk = new(client, options.Function, wantsResults);
     private string _query = $"{options.Query}&source={Uri.EscapeDataString(inputs.Source.Name)}";
 
     /// <summary>Halved whenever a proxy refuses a request as too large.</summary>
     private int _maxRequestFiles = HashOrder.MaxChunkFiles;
 
+    /// <summary>The body of the last request, unless that failed: an abandoned request may still be reading it.</summary>
+    private ArrayBufferWriter<byte>? _spareLines;
+
     /// <summary>By file, also after a failure.</summary>
-    public FileJob[] Jobs { get; } = new FileJob[inputs.Files.Count];
+    public SentJob[] Jobs { get; } = new SentJob[inputs.Files.Count];
 
     /// <returns>How the run has changed its batch, or null if it has no batch or could not read every file.</returns>
     public async Task<RunView?> SendAsync(ProgressTask bar, CancellationToken cancellation)
@@ -107,11 +103,11 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         {
             try
             {
-                await SendAsync(files[..Math.Min(files.Count, _maxRequestFiles)], mayBeOurs, cancellation);
+                await SendAsync(files, mayBeOurs, cancellation);
             }
             catch (CliException failure) when (failure.Status == StatusCodes.Status413PayloadTooLarge && _maxRequestFiles > 1)
             {
-                _maxRequestFiles = Math.Min(files.Count, _maxRequestFiles) / 2 is > 0 and int half ? half : 1;
+                _maxRequestFiles = Math.Max(1, Math.Min(files.Count, _maxRequestFiles) / 2);
             }
             catch (CliException failure)
             {
@@ -128,30 +124,22 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         }
     }
 
+    /// <summary>Sends as many of the files as fit into a request.</summary>
     private async Task SendAsync(List<HashedFile> files, bool mayBeOurs, CancellationToken cancellation)
     {
-        var jobs = new EnqueuedJob?[files.Count];
-        try
-        {
-            await BulkEnqueue.SendAsync(client, _query, ToLines(files), jobs, cancellation, wantsResults);
-        }
-        finally
-        {
-            for (int i = 0; i < jobs.Length; i++)
-            {
-                if (jobs[i] is { } job && JobId.TryParse(job.Id, out JobId id))
-                {
-                    Jobs[files[i].Index] = new FileJob(
-                        id, job.Replayed && !mayBeOurs, options.Function.TryParse(job.Result, out Digest512 result) ? result : null);
-                }
-            }
-        }
+        (ArrayBufferWriter<byte> lines, _spareLines) = (_spareLines ?? new(), null);
+        WriteLines(CollectionsMarshal.AsSpan(files)[..Math.Min(files.Count, _maxRequestFiles)], lines);
+        await _bulk.SendAsync(
+            _query,
+            lines.WrittenMemory,
+            (i, job) => Jobs[files[i].Index] = job with { IsReplay = job.IsReplay && !mayBeOurs },
+            cancellation);
+        _spareLines = lines;
     }
 
-    private ReadOnlyMemory<byte> ToLines(List<HashedFile> files)
+    private void WriteLines(ReadOnlySpan<HashedFile> files, ArrayBufferWriter<byte> lines)
     {
-        // Not reused, because a request that was abandoned may still be reading it.
-        var lines = new ArrayBufferWriter<byte>(4096 + (files.Count * 256));
+        lines.ResetWrittenCount();
         using var json = new Utf8JsonWriter(lines, new JsonWriterOptions { SkipValidation = true });
         Span<byte> hex = stackalloc byte[2 * options.Function.DigestBytes];
         foreach ((int index, Digest512 digest, _, _) in files)
@@ -170,8 +158,6 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             json.Reset();
             lines.Write("\n"u8);
         }
-
-        return lines.WrittenMemory;
 
         void WriteUnlessNull(ReadOnlySpan<byte> field, string? value)
         {

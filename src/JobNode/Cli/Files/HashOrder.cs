@@ -18,39 +18,54 @@ internal static class HashOrder
     private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(1);
 
     /// <summary>Yields every file once, in chunks. A chunk is empty if no file became ready in time.</summary>
+    /// <remarks>The next chunk reuses the list. Files that do not fit stay in the channel, which holds back the hashing.
+    /// </remarks>
     public static async IAsyncEnumerable<List<HashedFile>> ReadChunksAsync(
         ChannelReader<HashedFile> hashed, TimeProvider time, [EnumeratorCancellation] CancellationToken cancellation)
     {
         var waiting = new PriorityQueue<(HashedFile File, long Since), int>();
         Task<bool> readable = hashed.WaitToReadAsync(cancellation).AsTask();
         bool hasMore = true;
-        for (int next = 0; hasMore || waiting.Count > 0;)
+        List<HashedFile> chunk = [];
+        (int next, long heldBack) = (0, 0);
+        for (; hasMore || waiting.Count > 0; chunk.Clear())
         {
-            List<HashedFile> chunk = [];
             Task gathered = Task.Delay(GatherTime, time, cancellation);
             do
             {
-                long now = time.GetTimestamp();
+                long now = Now();
                 if (hasMore && readable.IsCompleted && (hasMore = await readable))
                 {
-                    while (hashed.TryRead(out HashedFile file))
+                    while (chunk.Count < MaxChunkFiles && hashed.TryRead(out HashedFile file))
                     {
                         waiting.Enqueue((file, now), file.Index);
+                        Release(mayOvertake: false);
                     }
 
                     readable = hashed.WaitToReadAsync(cancellation).AsTask();
                 }
 
-                while (chunk.Count < MaxChunkFiles && waiting.TryPeek(out (HashedFile File, long Since) first, out int index)
-                    && (index <= next || time.GetElapsedTime(first.Since, now) >= MaxDelay))
-                {
-                    chunk.Add(waiting.Dequeue().File);
-                    next = Math.Max(next, index + 1);
-                }
+                Release(mayOvertake: true);
             }
             while (hasMore && chunk.Count < MaxChunkFiles && await Task.WhenAny(readable, gathered) == readable
                 && !gathered.IsCompleted);
+
+            long yieldedAt = time.GetTimestamp();
             yield return chunk;
+            heldBack += time.GetTimestamp() - yieldedAt;
+        }
+
+        // Stands still during a request, because that may hold back the file that the others wait for.
+        long Now() => time.GetTimestamp() - heldBack;
+
+        void Release(bool mayOvertake)
+        {
+            while (chunk.Count < MaxChunkFiles && waiting.TryPeek(out (HashedFile File, long Since) first, out int index)
+                && (index <= next || (mayOvertake && time.GetElapsedTime(first.Since, Now()) >= MaxDelay)))
+            {
+                chunk.Add(waiting.Dequeue().File);
+                next = Math.Max(next, index + 1);
+            }
         }
     }
 }

@@ -91,15 +91,24 @@ internal sealed class InputFiles
     /// <summary>Returns the position after a path's last slash.</summary>
     public static int NameStart(ReadOnlySpan<byte> path) => path.LastIndexOf((byte)'/') + 1;
 
-    /// <summary>A link that is given as an argument keeps its own name, since its sum is printed under that.</summary>
-    private static string IdentityOfFile(byte[] path)
+    /// <summary>
+    /// Resolves only a path's directory, as far as that can be entered. So a link that is given as an argument keeps the name
+    /// that its sum is printed under, and a file that is out of reach keeps the identity that it will have later.
+    /// </summary>
+    private static string IdentityInParent(byte[] path)
     {
-        int name = NameStart(path);
-        string? identity = FileSystem.Current.Stat(path, followsLinks: false).Type != FileType.Link ? IdentityOf(path)
-            : IdentityOf([.. path[..name], (byte)'.']) is { } parent
-                ? parent.TrimEnd('/') + StoredName.Escape([(byte)'/', .. path[name..]])
-            : null;
-        return identity ?? StoredName.Escape(path);
+        for (int name = NameStart(path); ; name = NameStart(path.AsSpan(0, name - 1)))
+        {
+            if (IdentityOf([.. path[..name], (byte)'.']) is { } parent)
+            {
+                return parent.TrimEnd('/') + StoredName.Escape([(byte)'/', .. path.AsSpan(name).TrimEnd((byte)'/')]);
+            }
+
+            if (name == 0)
+            {
+                return StoredName.Escape(path);
+            }
+        }
     }
 
     private static List<byte[]> ToPaths(string[] arguments)
@@ -151,8 +160,9 @@ internal sealed class InputFiles
 
         var root = new InputRoot(path, isStandardInput ? null : status.Type switch
         {
-            FileType.Directory => IdentityOf(path) ?? StoredName.Escape(path),
-            FileType.Regular or FileType.Unknown => IdentityOfFile(path),
+            FileType.Regular when FileSystem.Current.Stat(path, followsLinks: false).Type == FileType.Link =>
+                IdentityInParent(path),
+            FileType.Directory or FileType.Regular or FileType.Unknown => IdentityOf(path) ?? IdentityInParent(path),
             _ => null,
         });
         int first = Files.Count;
@@ -214,8 +224,9 @@ internal sealed class InputFiles
 
     private bool IsExcluded(string path)
     {
+        // The matcher would take a backslash for an escape.
         string[] matching = Array.FindAll(_excludes, pattern => FileSystemName.MatchesSimpleExpression(
-            pattern.AsSpan().TrimEnd('/'),
+            pattern.Replace(@"\", @"\\", StringComparison.Ordinal).AsSpan().TrimEnd('/'),
             pattern.AsSpan().TrimEnd('/').Contains('/') ? path : path.AsSpan(path.LastIndexOf('/') + 1),
             ignoreCase: false));
         _usedExcludes.UnionWith(matching);

@@ -15,17 +15,14 @@ internal sealed class InputSource
     public InputSource(List<InputRoot> roots, Predicate<InputFile> isOutput)
     {
         string[] paths = [.. roots.Select(root => root.Identity ?? StoredName.Escape(root.Path)).Order(StringComparer.Ordinal)];
-        IsList = paths.Length > 1;
         ListName = Describe(paths);
-        Name = IsList && FindWildcard(roots, isOutput) is { } wildcard ? Describe([wildcard]) : ListName;
+        Name = paths.Length > 1 && FindWildcard(roots, isOutput) is { } wildcard ? Describe([wildcard]) : ListName;
     }
 
     public string Name { get; }
 
     /// <summary>The name for exactly these arguments, even if they are a wildcard's.</summary>
     public string ListName { get; }
-
-    public bool IsList { get; }
 
     private static string Describe(string[] paths) => paths is [var only] && StoredName.Shorten(only) == only ? only
         : StoredName.Shorten($"{paths[0]}{(paths.Length > 1 ? $" and {paths.Length - 1} more" : "")} "

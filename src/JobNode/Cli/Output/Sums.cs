@@ -32,6 +32,13 @@ internal sealed class Sums(ParseResult parsed)
     /// <param name="name">Escaped as a <see cref="StoredName"/>.</param>
     public void Add(string result, string name) => Add(result, StoredName.Unescape(name), name);
 
+    public void Add(ReadOnlySpan<byte> digest, ReadOnlySpan<byte> path)
+    {
+        Span<char> hex = stackalloc char[2 * digest.Length];
+        Convert.TryToHexStringLower(digest, hex, out _);
+        Add(hex, path);
+    }
+
     /// <param name="result">In hex.</param>
     /// <param name="path">The file's path.</param>
     /// <param name="name">The path as a <see cref="StoredName"/>, if the caller has that.</param>

@@ -125,7 +125,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         [
             _pending > 0 ? $"{HumanFormat.Count(_pending, "job is", "jobs are")} not finished yet." : null,
             _hasCancelled ? $"To replace the cancelled jobs, {Resend}" : null,
-            last.Expired > 0 ? $"{HumanFormat.Count(last.Expired, "job has", "jobs have")} expired (--retention): {Resend}" : null,
+            last.Expired == 0 ? null
+                : $"{HumanFormat.Count(last.Expired, "job has", "jobs have")} expired (--retention): {Resend}",
             .. Batches.DescribeSenders(last.Senders, _selection.Batch!, _selection),
             (_pending > 0 || last.Senders?.Count > 0) && last.Senders?.Any(sender => sender.Stopped) != true
                 ? $"To wait for the batch, run: jobnode wait{_selection.AsFlags}"

@@ -41,7 +41,7 @@ internal sealed class FileHasher(
     private const int PipeBufferBytes = 64 << 10;
 
     /// <summary>Backpressure: hashing pauses while the consumer is this many results behind.</summary>
-    private const int MaxUnreadResults = 1 << 16;
+    private const int MaxUnreadResults = 1 << 14;
 
     /// <summary>A reader publishes its results this often. Waking the consumer for each tiny file would add 70% CPU.</summary>
     private static readonly TimeSpan PublishInterval = TimeSpan.FromMilliseconds(4);

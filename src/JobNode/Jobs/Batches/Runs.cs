@@ -133,7 +133,7 @@ internal sealed class Runs(Labels labels)
     }
 
     /// <summary>Ends a run that has sent as many files as it announced, and supersedes the earlier ones of its source.</summary>
-    /// <remarks>A run with other settings stays if it is finished and whole. Otherwise, it would spoil the list forever.</remarks>
+    /// <remarks>A run with other settings stays only if it is finished and whole, since nothing could repair it.</remarks>
     public RunReport Finish(int slot)
     {
         Run run = this[slot];

@@ -50,8 +50,8 @@ internal sealed class SenderRules(JobTables tables)
     public Code BeginRun(Sender sender) =>
         !tables.LegacyRules.HasNamedClients ? Code.Stale
         : Runs.Records.Find(sender.Run.ToUInt128()) is not (>= 0 and int slot) ? Add(sender)
-        : Runs[slot] is { IsFinished: false } run && (run.Part.Batch, run.Source) == (sender.BatchKey.ToUInt128(), sender.SourceKey)
-            ? Code.Duplicate
+        : Runs[slot] is { IsFinished: false } run
+            && (run.Part.Batch, run.Source) == (sender.BatchKey.ToUInt128(), sender.SourceKey) ? Code.Duplicate
         : Code.RunEnded;
 
     public Outcome FinishRun(Sender sender)
