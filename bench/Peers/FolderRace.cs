@@ -9,71 +9,104 @@ internal static class FolderRace
     private const string Script = "hashlib script";
     private const string Sha512Sum = "parallel sha512sum";
 
+    /// <summary>Needs no privileges, unlike /proc/sys/vm/drop_caches.</summary>
+    private const string DropFromCache = """
+        import os, sys
+        for entry in os.scandir(sys.argv[1]):
+            with open(entry, "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        """;
+
+    private static readonly TimeSpan RoundTrip = TimeSpan.FromMilliseconds(20);
+
     public static async Task<string> RunAsync(BenchRun run)
     {
         int scale = run.IsQuick ? 20 : 1;
-        string photos = MakeFolder($"{run.Directory}/photos", 6_000 / scale, 100_000);
-        string tiny = MakeFolder($"{run.Directory}/tiny", 100_000 / scale, 100);
+        Folder photos = MakeFolder($"{run.Directory}/photos", 6_000 / scale, 100_000, "100 KB");
+        Folder tiny = MakeFolder($"{run.Directory}/tiny", 100_000 / scale, 100, "100 bytes");
+        Folder large = MakeFolder($"{run.Directory}/large", 100 / scale, 10_000_000, "10 MB");
         await Machine.RunAsync("sync");
-        (string Row, string Folder, int Iterations)[] cases =
+        Case[] cases =
         [
-            ($"{6_000 / scale:N0} files of 100 KB with 3 iterations", photos, 3),
-            ($"{6_000 / scale:N0} files of 100 KB with 10,000 iterations", photos, 10_000),
-            ($"{100_000 / scale:N0} files of 100 bytes with 3 iterations", tiny, 3),
+            new(photos),
+            new(photos) { IsDistant = true },
+            new(photos) { IsCold = true },
+            new(photos) { Iterations = 10_000 },
+            new(tiny),
+            new(tiny) { IsDistant = true },
+            new(large),
+            new(large) { IsCold = true },
+            new(photos) { Nodes = 3 },
+            new(tiny) { Nodes = 3 },
         ];
-        Dictionary<string, string> expected = [];
+        Dictionary<(Folder, int), string> expected = [];
         string results = await run.MeasureAsync(
             """
-            `jobnode enqueue DIR --iterations N --wait`, at a running node on the same machine, from the start of the command to
-            its last line. The files are in the page cache. A ratio above 1 means that jobnode is faster.
+            Files per second of `jobnode enqueue DIR --iterations N --batch B --wait`, from the start of the command to its last
+            line. Unless a row says otherwise, N is 3, the files are in the page cache, and one node runs on the same machine. A
+            ratio above 1 means that jobnode is faster.
             """,
             [.. run.Binaries.Keys, Script, Sha512Sum],
             async (target, runDir, emit) =>
             {
-                Uri? node = run.Binaries.TryGetValue(target, out string? binary)
-                    ? (await PublishedCluster.StartAsync(binary, runDir, voters: 1)).Urls[0]
-                    : null;
-                if (node is not null)
+                foreach (IGrouping<int, Case> group in cases.GroupBy(each => each.Nodes))
                 {
-                    // A node is ready for jobs up to a second before it computes them.
-                    await Machine.RunAsync(binary!, "enqueue", $"{tiny}/000000.bin", "-i", "2", "-w", "-n", node.Authority);
-                }
+                    using PublishedCluster? cluster = run.Binaries.TryGetValue(target, out string? binary)
+                        ? await StartAsync(binary, $"{runDir}/{group.Key}", group.Key, $"{tiny.Path}/000000.bin")
+                        : null;
 
-                foreach ((string row, string folder, int iterations) in cases)
-                {
-                    string command = target switch
+                    // sha512sum cannot iterate, so it is only compared where the iterations cost next to nothing.
+                    foreach ((int index, Case each) in group.Where(each => target != Sha512Sum || each.Iterations <= 3).Index())
                     {
-                        Script => $"/usr/bin/python3 bench/Peers/folder_script.py '{folder}' {iterations}",
-                        Sha512Sum => $"find '{folder}' -type f -print0 | xargs -0 -n 500 -P $(nproc) sha512sum",
-                        _ => $"'{binary}' enqueue '{folder}' --iterations {iterations} --wait --node {node!.Authority}",
-                    };
-                    long startedAt = Stopwatch.GetTimestamp();
-                    await Machine.RunAsync("sh", "-c", $"{command} >'{runDir}/sums'");
-                    double seconds = Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
-                    string sums = await File.ReadAllTextAsync($"{runDir}/sums");
-                    if (target != Sha512Sum && !expected.TryAdd(row, sums) && expected[row] != sums)
-                    {
-                        throw new InvalidOperationException($"The results for {row} differ.");
-                    }
+                        using DistantLink? link = cluster is not null && each.IsDistant ? new(cluster.Api(0), RoundTrip) : null;
+                        (string sums, double seconds) = await TimeAsync(each, $"{runDir}/sums", target switch
+                        {
+                            Script => $"/usr/bin/python3 bench/Peers/folder_script.py '{each.Folder.Path}' {each.Iterations}",
+                            Sha512Sum => $"find '{each.Folder.Path}' -type f -print0 "
+                                + $"| xargs -0 -n {Math.Clamp(each.Folder.Files / 10, 1, 500)} -P $(nproc) sha512sum",
+                            _ => $"'{binary}' enqueue '{each.Folder.Path}' --iterations {each.Iterations} --batch {index} --wait "
+                                + $"--node {link?.Address ?? $"{cluster!.Api(0)}"}",
+                        });
+                        if (target != Sha512Sum && !expected.TryAdd((each.Folder, each.Iterations), sums)
+                            && expected[(each.Folder, each.Iterations)] != sums)
+                        {
+                            throw new InvalidOperationException($"The results for {each.Row} differ.");
+                        }
 
-                    // It cannot iterate, so it is only compared where the iterations cost next to nothing.
-                    if (target != Sha512Sum || iterations <= 3)
-                    {
-                        emit($"files per second for {row}", sums.AsSpan().Count('\n') / seconds);
+                        emit(each.Row, sums.AsSpan().Count('\n') / seconds);
                     }
                 }
             });
-        Directory.Delete(photos, recursive: true);
-        Directory.Delete(tiny, recursive: true);
+        Array.ForEach([photos, tiny, large], folder => Directory.Delete(folder.Path, recursive: true));
         return results + $"""
 
             - jobnode: default settings, so every job and result is fsynced. Its output must equal the script's.
+              Three nodes share the same cores. A relay adds the 20 ms to every round trip.
             - {Script}: `bench/Peers/folder_script.py`, with a process per core.
             - {Sha512Sum}: `find | xargs -P`, with a process per core. It computes only the first iteration, and cannot iterate.
             """;
     }
 
-    private static string MakeFolder(string path, int files, int bytes)
+    private static async Task<PublishedCluster> StartAsync(string binary, string directory, int nodes, string anyFile)
+    {
+        Directory.CreateDirectory(directory);
+        PublishedCluster cluster = await PublishedCluster.StartAsync(binary, directory, nodes);
+
+        // A node is ready for jobs up to a second before it computes them.
+        await Machine.RunAsync(binary, "enqueue", anyFile, "-i", "1000", "-w", "-n", $"{cluster.Api(0)}");
+        return cluster;
+    }
+
+    private static async Task<(string Sums, double Seconds)> TimeAsync(Case timed, string output, string command)
+    {
+        await (timed.IsCold ? Machine.RunAsync("/usr/bin/python3", "-c", DropFromCache, timed.Folder.Path) : Task.CompletedTask);
+        long startedAt = Stopwatch.GetTimestamp();
+        await Machine.RunAsync("sh", "-c", $"{command} >'{output}'");
+        double seconds = Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
+        return (await File.ReadAllTextAsync(output), seconds);
+    }
+
+    private static Folder MakeFolder(string path, int files, int bytes, string size)
     {
         Directory.CreateDirectory(path);
         byte[] content = new byte[bytes];
@@ -84,6 +117,25 @@ internal static class FolderRace
             File.WriteAllBytes($"{path}/{i:D6}.bin", content);
         }
 
-        return path;
+        return new Folder(path, files, size);
+    }
+
+    private sealed record Folder(string Path, int Files, string Size);
+
+    private sealed record Case(Folder Folder)
+    {
+        public int Iterations { get; init; } = 3;
+
+        public int Nodes { get; init; } = 1;
+
+        public bool IsDistant { get; init; }
+
+        public bool IsCold { get; init; }
+
+        public string Row => $"{Folder.Files:N0} files of {Folder.Size}"
+            + (Iterations != 3 ? $", {Iterations:N0} iterations" : "")
+            + (Nodes > 1 ? $", {Nodes} nodes" : "")
+            + (IsDistant ? $", node {RoundTrip.TotalMilliseconds} ms away" : "")
+            + (IsCold ? ", cold cache" : "");
     }
 }

@@ -50,7 +50,7 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
 
     [Theory]
     [InlineData("cancel", "page-invalid", "state=pending selects all")]
-    [InlineData("cancel?state=completed", "page-invalid", "must be pending, running or paused")]
+    [InlineData("cancel?state=completed", "page-invalid", "must be pending, running, paused")]
     [InlineData("priority?batch=a&priority=10", "priority-invalid", "from 0 to 9")]
     [InlineData("pause?batch=a&dryRun=maybe", "parameter-invalid", "must be true or false")]
     public async Task A_missing_selection_or_an_invalid_parameter_is_rejected(string call, string problem, string hint) =>

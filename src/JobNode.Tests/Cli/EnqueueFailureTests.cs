@@ -6,8 +6,6 @@ namespace JobNode.Tests.Cli;
 /// <summary><c>jobnode enqueue</c> against nodes that fail or refuse.</summary>
 public sealed class EnqueueFailureTests : IDisposable
 {
-    private const string Accepted = "{\"id\":\"new\"}\n";
-
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-enqueue-");
 
     public EnqueueFailureTests()
@@ -25,9 +23,10 @@ public sealed class EnqueueFailureTests : IDisposable
         await using FakeNode node = await FakeNode.StartAsync(http => string.Concat(ReadLines(http).Select(line =>
         {
             lines.Add(line);
-            return lines.Count != 2 ? Accepted : problem.Length == 0 ? "" : FakeNode.ProblemOf(problem, 503);
+            return lines.Count != 2 ? FakeNode.Accepted : problem.Length == 0 ? "" : FakeNode.ProblemOf(problem, 503);
         })));
-        Assert.Equal(new CliRun(0, "new\nnew\n", "", null), await node.RunAsync($"enqueue {_directory} -i 3"));
+        Assert.Equal(
+            new CliRun(0, $"{FakeNode.NewId}\n{FakeNode.NewId}\n", "", null), await node.RunAsync($"enqueue {_directory} -i 3"));
         Assert.Equal([lines[0], lines[1], lines[1]], lines);
         Assert.DoesNotContain(lines, line => line.Contains("first", StringComparison.Ordinal));
     }
@@ -36,10 +35,10 @@ public sealed class EnqueueFailureTests : IDisposable
     public async Task A_rejection_says_how_many_files_are_in_the_cluster_and_stops_the_sender()
     {
         await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == "/senders" ? "{}" : string.Concat(
-            ReadLines(http).Select(line => line.Contains("/a\"", StringComparison.Ordinal) ? Accepted
+            ReadLines(http).Select(line => line.Contains("/a\"", StringComparison.Ordinal) ? FakeNode.Accepted
                 : FakeNode.ProblemOf("queue-full", 507))));
         CliRun run = await node.RunAsync($"enqueue {_directory} -i 3 -b night");
-        Assert.Equal((1, "new\n"), (run.Code, run.Output));
+        Assert.Equal((1, $"{FakeNode.NewId}\n"), (run.Code, run.Output));
         Assert.Contains("1 of 2 files is in the cluster; repeat the command", run.Errors, StringComparison.Ordinal);
         Assert.Matches("^PUT /senders.*&lease=0 $", node.Changes[^1]);
     }
@@ -52,7 +51,7 @@ public sealed class EnqueueFailureTests : IDisposable
         {
             if (http.Request.Method == "POST")
             {
-                return string.Concat(ReadLines(http).Select(line => $"{{\"id\":\"{line[^3]}\"}}\n"));
+                return string.Concat(ReadLines(http).Select(line => $"{{\"id\":\"{FakeNode.NewId[..^1]}{line[^3]}\"}}\n"));
             }
 
             string id = http.Request.Path.Value![^1..];

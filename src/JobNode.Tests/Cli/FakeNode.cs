@@ -11,6 +11,11 @@ namespace JobNode.Tests.Cli;
 /// <summary>A loopback API with scripted responses. By default it is healthy.</summary>
 internal sealed class FakeNode : IAsyncDisposable
 {
+    public const string NewId = "019b6000-0000-7000-8000-000000000001";
+
+    /// <summary>A line of a bulk enqueue's response.</summary>
+    public const string Accepted = $"{{\"id\":\"{NewId}\"}}\n";
+
     /// <summary>Scripted response: abort the connection mid-body.</summary>
     public const string BreaksOff = "breaks off";
 

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
@@ -12,6 +13,7 @@ using Microsoft.AspNetCore.Http;
 namespace JobNode.Tests.Cli;
 
 /// <summary>Seeded histories of one folder and one batch, on a cluster without tokens.</summary>
+[SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]
 public sealed class FolderRunTests : IAsyncLifetime
 {
     /// <summary>One needs no computing, one is finished on arrival, and one is scheduled.</summary>
@@ -123,12 +125,24 @@ public sealed class FolderRunTests : IAsyncLifetime
         Assert.Equal(PlainLoop(Folder, 1), (await RunAsync("results -b b")).Output);
     }
 
+    /// <summary>The shell passes a single match exactly as it passes a file that was named.</summary>
+    [Fact]
+    public async Task A_wildcard_with_one_match_left_says_what_the_batch_still_lists()
+    {
+        Write("a", "b");
+        await RunAsync($"enqueue {Folder}/a {Folder}/b -i 1 -b b");
+        File.Delete($"{Folder}/a");
+        CliRun run = await RunAsync($"enqueue {Folder}/b -i 1 -b b");
+        Assert.Contains("still lists 1 other job", run.Errors, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task Excluded_files_leave_the_list_and_a_pattern_without_a_match_is_reported()
     {
-        Write("a", "b.tmp", "deep/c.tmp", "deep/d", "e");
+        Write("a", "b.tmp", "deep/c.tmp", "deep/d", "e", @"f\g");
         await RunAsync($"enqueue {Folder} -i 1 -b b");
-        CliRun run = await RunAsync($"enqueue {Folder} -i 1 -b b --exclude *.tmp --exclude {Folder}/deep/ --exclude x");
+        CliRun run = await RunAsync(
+            $@"enqueue {Folder} -i 1 -b b --exclude *.tmp --exclude {Folder}/deep/ --exclude x --exclude f\?");
         Assert.Contains("--exclude x matches nothing", run.Errors, StringComparison.Ordinal);
         Assert.Matches("^\\w+  .*/a\n\\w+  .*/e\n$", (await RunAsync("results -b b")).Output);
     }

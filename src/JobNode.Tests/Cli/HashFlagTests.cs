@@ -41,7 +41,7 @@ public sealed class HashFlagTests(SharedNode node) : IClassFixture<SharedNode>
     public async Task The_default_function_is_left_out_of_the_request_because_older_nodes_would_reject_it()
     {
         string file = $"{node.MakeFiles(1)}/0";
-        await using FakeNode old = await FakeNode.StartAsync(_ => "{\"id\":\"a\"}");
+        await using FakeNode old = await FakeNode.StartAsync(_ => FakeNode.Accepted);
         await old.RunAsync($"enqueue {file} --iterations 3 --hash sha512");
         Assert.DoesNotContain("hash=", Assert.Single(old.Changes), StringComparison.Ordinal);
     }

@@ -47,10 +47,10 @@ public sealed class OldClusterTests : IDisposable
     [Fact]
     public async Task An_older_voter_that_is_down_does_not_stop_a_command()
     {
-        await using FakeNode node = await FakeNode.StartAsync(_ => "{\"id\":\"new\"}\n");
+        await using FakeNode node = await FakeNode.StartAsync(_ => FakeNode.Accepted);
         node.Status = TestStatus.StatusOf(
             TestStatus.Node("a", "leader"), TestStatus.Unreachable("b") with { Version = "0.13.0" });
-        Assert.Equal("new\n", (await node.RunAsync($"enqueue {_file} -i 3")).Output);
+        Assert.Equal($"{FakeNode.NewId}\n", (await node.RunAsync($"enqueue {_file} -i 3")).Output);
     }
 
     [Theory]
@@ -62,8 +62,8 @@ public sealed class OldClusterTests : IDisposable
         await using FakeNode node = await FakeNode.StartAsync(http =>
             http.Request.Path == OldRuns.Path ? mayExist ?? FakeNode.ProblemOf("path-unknown", http.Response.StatusCode = 404)
             : http.Request.Method == "GET" ? "{\"jobs\":[]}"
-            : "{\"id\":\"new\"}\n");
-        Assert.Equal("new\n", (await node.RunAsync($"enqueue {_file} -i 3 --hash sha256")).Output);
+            : FakeNode.Accepted);
+        Assert.Equal($"{FakeNode.NewId}\n", (await node.RunAsync($"enqueue {_file} -i 3 --hash sha256")).Output);
         Assert.Equal(listings, node.Calls.Count(call => call.StartsWith("GET /jobs?", StringComparison.Ordinal)));
     }
 

@@ -87,7 +87,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         {
             throw new CliException(
                 (error as CliException)?.Code ?? ExitCode.Failed,
-                $"{error.Message.TrimEnd('.')}. The variable {cause.Name} is set to {cause.Value}: change it, or run "
+                $"{error.Message.TrimEnd('.')}{(error.Message.EndsWith('?') ? "" : ".")} "
+                + $"The variable {cause.Name} is set to {cause.Value}: change it, or run "
                 + $"'{Shell.UnsetCommand(cause.Name)}'.");
         }
     }

@@ -27,6 +27,9 @@ internal abstract class FileSystem
     /// <inheritdoc cref="Stat(byte[], bool)"/>
     public FileStatus Stat(string path) => Stat(Encoding.UTF8.GetBytes(path));
 
+    /// <summary>The type is unknown on a system where standard input has no path.</summary>
+    public FileStatus StatStandardInput() => Stat("/dev/stdin");
+
     /// <summary>Returns the absolute path without symbolic links, or null if the path does not lead to a file.</summary>
     public abstract byte[]? Resolve(byte[] path);
 

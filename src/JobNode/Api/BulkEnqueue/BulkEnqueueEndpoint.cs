@@ -109,8 +109,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         Task<bool> sending = Task.FromResult(true);
         try
         {
-            while (await lines.ReadChunkAsync(backpressure.HasSingleJobs ? MaxChunkJobs : MaxUncontendedChunkJobs)
-                is [_, ..] chunk)
+            // The first chunk is small, in case the body is not a list of jobs at all.
+            for (int max = MaxChunkJobs; await lines.ReadChunkAsync(max) is [_, ..] chunk;)
             {
                 Command[] commands = ToCommands(chunk);
                 if (!await sending)
@@ -119,6 +119,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
                 }
 
                 sending = Task.Run(() => SendAndBackOffAsync(chunk, commands, backpressure, time));
+                max = backpressure.HasSingleJobs ? MaxChunkJobs : MaxUncontendedChunkJobs;
             }
         }
         finally

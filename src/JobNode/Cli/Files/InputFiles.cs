@@ -145,7 +145,7 @@ internal sealed class InputFiles
     {
         _cancellation.ThrowIfCancellationRequested();
         bool isStandardInput = path is [(byte)'-'];
-        FileStatus status = isStandardInput ? FileSystem.Current.Stat("/dev/stdin") : FileSystem.Current.Stat(path);
+        FileStatus status = isStandardInput ? FileSystem.Current.StatStandardInput() : FileSystem.Current.Stat(path);
         if (status.Type == FileType.Unknown && !isStandardInput)
         {
             RequireExists(path);

@@ -179,7 +179,7 @@ internal static class Terminal
     /// <summary>Respects NO_COLOR. Redirected output is neither colored nor wrapped.</summary>
     public static IAnsiConsole Open(TextWriter writer) => OpenConsole(new AnsiConsoleOutput(writer));
 
-    private static IAnsiConsole OpenConsole(IAnsiConsoleOutput output)
+    public static IAnsiConsole OpenConsole(IAnsiConsoleOutput output)
     {
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings
         {
