@@ -13,6 +13,9 @@ internal static class HashOrder
     /// <summary>About 4 MB, and a tenth of a second of work for the node.</summary>
     public const int MaxChunkFiles = 16_384;
 
+    /// <summary>The first chunk is small, so that the node starts early, and a refusal comes before much was sent.</summary>
+    private const int FirstChunkFiles = 1_024;
+
     /// <summary>A request costs as much as a hundred files, so a chunk gathers files for this long.</summary>
     private static readonly TimeSpan GatherTime = TimeSpan.FromMilliseconds(25);
     private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(1);
@@ -27,7 +30,7 @@ internal static class HashOrder
         Task<bool> readable = hashed.WaitToReadAsync(cancellation).AsTask();
         bool hasMore = true;
         List<HashedFile> chunk = [];
-        (int next, long heldBack) = (0, 0);
+        (int next, int limit, long heldBack) = (0, FirstChunkFiles, 0);
         for (; hasMore || waiting.Count > 0; chunk.Clear())
         {
             Task gathered = Task.Delay(GatherTime, time, cancellation);
@@ -36,7 +39,7 @@ internal static class HashOrder
                 long now = Now();
                 if (hasMore && readable.IsCompleted && (hasMore = await readable))
                 {
-                    while (chunk.Count < MaxChunkFiles && hashed.TryRead(out HashedFile file))
+                    while (chunk.Count < limit && hashed.TryRead(out HashedFile file))
                     {
                         waiting.Enqueue((file, now), file.Index);
                         Release(mayOvertake: false);
@@ -47,9 +50,10 @@ internal static class HashOrder
 
                 Release(mayOvertake: true);
             }
-            while (hasMore && chunk.Count < MaxChunkFiles && await Task.WhenAny(readable, gathered) == readable
+            while (hasMore && chunk.Count < limit && await Task.WhenAny(readable, gathered) == readable
                 && !gathered.IsCompleted);
 
+            limit = chunk.Count > 0 ? MaxChunkFiles : limit;
             long yieldedAt = time.GetTimestamp();
             yield return chunk;
             heldBack += time.GetTimestamp() - yieldedAt;
@@ -60,7 +64,7 @@ internal static class HashOrder
 
         void Release(bool mayOvertake)
         {
-            while (chunk.Count < MaxChunkFiles && waiting.TryPeek(out (HashedFile File, long Since) first, out int index)
+            while (chunk.Count < limit && waiting.TryPeek(out (HashedFile File, long Since) first, out int index)
                 && (index <= next || (mayOvertake && time.GetElapsedTime(first.Since, Now()) >= MaxDelay)))
             {
                 chunk.Add(waiting.Dequeue().File);
