@@ -21,8 +21,7 @@ internal static class HashOrder
     private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(1);
 
     /// <summary>Yields every file once, in chunks. A chunk is empty if no file became ready in time.</summary>
-    /// <remarks>The next chunk reuses the list. Files that do not fit stay in the channel, which holds back the hashing.
-    /// </remarks>
+    /// <remarks>The next chunk reuses the list. Files that do not fit stay in the channel, as backpressure.</remarks>
     public static async IAsyncEnumerable<List<HashedFile>> ReadChunksAsync(
         ChannelReader<HashedFile> hashed, TimeProvider time, [EnumeratorCancellation] CancellationToken cancellation)
     {
@@ -30,7 +29,7 @@ internal static class HashOrder
         Task<bool> readable = hashed.WaitToReadAsync(cancellation).AsTask();
         bool hasMore = true;
         List<HashedFile> chunk = [];
-        (int next, int limit, long heldBack) = (0, FirstChunkFiles, 0);
+        (int next, int limit, long requestTicks) = (0, FirstChunkFiles, 0);
         for (; hasMore || waiting.Count > 0; chunk.Clear())
         {
             Task gathered = Task.Delay(GatherTime, time, cancellation);
@@ -56,11 +55,11 @@ internal static class HashOrder
             limit = chunk.Count > 0 ? MaxChunkFiles : limit;
             long yieldedAt = time.GetTimestamp();
             yield return chunk;
-            heldBack += time.GetTimestamp() - yieldedAt;
+            requestTicks += time.GetTimestamp() - yieldedAt;
         }
 
-        // Stands still during a request, because that may hold back the file that the others wait for.
-        long Now() => time.GetTimestamp() - heldBack;
+        // Excludes the time spent in requests, when backpressure may stall the file that the others wait for.
+        long Now() => time.GetTimestamp() - requestTicks;
 
         void Release(bool mayOvertake)
         {

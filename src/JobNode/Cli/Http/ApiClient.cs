@@ -180,7 +180,6 @@ internal sealed class ApiClient : IDisposable
     public void Dispose() => _http.Dispose();
 
     /// <summary>Reports a dropped connection as a network failure, distinct from the destination's I/O errors.</summary>
-    /// <summary>Reads from a response's body, and reports a broken connection as a failed request.</summary>
     public static async Task<int> ReadAsync(Stream source, Memory<byte> buffer, CancellationToken cancellation)
     {
         try
