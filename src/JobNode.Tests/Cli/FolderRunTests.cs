@@ -1,6 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using System.Net;
-using System.Net.Sockets;
 using System.Security.Cryptography;
 using JobNode.Forwarding;
 using JobNode.Jobs.Sharing;
@@ -242,27 +240,7 @@ public sealed class FolderRunTests : IAsyncLifetime
             return;
         }
 
-        using var node = new HttpClient(new SocketsHttpHandler { ConnectCallback = ConnectAsync });
-        using var request = new HttpRequestMessage(
-            new HttpMethod(http.Request.Method), _cluster.Api(0, $"{http.Request.Path}{http.Request.QueryString}"));
-        request.Content = http.Request.ContentLength > 0 ? new StreamContent(http.Request.Body) : null;
-        foreach (string header in (string[])["Prefer", "Idempotency-Key"])
-        {
-            request.Headers.TryAddWithoutValidation(header, [.. http.Request.Headers[header]]);
-        }
-
-        using HttpResponseMessage response = await node.SendAsync(request);
-        http.Response.StatusCode = (int)response.StatusCode;
-        http.Response.Headers["Preference-Applied"] = response.Headers.Contains("Preference-Applied") ? "own-jobs" : null;
-        await response.Content.CopyToAsync(http.Response.Body);
-
-        async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken token)
-        {
-            var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-            socket.Bind(new IPEndPoint(IPAddress.Parse($"127.0.0.{_address}"), 0));
-            await socket.ConnectAsync(context.DnsEndPoint, token);
-            return new NetworkStream(socket, ownsSocket: true);
-        }
+        await Relay.ForwardAsync(http, _cluster.Api(0, "/"), _address);
     }
 
     private void Write(params string[] names) => Array.ForEach(names, name => File.WriteAllText($"{Folder}/{name}", name));
