@@ -27,7 +27,14 @@ passed=$(sed -n 's/^ *Passed: \([0-9]*\)$/\1/p' "$log" | tail -1)
 failed=$(sed -n 's/^ *Failed: \([0-9]*\)$/\1/p' "$log" | tail -1)
 skipped=$(sed -n 's/^ *Skipped: \([0-9]*\)$/\1/p' "$log" | tail -1)
 
-# A failed build, a crash or a run in which no test passed must not count as a pass.
+# A hang or a crash ends the run early. Other failures must not hide that.
+aborted=$(sed -n '/^The test running when the crash occurred/,/^$/ s/^JobNode\./  Hung or crashed: &/p' "$log")
+if grep -q '^Test Run Aborted' "$log"; then
+    aborted="${aborted:+$aborted$'\n'}  The run was aborted, so some tests did not run."
+    failed=$((${failed:-0} + 1))
+fi
+
+# A failed build or a run in which no test passed must not count as a pass.
 if [ "${failed:-0}" -eq 0 ] && { [ "${passed:-0}" -eq 0 ] || [ "$code" -ne 0 ]; }; then
     failed=1
 fi
@@ -35,5 +42,6 @@ fi
 # CI logs are often truncated to their tail, so list the skipped and failed tests last.
 sed -n 's/^\[xUnit.net [^]]*\] *//p' "$log" | sed -n '/ \[SKIP\]$/ { N; s/\(.*\) \[SKIP\]\n/  Skipped \1: /p; }' | sort -u
 grep -E '^ +Failed [A-Z]' "$log" | sort -u || true
+[ -z "$aborted" ] || echo "$aborted"
 echo "${passed:-0} passed, ${failed:-0} failed, ${skipped:-0} skipped"
 [ "${failed:-0}" -eq 0 ]

@@ -23,7 +23,7 @@ public sealed class EnqueueFailureTests : IDisposable
         await using FakeNode node = await FakeNode.StartAsync(http => string.Concat(ReadLines(http).Select(line =>
         {
             lines.Add(line);
-            return lines.Count != 2 ? FakeNode.Accepted : problem.Length == 0 ? "" : FakeNode.ProblemOf(problem, 503) + "\n";
+            return lines.Count != 2 ? FakeNode.Accepted : problem.Length == 0 ? "" : FakeNode.ProblemOf(problem, 503);
         })));
         Assert.Equal(
             new CliRun(0, $"{FakeNode.NewId}\n{FakeNode.NewId}\n", "", null), await node.RunAsync($"enqueue {_directory} -i 3"));
@@ -36,7 +36,7 @@ public sealed class EnqueueFailureTests : IDisposable
     {
         await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == "/senders" ? "{}" : string.Concat(
             ReadLines(http).Select(line => line.Contains("/a\"", StringComparison.Ordinal) ? FakeNode.Accepted
-                : FakeNode.ProblemOf("queue-full", 507) + "\n")));
+                : FakeNode.ProblemOf("queue-full", 507))));
         CliRun run = await node.RunAsync($"enqueue {_directory} -i 3 -b night");
         Assert.Equal((1, $"{FakeNode.NewId}\n"), (run.Code, run.Output));
         Assert.Contains("1 of 2 files is in the cluster; repeat the command", run.Errors, StringComparison.Ordinal);

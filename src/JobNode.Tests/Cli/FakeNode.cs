@@ -82,8 +82,9 @@ internal sealed class FakeNode : IAsyncDisposable
         return node;
     }
 
+    /// <summary>Ends with a newline, like a node's. Without one, a bulk response counts as cut off.</summary>
     public static string ProblemOf(string type, int status) => JsonSerializer.Serialize(
-        new ProblemView($"/problems/{type}", "Title", status, "Detail.", "a"), ApiJson.Default.ProblemView);
+        new ProblemView($"/problems/{type}", "Title", status, "Detail.", "a"), ApiJson.Default.ProblemView) + "\n";
 
     public Task<CliRun> RunAsync(string line) => CliRun.OfAsync(line, ("JOBNODE_NODE", Address));
 
