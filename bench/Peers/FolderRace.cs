@@ -9,12 +9,15 @@ internal static class FolderRace
     private const string Script = "hashlib script";
     private const string Sha512Sum = "parallel sha512sum";
 
-    /// <summary>Needs no privileges, unlike /proc/sys/vm/drop_caches.</summary>
-    private const string DropFromCache = """
+    /// <summary>Reads a folder, since some hosts evict idle files, and may then drop it from the cache without privileges.
+    /// </summary>
+    private const string PrepareCache = """
         import os, sys
         for entry in os.scandir(sys.argv[1]):
             with open(entry, "rb") as file:
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                file.read()
+                if sys.argv[2] == "cold":
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         """;
 
     private static readonly TimeSpan RoundTrip = TimeSpan.FromMilliseconds(20);
@@ -99,7 +102,7 @@ internal static class FolderRace
 
     private static async Task<(string Sums, double Seconds)> TimeAsync(Case timed, string output, string command)
     {
-        await (timed.IsCold ? Machine.RunAsync("/usr/bin/python3", "-c", DropFromCache, timed.Folder.Path) : Task.CompletedTask);
+        await Machine.RunAsync("/usr/bin/python3", "-c", PrepareCache, timed.Folder.Path, timed.IsCold ? "cold" : "warm");
         long startedAt = Stopwatch.GetTimestamp();
         await Machine.RunAsync("sh", "-c", $"{command} >'{output}'");
         double seconds = Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
