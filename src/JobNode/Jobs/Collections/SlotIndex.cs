@@ -17,11 +17,20 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
 {
     private const int PartitionBits = 12;
     private const int MinPartitionCapacity = 4;
+
+    /// <summary>Smaller partitions grow fourfold, since a resize costs a cache miss per key. That wastes at most 2 MB.</summary>
+    private const int SmallPartitionCapacity = 128;
     private const int SlotBits = 25;
     private const uint SlotMask = (1U << SlotBits) - 1;
 
+    /// <summary>A resize loads this many keys before it uses any, so that their cache misses overlap.</summary>
+    private const int KeysAtOnce = 32;
+
     private readonly uint[]?[] _partitions = new uint[1 << PartitionBits][];
     private readonly int[] _counts = new int[1 << PartitionBits];
+
+    /// <summary>The compiler would drop a load whose value is unused, even a volatile one.</summary>
+    private uint _prefetched;
 
     /// <summary>The total number of buckets, at four bytes each.</summary>
     public int Capacity => _partitions.Sum(table => table?.Length ?? 0);
@@ -32,6 +41,16 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         ulong hash = StateHash.HashKey(key);
         uint[]? table = _partitions[PartitionOf(hash)];
         return table is null ? -1 : SlotOf(table[Probe(table, hash, key)]);
+    }
+
+    /// <summary>Loads a key's bucket into the CPU cache. The misses of consecutive calls overlap.</summary>
+    public void Prefetch(UInt128 key)
+    {
+        ulong hash = StateHash.HashKey(key);
+        if (_partitions[PartitionOf(hash)] is { } table)
+        {
+            _prefetched ^= table[HomeOf(hash) & (table.Length - 1)] ^ (uint)_counts[PartitionOf(hash)];
+        }
     }
 
     /// <summary>Bulk-loads the index from a new table in which slots [0, slots) are all occupied.</summary>
@@ -72,7 +91,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         uint[] table = _partitions[partition] ??= new uint[MinPartitionCapacity];
         if (4 * (_counts[partition] + 1) > 3 * table.Length)
         {
-            table = _partitions[partition] = Resize(table, 2 * table.Length);
+            table = _partitions[partition] = Resize(table, (table.Length < SmallPartitionCapacity ? 4 : 2) * table.Length);
         }
 
         int mask = table.Length - 1;
@@ -132,11 +151,24 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     {
         var resized = new uint[capacity];
         int mask = capacity - 1;
-        foreach (uint entry in table)
+        Span<(uint Entry, UInt128 Key)> batch = stackalloc (uint, UInt128)[KeysAtOnce];
+        for (int next = 0; next < table.Length;)
         {
-            if (entry != 0)
+            int count = 0;
+            for (; next < table.Length && count < batch.Length; next++)
             {
-                int bucket = HomeOf(StateHash.HashKey(keyAt(SlotOf(entry)))) & mask;
+                batch[count].Entry = table[next];
+                count += table[next] != 0 ? 1 : 0;
+            }
+
+            foreach (ref (uint Entry, UInt128 Key) item in batch[..count])
+            {
+                item.Key = keyAt(SlotOf(item.Entry));
+            }
+
+            foreach ((uint entry, UInt128 key) in batch[..count])
+            {
+                int bucket = HomeOf(StateHash.HashKey(key)) & mask;
                 while (resized[bucket] != 0)
                 {
                     bucket = (bucket + 1) & mask;

@@ -47,6 +47,11 @@ internal sealed class Table<T>
     /// <summary>Bitmap of occupied slots.</summary>
     private ulong[] _usedBits = [];
 
+    /// <summary>Leaves out the item that was replaced last, since that tends to be replaced again, like a batch is for each job.
+    /// </summary>
+    private UInt128 _digest;
+    private int _lastReplaced = -1;
+
     public Table() => _index = new SlotIndex(slot => this[slot].Key);
 
     public static int ChunkSlots => 1 << _shift;
@@ -62,7 +67,7 @@ internal sealed class Table<T>
     /// <summary>The number of buckets in the index, at four bytes each.</summary>
     public int IndexCapacity => _index.Capacity;
 
-    public UInt128 Digest { get; private set; }
+    public UInt128 Digest => _digest + (_lastReplaced < 0 ? 0 : this[_lastReplaced].Hash());
 
     public ref readonly T this[int slot] => ref At(_chunks, slot);
 
@@ -70,6 +75,9 @@ internal sealed class Table<T>
 
     /// <summary>Returns the item's slot, or -1.</summary>
     public int Find(UInt128 key) => Count == 0 ? -1 : _index.Find(key);
+
+    /// <inheritdoc cref="SlotIndex.Prefetch"/>
+    public void Prefetch(UInt128 key) => _index.Prefetch(key);
 
     /// <summary>
     /// Like <see cref="Find"/>, but first tries slot + step, where slot is the previous hit and step is 1 or -1. Related items
@@ -89,7 +97,7 @@ internal sealed class Table<T>
     public int Restore(in T item)
     {
         Invariant.That(item.Key != UInt128.Zero, "a key is not zero");
-        Digest += item.Hash();
+        _digest += item.Hash();
         int chunk = _nonFullChunks.Count > 0 ? _nonFullChunks.Peek() : AddChunk();
         int word = chunk * (ChunkSlots / SlotsPerWord);
         while (_usedBits[word] == ulong.MaxValue)
@@ -117,16 +125,19 @@ internal sealed class Table<T>
     {
         ref T current = ref GetWritable(slot);
         Invariant.That(current.Key == item.Key, "an item keeps its key");
-        Digest -= current.Hash();
+        if (slot != _lastReplaced)
+        {
+            (_digest, _lastReplaced) = (Digest - current.Hash(), slot);
+        }
+
         current = item;
-        Digest += item.Hash();
     }
 
     public void Remove(int slot)
     {
         ref readonly T item = ref this[slot];
         Invariant.That(item.Key != UInt128.Zero, "a removed item is in the table");
-        Digest -= item.Hash();
+        (_digest, _lastReplaced) = (Digest - item.Hash(), -1);
         _index.Remove(item.Key);
         _usedBits[slot / SlotsPerWord] &= ~(1UL << slot);
         Count--;
