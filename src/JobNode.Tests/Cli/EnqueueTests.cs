@@ -20,6 +20,24 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
         Assert.Equal([PathOf("a/deep/y"), PathOf("a/z"), PathOf("b")], files);
     }
 
+    /// <summary>The names share long prefixes, and a slash sorts between their other characters.</summary>
+    [Fact]
+    public void A_tree_is_listed_in_the_order_of_its_whole_paths()
+    {
+        var random = new Random(1);
+        string[] parts = ["IMG_2026", "a", ".", "-", "0", "\u00e9"];
+        string[] paths = [.. Enumerable.Range(0, 400)
+            .Select(_ => $"{string.Concat(Enumerable.Range(0, random.Next(3)).Select(_ => $"{AnyName()}/"))}{AnyName()}~")
+            .Distinct()];
+        Make(paths);
+
+        var inputs = new JobNode.Cli.Files.InputFiles([_directory], [], CancellationToken.None);
+
+        Assert.Equal(paths.Order(StringComparer.Ordinal).Select(PathOf), inputs.Files.Select(file => file.Name));
+
+        string AnyName() => $"x{string.Concat(random.GetItems(parts, random.Next(4)))}";
+    }
+
     [Fact]
     public async Task A_file_is_the_same_job_however_its_path_is_spelled()
     {

@@ -33,9 +33,9 @@ public sealed class FileSystemTests : IDisposable
     {
         Create(".hidden");
         Create("ü/a");
-        Assert.Equal(
-            [".hidden", "ü"],
-            Files.List(Bytes(_root)).Select(entry => Encoding.UTF8.GetString(entry.Name)).Order(StringComparer.Ordinal));
+        List<string> names = [];
+        Files.List(Bytes(_root), (name, _) => names.Add(Encoding.UTF8.GetString(name)));
+        Assert.Equal([".hidden", "ü"], names.Order(StringComparer.Ordinal));
     }
 
     [Fact]

@@ -36,18 +36,18 @@ internal abstract class FileSystem
     /// <summary>The same for the file that a standard stream is redirected to.</summary>
     public abstract byte[]? Resolve(StandardStream stream);
 
-    /// <summary>Lists a directory. An entry's type may be unknown.</summary>
+    /// <summary>Reports the name and type of each entry of a directory. The type may be unknown.</summary>
     /// <exception cref="IOException">It cannot be read.</exception>
-    public virtual List<(byte[] Name, FileType Type)> List(byte[] directory)
+    public virtual void List(byte[] directory, Action<ReadOnlySpan<byte>, FileType> onEntry)
     {
         try
         {
             var all = new EnumerationOptions { AttributesToSkip = FileAttributes.None, IgnoreInaccessible = false };
-            return
-            [
-                .. new DirectoryInfo(Encoding.UTF8.GetString(directory)).EnumerateFileSystemInfos("*", all)
-                    .Select(entry => (Encoding.UTF8.GetBytes(entry.Name), TypeOf(entry))),
-            ];
+            var info = new DirectoryInfo(Encoding.UTF8.GetString(directory));
+            foreach (FileSystemInfo entry in info.EnumerateFileSystemInfos("*", all))
+            {
+                onEntry(Encoding.UTF8.GetBytes(entry.Name), TypeOf(entry));
+            }
         }
         catch (UnauthorizedAccessException error)
         {

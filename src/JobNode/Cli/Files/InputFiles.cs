@@ -1,5 +1,4 @@
 using System.IO.Enumeration;
-using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Platform;
 using JobNode.Settings;
@@ -165,9 +164,7 @@ internal sealed class InputFiles
             FileType.Directory or FileType.Regular or FileType.Unknown => IdentityOf(path) ?? IdentityInParent(path),
             _ => null,
         });
-        int first = Files.Count;
         Add(new InputFile(path, root), status.Type == FileType.Directory && !isStandardInput ? status.Type : FileType.Regular);
-        CollectionsMarshal.AsSpan(Files)[first..].Sort(static (a, b) => a.Path.AsSpan().SequenceCompareTo(b.Path));
         return root;
     }
 
@@ -208,12 +205,9 @@ internal sealed class InputFiles
         byte[] prefix = directory.Path[^1] == '/' ? directory.Path : [.. directory.Path, (byte)'/'];
         try
         {
-            foreach ((byte[] name, FileType type) in FileSystem.Current.List(directory.Path))
+            foreach ((byte[] path, FileType type) in DirectoryListing.Of(directory.Path, prefix))
             {
-                byte[] path = [.. prefix, .. name];
-                Add(
-                    directory with { Path = path },
-                    type == FileType.Unknown ? FileSystem.Current.Stat(path, followsLinks: false).Type : type);
+                Add(directory with { Path = path }, type);
             }
         }
         catch (IOException error)

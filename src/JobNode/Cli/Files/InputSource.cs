@@ -1,5 +1,4 @@
 using JobNode.Hashing;
-using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Files;
@@ -47,9 +46,9 @@ internal sealed class InputSource
         {
             entries =
             [
-                .. FileSystem.Current.List(directory).Where(entry => entry.Name[0] != '.')
-                    .Select(entry => new InputFile([.. prefix, .. entry.Name], new InputRoot(
-                        [.. prefix, .. entry.Name], identity.TrimEnd('/') + StoredName.Escape([(byte)'/', .. entry.Name]))))
+                .. DirectoryListing.Of(directory, prefix).Select(entry => entry.Path).Where(path => path[prefix.Length] != '.')
+                    .Select(path => new InputFile(path, new InputRoot(
+                        path, identity.TrimEnd('/') + StoredName.Escape([(byte)'/', .. path.AsSpan(prefix.Length)]))))
                     .Where(file => given.Contains(file.Name) || !isOutput(file))
                     .Select(file => file.Name),
             ];

@@ -38,7 +38,7 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
     public override byte[]? Resolve(StandardStream stream) =>
         Resolve(Encoding.UTF8.GetBytes($"{Libc.Descriptors}/{(int)stream}"));
 
-    public override List<(byte[] Name, FileType Type)> List(byte[] directory)
+    public override void List(byte[] directory, Action<ReadOnlySpan<byte>, FileType> onEntry)
     {
         // In struct dirent, on every 64-bit architecture.
         const int TypeOffset = 18;
@@ -46,17 +46,19 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
         nint stream = OpenDirectoryStream([.. directory, 0]) is not 0 and var opened ? opened : throw LastError();
         try
         {
-            List<(byte[], FileType)> entries = [];
             for (byte* entry; (entry = ReadDirectoryStream(stream)) is not null;)
             {
                 ReadOnlySpan<byte> name = MemoryMarshal.CreateReadOnlySpanFromNullTerminated(entry + NameOffset);
                 if (!name.SequenceEqual("."u8) && !name.SequenceEqual(".."u8))
                 {
-                    entries.Add((name.ToArray(), (FileType)entry[TypeOffset]));
+                    onEntry(name, (FileType)entry[TypeOffset]);
                 }
             }
 
-            return Marshal.GetLastPInvokeError() == 0 ? entries : throw LastError();
+            if (Marshal.GetLastPInvokeError() != 0)
+            {
+                throw LastError();
+            }
         }
         finally
         {

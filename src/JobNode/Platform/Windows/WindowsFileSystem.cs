@@ -66,7 +66,8 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
         return Win32.GetFileType(file) == Win32.DiskFile && FindPath(file) is { } path ? ToBytes(path) : null;
     }
 
-    public override List<(byte[] Name, FileType Type)> List(byte[] directory) => base.List(RequireExactName(directory));
+    public override void List(byte[] directory, Action<ReadOnlySpan<byte>, FileType> onEntry) =>
+        base.List(RequireExactName(directory), onEntry);
 
     public override SafeFileHandle OpenRead(byte[] path)
     {
