@@ -110,6 +110,37 @@ public sealed partial class FileHasherTests : IDisposable
     }
 
     [Fact]
+    public async Task A_reader_that_rests_while_the_consumer_is_behind_takes_files_again_once_that_has_caught_up()
+    {
+        const int Backlog = 3_000;
+        string empty = Write(0, []);
+        bool isBehind = false;
+        using var resumed = new ManualResetEventSlim();
+        var hasher = new FileHasher(HashFunction.Sha512, Backlog + 100, index =>
+        {
+            // One reader stops here until the other has passed it.
+            if (index == Backlog)
+            {
+                Volatile.Write(ref isBehind, true);
+                resumed.Wait(_stop.Token);
+            }
+            else if (index > Backlog)
+            {
+                resumed.Set();
+            }
+
+            return Open(empty);
+        })
+        { Threads = 2 };
+        ChannelReader<HashedFile> results = hasher.Start(_stop.Token);
+        await ClusterUnderTest.UntilAsync(() => Volatile.Read(ref isBehind), "there is a backlog");
+
+        HashedFile[] all = await results.ReadAllAsync().ToArrayAsync();
+
+        Assert.Equal(Enumerable.Range(0, Backlog + 100), all.Select(file => file.Index).Order());
+    }
+
+    [Fact]
     public async Task The_last_files_spread_over_the_threads_and_leave_the_wide_kernel()
     {
         Needs.Unix();

@@ -211,7 +211,7 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient client, VerifyOptio
         if (_output.WrittenCount > 0)
         {
             parsed.EraseBar();
-            parsed.WriteOrThrow(_output.WrittenSpan.ToArray());
+            parsed.WriteOrThrow(_output.WrittenSpan);
             _output.ResetWrittenCount();
         }
     }

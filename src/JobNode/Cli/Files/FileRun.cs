@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using System.Text.Json;
@@ -17,8 +16,8 @@ namespace JobNode.Cli.Files;
 /// <remarks>
 /// <para>The node identifies each job by its path or key, so any request can be retried on any node.</para>
 /// <para>A pipeline: <see cref="FileHasher"/> hashes the <see cref="InputFiles"/>, and <see cref="HashOrder"/> restores their
-/// order. To keep that order, one request is in flight at a time. The next carries whatever was hashed meanwhile, so requests
-/// grow until they hide the network's latency.</para>
+/// order. To keep that order, one request is in flight at a time, and the next is written meanwhile. It carries whatever has
+/// been hashed by then, so requests grow until they hide the network's latency.</para>
 /// </remarks>
 /// <param name="parsed">The command line.</param>
 /// <param name="client">The cluster.</param>
@@ -36,9 +35,6 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
 
     /// <summary>Halved whenever a proxy refuses a request as too large.</summary>
     private int _maxRequestFiles = HashOrder.MaxChunkFiles;
-
-    /// <summary>The body of the last request, unless that failed: an abandoned request may still be reading it.</summary>
-    private ArrayBufferWriter<byte>? _spareLines;
 
     /// <summary>By file, also after a failure.</summary>
     public SentJob[] Jobs { get; } = new SentJob[inputs.Files.Count];
@@ -61,24 +57,18 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             // Only for the bar, since it takes a system call per file.
             Task<long> sizes = !Terminal.IsTerminal(parsed.Error) ? Task.FromResult(0L)
                 : Task.Run(() => files.TakeWhile(_ => !cancellation.IsCancellationRequested).Sum(file => file.Size), stop.Token);
-            long submitted = 0;
-            await foreach (List<HashedFile> chunk in chunks.WithCancellation(cancellation))
+            await SubmitAllAsync(chunks, ShowProgress, cancellation);
+            return sender is null || inputs.Errors.Count > 0 ? null
+                : await parsed.RetryAsync(() => sender.FinishAsync(cancellation), cancellation);
+
+            void ShowProgress(long submitted)
             {
-                submitted += chunk.Count;
-                inputs.Errors.AddRange(chunk.Where(file => file.Error is not null)
-                    .Select(file => $"{files[file.Index].Name} cannot be read: {file.Error!.TrimEnd('.')}."));
-                chunk.RemoveAll(file => file.Error is not null);
-                await (chunk.Count == 0 ? Task.CompletedTask : _legacy.AddAsync(chunk, cancellation));
-                await SubmitAsync(chunk, cancellation);
-                if (sizes.IsCompletedSuccessfully && await sizes is long bytes)
+                if (sizes is { IsCompletedSuccessfully: true, Result: long bytes })
                 {
                     bar.Value = (Math.Min(bytes, hasher.BytesRead) + (submitted * BytesPerFile))
                         / (bytes + ((double)files.Count * BytesPerFile) + 1);
                 }
             }
-
-            return sender is null || inputs.Errors.Count > 0 ? null
-                : await parsed.RetryAsync(() => sender.FinishAsync(cancellation), cancellation);
         }
         finally
         {
@@ -86,78 +76,93 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         }
     }
 
-    /// <summary>Removes each file from the list once it has its job.</summary>
-    private async Task SubmitAsync(List<HashedFile> files, CancellationToken cancellation)
+    private async Task SubmitAllAsync(
+        IAsyncEnumerable<List<HashedFile>> chunks, Action<long> showProgress, CancellationToken cancellation)
+    {
+        Task<RequestLines> sending = Task.FromResult(new RequestLines());
+        var spare = new RequestLines();
+        long submitted = 0;
+        try
+        {
+            await foreach (List<HashedFile> chunk in chunks.WithCancellation(cancellation))
+            {
+                int count = chunk.Count;
+                inputs.Errors.AddRange(chunk.Where(file => file.Error is not null)
+                    .Select(file => $"{inputs.Files[file.Index].Name} cannot be read: {file.Error!.TrimEnd('.')}."));
+                chunk.RemoveAll(file => file.Error is not null);
+                await (chunk.Count == 0 ? Task.CompletedTask : _legacy.AddAsync(chunk, cancellation));
+                RequestLines lines = spare;
+                lines.Write(CollectionsMarshal.AsSpan(chunk), WriteFields);
+                spare = await sending;
+                showProgress(submitted);
+                (sending, submitted) = (SubmitAsync(lines, cancellation), submitted + count);
+            }
+        }
+        finally
+        {
+            await sending;
+        }
+    }
+
+    /// <returns>A buffer that no request uses.</returns>
+    private async Task<RequestLines> SubmitAsync(RequestLines lines, CancellationToken cancellation)
     {
         // After a failure, a job that the cluster already has is most likely from the attempt that failed.
         bool mayBeOurs = false;
-        while (files.Count > 0)
+        while (lines.Count > 0)
         {
             // Whenever some files get through, the wait for room starts again.
-            int before = files.Count;
+            int before = lines.Count;
             await Retries.ForRoom(parsed).RunAsync(
                 () => parsed.RetryAsync(() => AttemptAsync(before), cancellation), cancellation, failure => !failure.NeedsRoom);
         }
 
+        return lines;
+
         async Task<bool> AttemptAsync(int before)
         {
+            int count = Math.Min(lines.Count, _maxRequestFiles);
             try
             {
-                await SendAsync(files, mayBeOurs, cancellation);
-            }
-            catch (CliException failure) when (failure.Status == StatusCodes.Status413PayloadTooLarge && _maxRequestFiles > 1)
-            {
-                _maxRequestFiles = Math.Max(1, Math.Min(files.Count, _maxRequestFiles) / 2);
+                await _bulk.SendAsync(
+                    _query,
+                    lines.Take(count),
+                    (i, job) => Jobs[lines.FileOf(i)] = job with { IsReplay = job.IsReplay && !mayBeOurs },
+                    cancellation);
+                lines.Skip(count);
             }
             catch (CliException failure)
             {
+                lines = lines.Where(file => !Jobs[file].Exists);
+                if (failure.Status == StatusCodes.Status413PayloadTooLarge && _maxRequestFiles > 1)
+                {
+                    _maxRequestFiles = Math.Max(1, count / 2);
+                    return true;
+                }
+
                 mayBeOurs |= !failure.NeedsRoom;
-                files.RemoveAll(file => Jobs[file.Index].Exists);
-                if (!failure.NeedsRoom || files.Count == before)
+                if (!failure.NeedsRoom || lines.Count == before)
                 {
                     throw;
                 }
             }
 
-            files.RemoveAll(file => Jobs[file.Index].Exists);
             return true;
         }
     }
 
-    /// <summary>Sends as many of the files as fit into a request.</summary>
-    private async Task SendAsync(List<HashedFile> files, bool mayBeOurs, CancellationToken cancellation)
+    private void WriteFields(Utf8JsonWriter json, HashedFile hashed)
     {
-        (ArrayBufferWriter<byte> lines, _spareLines) = (_spareLines ?? new(), null);
-        WriteLines(CollectionsMarshal.AsSpan(files)[..Math.Min(files.Count, _maxRequestFiles)], lines);
-        await _bulk.SendAsync(
-            _query,
-            lines.WrittenMemory,
-            (i, job) => Jobs[files[i].Index] = job with { IsReplay = job.IsReplay && !mayBeOurs },
-            cancellation);
-        _spareLines = lines;
-    }
-
-    private void WriteLines(ReadOnlySpan<HashedFile> files, ArrayBufferWriter<byte> lines)
-    {
-        lines.ResetWrittenCount();
-        using var json = new Utf8JsonWriter(lines, new JsonWriterOptions { SkipValidation = true });
+        InputFile file = inputs.Files[hashed.Index];
+        Digest512 digest = hashed.Digest;
         Span<byte> hex = stackalloc byte[2 * options.Function.DigestBytes];
-        foreach ((int index, Digest512 digest, _, _) in files)
-        {
-            InputFile file = inputs.Files[index];
-            Convert.TryToHexStringLower(digest.Bytes[..options.Function.DigestBytes], hex, out _);
-            json.WriteStartObject();
-            json.WriteString("digest"u8, hex);
-            WriteUnlessNull("name"u8, file.IsStream ? null : StoredName.Shorten(file.Name));
-            string? key = options.KeyOf(file, index);
-            WriteUnlessNull("idempotencyKey"u8, key);
-            WriteUnlessNull("path"u8, key is null ? file.Identity : null);
-            WriteUnlessNull("legacyKey"u8, _legacy.KeyOf(index));
-            json.WriteEndObject();
-            json.Flush();
-            json.Reset();
-            lines.Write("\n"u8);
-        }
+        Convert.TryToHexStringLower(digest.Bytes[..options.Function.DigestBytes], hex, out _);
+        json.WriteString("digest"u8, hex);
+        WriteUnlessNull("name"u8, file.IsStream ? null : StoredName.Shorten(file.Name));
+        string? key = options.KeyOf(file, hashed.Index);
+        WriteUnlessNull("idempotencyKey"u8, key);
+        WriteUnlessNull("path"u8, key is null ? file.Identity : null);
+        WriteUnlessNull("legacyKey"u8, _legacy.KeyOf(hashed.Index));
 
         void WriteUnlessNull(ReadOnlySpan<byte> field, string? value)
         {

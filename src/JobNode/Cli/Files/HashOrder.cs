@@ -40,7 +40,16 @@ internal static class HashOrder
                 {
                     while (chunk.Count < limit && hashed.TryRead(out HashedFile file))
                     {
-                        waiting.Enqueue((file, now), file.Index);
+                        if (file.Index == next)
+                        {
+                            chunk.Add(file);
+                            next++;
+                        }
+                        else
+                        {
+                            waiting.Enqueue((file, now), file.Index);
+                        }
+
                         Release(mayOvertake: false);
                     }
 

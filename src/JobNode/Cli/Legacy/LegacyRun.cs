@@ -21,7 +21,7 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     private const int MaxProbes = 3;
 
     /// <summary>By the start of the digest, to save memory.</summary>
-    private readonly Dictionary<ulong, int> _copies = [];
+    private readonly Dictionary<ulong, int> _copies = new(options.Function == HashFunction.Sha512 ? inputs.Files.Count : 0);
     private readonly Dictionary<int, string> _keys = [];
     private bool _hasProbed;
 

@@ -34,29 +34,16 @@ internal sealed class Sums(ParseResult parsed)
 
     public void Add(ReadOnlySpan<byte> digest, ReadOnlySpan<byte> path)
     {
-        Span<char> hex = stackalloc char[2 * digest.Length];
+        Span<byte> hex = stackalloc byte[2 * digest.Length];
         Convert.TryToHexStringLower(digest, hex, out _);
-        Add(hex, path);
+        AddSum(hex, path, name: null);
     }
 
     /// <param name="result">In hex.</param>
     /// <param name="path">The file's path.</param>
     /// <param name="name">The path as a <see cref="StoredName"/>, if the caller has that.</param>
-    public void Add(ReadOnlySpan<char> result, ReadOnlySpan<byte> path, string? name = null)
-    {
-        path = _isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(name ?? StoredName.Escape(path))) : path;
-        _lines.Write(path.ContainsAny(Escaped) ? "\\"u8 : default);
-        Encoding.UTF8.GetBytes(result, _lines);
-        _lines.Write("  "u8);
-        for (int special; (special = path.IndexOfAny(Escaped)) >= 0; path = path[(special + 1)..])
-        {
-            _lines.Write(path[..special]);
-            _lines.Write(path[special] switch { (byte)'\n' => @"\n"u8, (byte)'\r' => @"\r"u8, _ => @"\\"u8 });
-        }
-
-        _lines.Write(path);
-        _lines.Write("\n"u8);
-    }
+    public void Add(string result, ReadOnlySpan<byte> path, string? name = null) =>
+        AddSum(Encoding.UTF8.GetBytes(result), path, name);
 
     /// <summary>Adds a line that is not a sum.</summary>
     public void AddLine(string line)
@@ -68,7 +55,8 @@ internal sealed class Sums(ParseResult parsed)
     /// <exception cref="IOException">The pipe is broken or the disk is full.</exception>
     public void Flush()
     {
-        byte[] lines = _lines.WrittenSpan.ToArray();
+        // The reset does not clear the buffer.
+        ReadOnlySpan<byte> lines = _lines.WrittenSpan;
         _lines.ResetWrittenCount();
         if (lines.Length > 0)
         {
@@ -80,5 +68,28 @@ internal sealed class Sums(ParseResult parsed)
                 parsed.WriteNotice(warning);
             }
         }
+    }
+
+    private void AddSum(ReadOnlySpan<byte> hex, ReadOnlySpan<byte> path, string? name)
+    {
+        path = _isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(name ?? StoredName.Escape(path))) : path;
+        Write(path.ContainsAny(Escaped) ? "\\"u8 : default);
+        Write(hex);
+        Write("  "u8);
+        for (int special; (special = path.IndexOfAny(Escaped)) >= 0; path = path[(special + 1)..])
+        {
+            Write(path[..special]);
+            Write(path[special] switch { (byte)'\n' => @"\n"u8, (byte)'\r' => @"\r"u8, _ => @"\\"u8 });
+        }
+
+        Write(path);
+        Write("\n"u8);
+    }
+
+    /// <summary>The extension method of this name makes interface calls, which take most of a line's time.</summary>
+    private void Write(ReadOnlySpan<byte> bytes)
+    {
+        bytes.CopyTo(_lines.GetSpan(bytes.Length));
+        _lines.Advance(bytes.Length);
     }
 }

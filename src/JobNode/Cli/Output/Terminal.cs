@@ -91,7 +91,7 @@ internal static class Terminal
         }
 
         /// <summary>Writes to standard output, throwing on a broken pipe or a full disk.</summary>
-        public void WriteOrThrow(byte[] bytes)
+        public void WriteOrThrow(ReadOnlySpan<byte> bytes)
         {
             if (parsed.Out == Console.Out)
             {

@@ -43,6 +43,9 @@ internal sealed class FileHasher(
     /// <summary>Backpressure: hashing pauses while the consumer is this many results behind.</summary>
     private const int MaxUnreadResults = 1 << 14;
 
+    /// <summary>With this many, the second reader rests. The consumer may be waiting for a node that needs its core.</summary>
+    private const int ManyUnreadResults = 512;
+
     /// <summary>A reader publishes its results this often. Waking the consumer for each tiny file would add 70% CPU.</summary>
     private static readonly TimeSpan PublishInterval = TimeSpan.FromMilliseconds(4);
 
@@ -217,6 +220,7 @@ internal sealed class FileHasher(
         /// <summary>The number of files in the lanes and the inbox, as the other readers see it.</summary>
         private int _load;
         private long _publishedAt;
+        private bool _isResting;
 
         public void Run()
         {
@@ -276,7 +280,7 @@ internal sealed class FileHasher(
             }
         }
 
-        /// <returns>The next file to open, or -1 if the lanes are full or all files are started.</returns>
+        /// <returns>The next file to open, or -1 if this reader is full or resting, or all files are started.</returns>
         private int TakeIndexOrRebalance()
         {
             lock (hasher._lock)
@@ -288,7 +292,7 @@ internal sealed class FileHasher(
 
                 _lanes.AddRange(_inbox);
                 _inbox.Clear();
-                int index = _lanes.Count < maxFiles ? hasher.TakeIndex() : -1;
+                int index = _lanes.Count < maxFiles && !_isResting ? hasher.TakeIndex() : -1;
                 _load = _lanes.Count + (index < 0 ? 0 : 1);
                 while (index < 0 && hasher.AreAllStarted && FindLighter() is { } other)
                 {
@@ -320,9 +324,9 @@ internal sealed class FileHasher(
             Publish();
             lock (hasher._lock)
             {
-                while (_inbox.Count == 0 && !hasher._isStopped)
+                if (_inbox.Count == 0 && !hasher._isStopped && (hasher.AreAllStarted || _isResting))
                 {
-                    Monitor.Wait(hasher._lock);
+                    Monitor.Wait(hasher._lock, hasher.AreAllStarted ? Timeout.InfiniteTimeSpan : PublishInterval);
                 }
 
                 return !hasher._isStopped;
@@ -342,6 +346,8 @@ internal sealed class FileHasher(
             hasher.Publish(CollectionsMarshal.AsSpan(_results));
             _results.Clear();
             _publishedAt = Stopwatch.GetTimestamp();
+            _isResting = hasher._readers is [_, var second, ..] && second == this
+                && hasher._results.Reader.Count >= ManyUnreadResults;
         }
     }
 }
