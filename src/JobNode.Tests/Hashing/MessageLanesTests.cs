@@ -5,6 +5,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Kernels.Generated;
 using JobNode.Hashing.Messages;
+using JobNode.Jobs;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 
@@ -17,6 +18,26 @@ public sealed unsafe class MessageLanesTests
     private static long t_blocksInLanes;
 
     public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 6 * HashFunction.All.Count)];
+
+    [Theory]
+    [MemberData(nameof(Seeds))]
+    public void Short_messages_of_mixed_lengths_have_the_right_digests(int seed)
+    {
+        const int MaxBytes = 400;
+        var random = new Random(seed);
+        HashFunction function = HashFunction.All[(seed - 1) / 6];
+        MessageKernel[] kernels = [.. function.FindPaths([]).SelectMany(path => path.MessageKernels)];
+        byte[][] messages = [.. Enumerable.Range(0, MaxBytes + 1).Select(RandomNumberGenerator.GetBytes)];
+        random.Shuffle(messages);
+        var digests = new Digest512[messages.Length];
+
+        new LanePlan<MessageKernel>([kernels[seed % kernels.Length]]).HashEach<byte[]>(
+            messages, MaxBytes, (message, buffer) => message.AsSpan().TryCopyTo(buffer) ? message.Length : -1, digests);
+
+        Assert.Equal(
+            messages.Select(message => Convert.ToHexStringLower(TestChain.Iterate(function.Name, message, 1))),
+            digests.Select(function.Format));
+    }
 
     [Theory]
     [MemberData(nameof(Seeds))]

@@ -33,6 +33,8 @@ internal sealed class LaneQueue(LanePlan<MessageKernel> plan, WorkQueue pool) : 
     /// </summary>
     private int _turns;
 
+    public LanePlan<MessageKernel> Plan => plan;
+
     public int Lanes => plan.Lanes;
 
     /// <inheritdoc cref="MessageLanes.AppendAsync"/>

@@ -16,6 +16,8 @@ internal sealed class MessageLanes(Func<HashFunction, LanePlan<MessageKernel>> p
     /// <summary>The lanes of <see cref="HashFunction.Baseline"/>, as a measure of how far to read ahead.</summary>
     public int Lanes => _queues[HashFunction.Baseline.Index].Lanes;
 
+    public LanePlan<MessageKernel> PlanOf(HashFunction function) => _queues[function.Index].Plan;
+
     /// <summary>Appends bytes to a message. The caller must not modify or release them until the task completes.</summary>
     /// <param name="message">The current hash state.</param>
     /// <param name="bytes">The bytes to append.</param>
