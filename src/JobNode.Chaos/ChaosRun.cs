@@ -29,7 +29,7 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         // A leader of version 0.9 or earlier advances log time to its wall clock, which shortens all leases.
         History history = options.UpgradeFrom is null ? new(report) : new(report) { LeaseSlack = 1 };
         await cluster.StartAsync();
-        var load = new LoadGenerator(cluster, history, report, options.Seed);
+        var load = new LoadGenerator(cluster, history, report, options.Seed) { SendsRuns = options.UpgradeFrom is null };
         var quiet = new List<(double From, double To)>();
         bool isHealthy = await TryRecoverAsync(cluster);
         load.Start();

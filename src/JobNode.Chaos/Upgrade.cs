@@ -20,6 +20,7 @@ internal static class Upgrade
            from selector in (string[])["id", "batch", "client", "client-and-batch"]
            select $"{verb}-by-{selector}",
         "delete-batch", "cancel", "lease", "ack", "proof", "digests", "files", "sender-begin", "sender-renew", "sender-finish",
+        "run-finish",
     ];
 
     public static IEnumerable<Fault[]> Plan(ChaosOptions options, Random random)
@@ -85,6 +86,7 @@ internal static class Upgrade
 
     private static async Task AwaitRequestsAsync(FaultContext context)
     {
+        context.Load.SendsRuns = true;
         IEnumerable<string> missing = RequiredRequests.Where(request => context.Report.CountOf($"{request} done") == 0);
         if (!await Poll.UntilAsync(StepTimeout, () => Task.FromResult(!missing.Any())))
         {

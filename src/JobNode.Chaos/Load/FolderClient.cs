@@ -3,45 +3,86 @@ using System.Text.Json;
 namespace JobNode.Chaos.Load;
 
 /// <summary>
-/// Sends folders as <c>jobnode enqueue</c> does: announces a sender, submits digests that their paths identify, and finishes.
+/// Sends folders as <c>jobnode enqueue</c> does: begins a run, submits digests that their paths identify, and finishes. Clients
+/// before 0.18 announce a sender without a run.
 /// </summary>
 internal sealed class FolderClient(string name, RequestSender sender, History history, Report report, Random random)
 {
-    private int _runs;
+    private int _folders;
 
-    public async Task SendFolderAsync()
+    public Task SendFolderAsync(bool mayUseRuns)
     {
-        string batch = $"{name}.f{_runs++}";
-        string run = $"batch={batch}&source=folder";
-        SentJob[] files = [.. Enumerable.Range(0, random.Next(1, 8)).Select(
-            file => new SentJob($"{batch}.{file}", 0, (ulong)random.Next(1, 60))
+        string batch = $"{name}.f{_folders++}";
+
+        // Files with the settings of the first share a command.
+        (ulong Iterations, bool IsSha256)[] settings =
+            [.. Enumerable.Range(0, 2).Select(_ => ((ulong)random.Next(1, 60), random.Next(2) == 0))];
+        SentJob[] files = [.. random.GetItems(settings, random.Next(2, 12)).Select(
+            (each, file) => new SentJob($"{batch}.{file}", 0, each.Iterations)
             {
                 Batch = batch,
-                IsSha256 = random.Next(2) == 0,
+                IsSha256 = each.IsSha256,
                 MayExist = true,
             })];
-        string lines = string.Concat(files.Select(file => $"{{\"digest\":\"{Oracle.Digest(file)}\",\"name\":\"{file.Text}\","
-            + $"\"iterations\":{file.Iterations},\"hash\":\"{(file.IsSha256 ? "sha256" : "sha512")}\"}}\n"));
-
-        int unknownBefore = sender.UnknownOutcomes;
-        await sender.CallAsync($"sender-begin {batch}", HttpMethod.Post, $"senders?{run}&files={files.Length}");
-        bool mayBeginLate = sender.UnknownOutcomes > unknownBefore;
         Array.ForEach(files, history.RecordSend);
+        return mayUseRuns && random.Next(3) > 0 ? RunTwiceAsync(batch, files) : SendWithoutRunAsync(batch, files);
+    }
 
-        // A repeated run must get the same IDs, which the history checks.
+    private async Task SendWithoutRunAsync(string batch, SentJob[] files)
+    {
+        string query = $"batch={batch}&source=folder";
+        int unknownBefore = sender.UnknownOutcomes;
+        await sender.CallAsync($"sender-begin {batch}", HttpMethod.Post, $"senders?{query}&files={files.Length}");
+        bool mayBeginLate = sender.UnknownOutcomes > unknownBefore;
         for (int repeats = random.Next(1, 3); repeats > 0; repeats--)
         {
-            double begin = history.Now;
-            foreach ((SentJob file, string id) in files.Zip(await sender.EnqueueAllAsync($"files {batch}", $"jobs?{run}", lines)))
-            {
-                history.RecordAccept(file, id, new Attempt($"files {batch}", begin, history.Now));
-            }
+            await SendFilesAsync(batch, query, files);
         }
 
-        await sender.CallAsync($"sender-renew {batch}", HttpMethod.Put, $"senders?{run}");
+        await sender.CallAsync($"sender-renew {batch}", HttpMethod.Put, $"senders?{query}");
         await VerifyAsync(batch, files, senders: 1);
-        await sender.CallAsync($"sender-finish {batch}", HttpMethod.Delete, $"senders?{run}");
+        await sender.CallAsync($"sender-finish {batch}", HttpMethod.Delete, $"senders?{query}");
         await VerifyAsync(batch, files, senders: mayBeginLate ? null : 0);
+    }
+
+    /// <summary>The second run lacks some files, which must leave the batch's list.</summary>
+    private async Task RunTwiceAsync(string batch, SentJob[] files)
+    {
+        await RunAsync(batch, "first", files, superseded: 0);
+        int deleted = random.Next(files.Length);
+        await RunAsync(batch, "second", files[deleted..], deleted);
+    }
+
+    private async Task RunAsync(string batch, string id, SentJob[] files, int superseded)
+    {
+        string query = $"batch={batch}&source=folder&run=";
+        string begin = $"senders?{query}{batch}.{id}&files={files.Length}";
+        if (await sender.CallAsync($"run-begin {batch}", HttpMethod.Post, begin) is not { } begun)
+        {
+            return;
+        }
+
+        query += Uri.EscapeDataString(JsonElement.Parse(begun).GetProperty("run").GetString()!);
+        await SendFilesAsync(batch, query, files);
+        if (await sender.CallAsync($"run-finish {batch}", HttpMethod.Delete, $"senders?{query}") is { } finished
+            && JsonElement.Parse(finished).GetProperty("superseded").GetInt32() != superseded)
+        {
+            report.Fail(Anomaly.Other, $"the {id} run of batch {batch} should supersede {superseded} jobs: {finished}");
+        }
+
+        await VerifyAsync(batch, files, senders: 0);
+    }
+
+    /// <summary>A file that is sent again must get the same ID, which the history checks.</summary>
+    private async Task SendFilesAsync(string batch, string query, SentJob[] files)
+    {
+        string lines = string.Concat(files.Select(file => $"{{\"digest\":\"{Oracle.Digest(file)}\",\"name\":\"{file.Text}\","
+            + $"\"iterations\":{file.Iterations},\"hash\":\"{(file.IsSha256 ? "sha256" : "sha512")}\"}}\n"));
+        double begin = history.Now;
+        foreach ((SentJob file, string id) in files.Zip(await sender.EnqueueAllAsync($"files {batch}", $"jobs?{query}", lines)))
+        {
+            history.RecordAccept(file, id, new Attempt($"files {batch}", begin, history.Now));
+        }
     }
 
     private async Task VerifyAsync(string batch, SentJob[] files, int? senders)

@@ -44,6 +44,9 @@ internal sealed class LoadGenerator
 
     public Poller Poller { get; }
 
+    /// <summary>Whether folders are also sent as runs, which all nodes must support.</summary>
+    public bool SendsRuns { get; set; }
+
     private Uri[] Nodes => [.. _cluster.Hosts.Select(host => host.Api)];
 
     public void Start()
@@ -58,7 +61,7 @@ internal sealed class LoadGenerator
             .. Enumerable.Range(0, ClientCount).Select(_ => RunAsync(NewClient().StepAsync, MaxThinkTimeMs)),
             .. Enumerable.Range(0, LongJobClients).Select(_ => RunAsync(NewClient().RunLongJobAsync, MaxThinkTimeMs)),
             .. _bulkClients.Select(client => RunAsync(client.StepAsync, MaxThinkTimeMs)),
-            RunAsync(folders.SendFolderAsync, FolderPauseMs),
+            RunAsync(() => folders.SendFolderAsync(SendsRuns), FolderPauseMs),
             RunAsync(Poller.PollAsync, MaxThinkTimeMs / 4),
         ];
         Resume();
