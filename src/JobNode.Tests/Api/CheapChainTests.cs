@@ -1,5 +1,8 @@
 using System.Security.Cryptography;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Parsing;
+using JobNode.Hashing;
+using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 
@@ -30,9 +33,27 @@ public sealed class CheapChainTests
     public async Task Any_other_job_is_left_to_the_scheduler(int nodes, int threads, double verifyShare, int count, bool hasProof)
     {
         await using ClusterUnderTest cluster = await StartAsync(nodes, threads, verifyShare);
-        var job = new Job { Digest = Jobs.RandomCommands.Digest(1), Iterations = (ulong)count, HasProof = hasProof };
-        cluster.Get<CheapChains>(0).TryFinish(job);
-        Assert.Empty(job.Result);
+        var rows = new JobRow[1];
+        cluster.Get<CheapChains>(0).TryFinish([new(new Job { Iterations = (ulong)count, HasProof = hasProof })], rows);
+        Assert.False(rows[0].HasResult);
+    }
+
+    [Fact]
+    public async Task Jobs_that_share_lanes_keep_their_own_function_and_count()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 1, threads: 1, verifyShare: 0);
+        NewJob[] jobs = [.. Enumerable.Range(0, 200).Select(i =>
+            new NewJob(new Job { Hash = HashFunction.All[i / 70 % 2].Kind, Iterations = (ulong)(2 + (i / 45)) })
+            {
+                Digest = HashFunction.All[i / 70 % 2].Hash([(byte)i]),
+            })];
+        var rows = new JobRow[jobs.Length];
+
+        cluster.Get<CheapChains>(0).TryFinish(jobs, rows);
+
+        Assert.All(jobs.Select(job => job.Settings), (job, i) => Assert.Equal(
+            Convert.ToHexStringLower(Cli.TestChain.Iterate(HashFunction.NameOf(job.Hash), [(byte)i], (int)job.Iterations)),
+            HashFunction.Of(job.Hash).Format(rows[i].Result)));
     }
 
     private static async Task<ClusterUnderTest> StartAsync(int nodes, int threads, double verifyShare)

@@ -4,6 +4,8 @@ using System.Text.Json;
 using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Hashing;
+using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 
@@ -52,10 +54,43 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
         Assert.DoesNotContain("replayed", await PostAsync(Query, """{"text":"x","path":"/d/b"} {"text":"y","path":"/d/a"}"""));
     }
 
+    /// <summary>Most lines share one object for their settings, and nothing may leak from one to the next.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public async Task A_line_is_the_same_job_among_others_as_by_itself(int seed)
+    {
+        var random = new Random(seed);
+        string[] fields = ["", "", "", ",\"iterations\":4", ",\"hash\":\"sha256\"", ",\"idempotencyKey\":\"#\""];
+        string[] lines = [.. Enumerable.Range(0, 30).Select(i =>
+            $"{{\"text\":\"#\"{Maybe(",\"name\":\"n#\"")}{Maybe(",\"path\":\"/p#\"")}{random.GetItems(fields, 1)[0]}}}"
+                .Replace("#", $"{seed}-{i}", StringComparison.Ordinal))];
+        string query = $"iterations=3&batch=lines{seed}&source=d";
+
+        string[] together = (await PostAsync(query, string.Join('\n', lines))).Split('\n');
+
+        Assert.Equal(lines.Length, together.Distinct().Count());
+        foreach ((string line, string response) in lines.Zip(together))
+        {
+            Assert.Equal($"{response[..^1]},\"replayed\":true}}", await PostAsync(query, line));
+        }
+
+        string Maybe(string field) => random.Next(3) > 0 ? field : "";
+    }
+
+    internal static UInt128 KeyOf(Job file)
+    {
+        var rows = new JobRow[1];
+        var job = new NewJob(new Job(file) { SourceKey = 1 }) { Digest = Digest512.From(file.Digest.Span) };
+        FileKey.Assign([job], rows, new([HashFunction.Sha512.Stream]));
+        return rows[0].Key;
+    }
+
     [Fact]
     public void The_key_of_a_file_never_changes() => Assert.Equal(
         Query.ParseKey("file-59457013ca04b38bc95c3dd19fe1fcd8", "enqueue"),
-        FileKey.Of(new Job
+        KeyOf(new Job
         {
             ClientName = "ana",
             Batch = "b",

@@ -123,7 +123,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         Outcome retry = machine.Apply(LogProtocol.ToEnqueue(new Job(JobWith(field)) { Id = key, Key = key }), 1);
 
         Assert.Equal(Samples[field].IdentifiesJob ? Code.KeyReused : Code.Duplicate, retry.Code);
-        Assert.True(!Samples[field].IdentifiesJob || FileKey.Of(JobWith(field)) != FileKey.Of(JobWith(null)));
+        Assert.True(!Samples[field].IdentifiesJob || FileTests.KeyOf(JobWith(field)) != FileTests.KeyOf(JobWith(null)));
     }
 
     [Theory]
@@ -164,6 +164,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         var command = new Command();
         kind.Accessor.SetValue(command, kind.Accessor.GetValue(command) ?? kind.MessageType.Parser.ParseFrom([]));
         command.Lease?.Pull = new Pull();
+        command.EnqueueFiles?.Settings = new Job();
         Assert.InRange(LogProtocol.RequiredBy(command), 0u, LogProtocol.Current);
     });
 

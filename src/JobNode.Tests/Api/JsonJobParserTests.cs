@@ -87,8 +87,11 @@ public sealed class JsonJobParserTests
         Assert.DoesNotContain("System.", message);
     }
 
-    private static (Job Job, ReadOnlyMemory<byte> Data) Read(byte[] json) =>
-        JsonJobParser.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
+    private static (Job Job, ReadOnlyMemory<byte> Data) Read(byte[] json)
+    {
+        (NewJob job, ReadOnlyMemory<byte>? data) = JsonJobParser.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
+        return (job.Settings, data!.Value);
+    }
 
     /// <summary>Feeds the body to the parser in chunks of the given size.</summary>
     private static List<(byte[] Json, int Line)> Split(byte[] body, int chunkBytes)

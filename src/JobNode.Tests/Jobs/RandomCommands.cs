@@ -44,6 +44,21 @@ internal sealed class RandomCommands(int seed)
         return command;
     }
 
+    /// <summary>Takes the settings from the first file.</summary>
+    public static FileJobs FileJobsOf(params Job[] files)
+    {
+        var settings = new Job(files[0]) { Name = "" };
+        settings.Id = settings.Key = settings.Digest = settings.Result = ByteString.Empty;
+        return new FileJobs
+        {
+            Settings = settings,
+            Rows = JobRow.ToBytes([.. files.Select(JobRow.Of)]),
+            Names = { files.Select(file => file.Name) },
+            Paths = { files.Select(file => file.Path) },
+            LegacyKeys = { files.Select(file => file.LegacyKey) },
+        };
+    }
+
     /// <summary>Names the three buckets that the commands use.</summary>
     public static Command NameClients() => new()
     {
@@ -89,6 +104,10 @@ internal sealed class RandomCommands(int seed)
             < 4 => new Command { FinishRun = sender },
             < 5 when file < 2 => new Command { RemoveSender = sender },
             < 5 => new Command { Supersede = new Leftovers { Run = sender.Run, Jobs = { AnyId(), AnyId(), AnyId() } } },
+            < 7 => new Command
+            {
+                EnqueueFiles = FileJobsOf(job, new Job(job) { Id = AnyId(), Key = Number(140 + count), Name = "other" }),
+            },
             _ => new Command { EnqueueFile = job },
         };
     }

@@ -52,9 +52,9 @@ public sealed partial class RuleTests
 
     [Fact]
     public void Nodes_get_only_commands_that_they_understand() => Assert.Equal(
-        (3U, 4U, 5U, 6U, 7U, 8U, 9U, 9U),
+        (3U, 4U, 5U, 6U, 7U, 8U, 9U, 9U, 10U),
         (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps, LogProtocol.NamedClients,
-            LogProtocol.HashFunctions, LogProtocol.Files, LogProtocol.Runs, LogProtocol.CheapChains));
+            LogProtocol.HashFunctions, LogProtocol.Files, LogProtocol.Runs, LogProtocol.CheapChains, LogProtocol.FileRows));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)
@@ -127,6 +127,13 @@ public sealed partial class RuleTests
     private static Command Parse(string text)
     {
         string[] words = text.Split(' ');
+        if (words[0] == "enqueue_files")
+        {
+            IEnumerable<Job> files = Expand(words[1]).Select(number =>
+                Parse($"enqueue_file {string.Join(' ', words[2..]).Replace("$", number, StringComparison.Ordinal)}").EnqueueFile);
+            return new Command { EnqueueFiles = RandomCommands.FileJobsOf([.. files]) };
+        }
+
         var command = new Command();
         FieldDescriptor kind = Command.Descriptor.FindFieldByName(words[0]);
         if (kind.FieldType != FieldType.Message)

@@ -21,6 +21,8 @@ internal sealed class Backpressure(
     /// <summary>True while this node is receiving single enqueues. Bulk enqueues back off in their favor.</summary>
     public bool HasSingleJobs => time.GetTimestamp() < Volatile.Read(ref _singleJobsUntil);
 
+    public bool IsOnlyNode => monitor.Report is { Members.Count: 1 };
+
     public void CheckSingleJob()
     {
         Volatile.Write(ref _singleJobsUntil, time.GetTimestamp() + time.TimestampFrequency);

@@ -85,8 +85,9 @@ internal sealed class CommandStreamClient : IDisposable
             }
 
             var message = new Proposals();
-            while (message.Commands.Count < MaxCommandsPerMessage && _queued.Reader.TryRead(out Waiter? waiter))
+            for (int commands = 0; commands < MaxCommandsPerMessage && _queued.Reader.TryRead(out Waiter? waiter);)
             {
+                commands += Command.WeightOf(waiter.Commands);
                 message.Commands.AddRange(waiter.Commands);
                 _inFlight.Writer.TryWrite(waiter);
             }

@@ -13,13 +13,14 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 9;
+    public const uint Protocol = 10;
 
     /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
 
     /// <summary>Set for the entry being applied.</summary>
-    private EnqueueRules? _enqueues;
+    private EnqueueRules _enqueues = null!;
+    private Action<JobEventKind, UInt128>? _emit;
 
     /// <summary>The current state. Replaced when a snapshot is installed.</summary>
     public JobTables Tables { get; set; } = new();
@@ -28,7 +29,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     {
         var outcomes = new Outcome[entry.Commands.Count];
         _events = new List<JobEvent>(outcomes.Length);
-        _enqueues = new EnqueueRules(Tables, maxJobs);
+        _enqueues = new EnqueueRules(Tables, maxJobs, _emit ??= Emit);
         for (int i = 0; i < outcomes.Length; i++)
         {
             outcomes[i] = Apply(Tables.LegacyRules.Restrict(entry.Commands[i]), entry.TimeMs);
@@ -49,12 +50,13 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         Tables.LegacyRules.RuleOutOldKeys();
         return command.KindCase switch
         {
-            Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false, HashKind.Sha512),
-            Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true, HashKind.Sha512),
+            Command.KindOneofCase.Enqueue => _enqueues.Apply(command.Enqueue, hasProof: false, HashKind.Sha512),
+            Command.KindOneofCase.EnqueueWithProof => _enqueues.Apply(command.EnqueueWithProof, hasProof: true, HashKind.Sha512),
             Command.KindOneofCase.EnqueueWithHash =>
-                Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof, command.EnqueueWithHash.Hash),
-            Command.KindOneofCase.EnqueueFile => Enqueue(
+                _enqueues.Apply(command.EnqueueWithHash, command.EnqueueWithHash.HasProof, command.EnqueueWithHash.Hash),
+            Command.KindOneofCase.EnqueueFile => _enqueues.Apply(
                 command.EnqueueFile, command.EnqueueFile.HasProof, command.EnqueueFile.Hash, command.EnqueueFile.SourceKey),
+            Command.KindOneofCase.EnqueueFiles => _enqueues.Apply(command.EnqueueFiles),
             Command.KindOneofCase.AddSender => Result(Tables.SenderRules.Add(command.AddSender)),
             Command.KindOneofCase.RemoveSender => Result(Tables.SenderRules.Remove(command.RemoveSender)),
             Command.KindOneofCase.BeginRun => Result(Tables.SenderRules.BeginRun(command.BeginRun)),
@@ -83,18 +85,6 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     }
 
     private static Outcome Result(Code code) => new() { Code = code };
-
-    private Outcome Enqueue(Job command, bool hasProof, HashKind function, ulong source = 0)
-    {
-        Outcome outcome = _enqueues!.Apply(command, hasProof, function, source);
-        if (outcome.Code == Code.Ok)
-        {
-            bool isComplete = command.Iterations == 1 || !outcome.Result.IsEmpty;
-            Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, command.Id.ToUInt128());
-        }
-
-        return outcome;
-    }
 
     /// <summary>
     /// Completes a job. The first result wins: a second one yields Duplicate if it matches and DifferentResult otherwise.

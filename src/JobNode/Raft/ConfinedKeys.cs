@@ -1,6 +1,5 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 
 namespace JobNode.Raft;
@@ -25,7 +24,7 @@ internal static class ConfinedKeys
         Dictionary<UInt128, string>? claimed = null;
         for (int i = 0; i < entry.Commands.Count; i++)
         {
-            if (entry.Commands[i].IsConfined && LegacyKeys.JobOf(entry.Commands[i]) is { Key.IsEmpty: false } job)
+            if (entry.Commands[i] is { IsConfined: true, NewJob: { Key.IsEmpty: false } job })
             {
                 UInt128 key = KeyOf(tables, job.Key.ToUInt128(), job.ClientName);
                 (claimed ??= []).TryAdd(key, job.ClientName);

@@ -48,6 +48,9 @@ internal static class LogProtocol
     /// <summary>Job.result.</summary>
     public const uint CheapChains = 9;
 
+    /// <summary>Command.enqueue_files.</summary>
+    public const uint FileRows = 10;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
@@ -88,6 +91,7 @@ internal static class LogProtocol
         Kind.NameClients => NamedClients,
         Kind.EnqueueWithHash => Math.Max(HashFunctions, RequiredBy(command.EnqueueWithHash)),
         Kind.EnqueueFile => Math.Max(Files, RequiredBy(command.EnqueueFile)),
+        Kind.EnqueueFiles => Math.Max(FileRows, RequiredBy(command.EnqueueFiles.Settings)),
         Kind.AddSender or Kind.RemoveSender => Files,
         Kind.BeginRun or Kind.FinishRun or Kind.Supersede => Runs,
         Kind.UseFairLimits => FairLimits,
@@ -114,6 +118,11 @@ internal static class LogProtocol
         var required when job.SourceKey == 0 => new() { EnqueueWithHash = job, Protocol = required },
         var required => new() { EnqueueFile = job, Protocol = required },
     };
+
+    /// <summary>Returns one command for all files, or one for each if the voters' protocol is too old for that.</summary>
+    public static IEnumerable<Command> ToEnqueues(FileJobs files, uint protocol) => protocol >= FileRows
+        ? [new Command { EnqueueFiles = files, Protocol = Math.Max(FileRows, RequiredBy(files.Settings)) }]
+        : Enumerable.Range(0, files.Count).Select(i => ToEnqueue(files.ToJob(i)));
 
     /// <summary>The protocol that a state already uses.</summary>
     public static uint RequiredBy(JobTables tables) => tables.Jobs.Functions.Select(kind => HashFunction.Of(kind).Protocol)

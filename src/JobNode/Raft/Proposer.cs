@@ -142,7 +142,7 @@ internal sealed class Proposer(
             while (commands < MaxCommandsPerEntry && _queue.TryDequeue(out Proposal? next))
             {
                 _inFlight.Add(next);
-                commands += next.Commands.Count;
+                commands += Command.WeightOf(next.Commands);
             }
 
             return _isBusy = _inFlight.Count > 0;
@@ -162,7 +162,7 @@ internal sealed class Proposer(
             Entry entry = jobs.Read(_createEntry ??= CreateEntry);
             byte[] content = entry.ToByteArray();
             leading.ThrowIfCancellationRequested();
-            var proposed = new ProposedEntry();
+            var proposed = new ProposedEntry { Commands = HasOnlyEnqueues(entry) ? entry : null };
             using CancellationTokenRegistration onStepDown = leading.UnsafeRegister(
                 static proposed => ((ProposedEntry)proposed!).TrySetException(new LeaderLostException(mayBeLogged: true)),
                 proposed);
@@ -240,6 +240,19 @@ internal sealed class Proposer(
         ConfinedKeys.Resolve(tables, entry);
         clock.Stamp(entry, tables, mayMoveLeases: voters.Supports(LogProtocol.TimeJumps));
         return entry;
+    }
+
+    private static bool HasOnlyEnqueues(Entry entry)
+    {
+        for (int i = 0; i < entry.Commands.Count; i++)
+        {
+            if (entry.Commands[i] is { NewJob: null, EnqueueFiles: null })
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private static bool HasPulls(IReadOnlyList<Command> commands)

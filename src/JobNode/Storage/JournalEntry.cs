@@ -35,7 +35,7 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     public ReadOnlyMemory<byte> Content => _content ?? ReadContent();
 
     /// <summary>The decoded commands. A configuration entry has none.</summary>
-    public Entry Commands => isConfiguration ? new() : Entry.Parser.ParseFrom(Content.Span);
+    public Entry Commands => isConfiguration ? new() : Proposed?.Commands ?? Entry.Parser.ParseFrom(Content.Span);
 
     long? IDataTransferObject.Length => Length;
 
@@ -88,4 +88,15 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
 /// Completes with the outcomes of an entry that this node appended as leader. Continuations run synchronously, so the thread that
 /// applies the entry goes on to propose the next one.
 /// </summary>
-internal sealed class ProposedEntry : TaskCompletionSource<Outcome[]>;
+internal sealed class ProposedEntry : TaskCompletionSource<Outcome[]>
+{
+    /// <summary>
+    /// What the entry was encoded from, so that the leader need not decode it. Only for enqueues: the state keeps no reference to
+    /// their messages. Null once the proposal has failed, since a retry may change them.
+    /// </summary>
+    public Entry? Commands
+    {
+        get => Task.IsCompleted ? null : field;
+        init;
+    }
+}

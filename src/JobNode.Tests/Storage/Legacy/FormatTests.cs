@@ -38,6 +38,8 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.12")]
     [InlineData("0.13")]
     [InlineData("0.14")]
+    [InlineData("0.18")]
+    [InlineData("0.19")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -53,6 +55,8 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.12")]
     [InlineData("0.13")]
     [InlineData("0.14")]
+    [InlineData("0.18")]
+    [InlineData("0.19")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -90,6 +94,8 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.12")]
     [InlineData("0.13")]
     [InlineData("0.14")]
+    [InlineData("0.18")]
+    [InlineData("0.19")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -134,6 +140,21 @@ public sealed class FormatTests : IDisposable
             Assert.Equal(($"/{batch}", 5UL, Query.SourceKey($"/{batch}")), (sender.Source, sender.Files, part.Source));
             Assert.Equal((4, 2, 0, true), (part.Retained, part.Paused, part[JobState.Cancelled], part.LastCancelledMs > 0));
         }
+    }
+
+    /// <summary>Each folder was sent twice, and had lost a file in between.</summary>
+    [Theory]
+    [InlineData("0.18")]
+    [InlineData("0.19")]
+    public async Task Runs_keep_their_superseded_jobs(string version)
+    {
+        Unpack(version);
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        JobTables tables = ReadState();
+        Assert.Equal(
+            ["first/a", "first/a", "second/a", "second/a"],
+            JobStateMachineTests.ListAll(tables).Where(job => tables.Labels.IsSuperseded(job.Id))
+                .Select(job => tables.Labels.NameOf(job.Id)).Order());
     }
 
     /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>

@@ -83,22 +83,22 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
 
     private async Task EnqueueFilesAsync(JobFormReader form)
     {
-        await foreach (Job[] chunk in form.ReadChunksAsync())
+        await foreach (NewJob[] chunk in form.ReadChunksAsync())
         {
             JobLine[] lines = await Task.WhenAll(chunk.Select(RequireSupportAsync));
             await SendAsync(lines, ToCommands(lines));
         }
 
-        async Task<JobLine> RequireSupportAsync(Job job)
+        async Task<JobLine> RequireSupportAsync(NewJob job)
         {
             try
             {
-                await enqueuer.RequireSupportAsync(job, http);
+                await enqueuer.RequireSupportAsync(job.Settings, http);
                 return new JobLine(job);
             }
             catch (ProblemException unsupported)
             {
-                return new JobLine(Job: null, unsupported.Problem);
+                return new JobLine(Job: default, unsupported.Problem);
             }
         }
     }
@@ -144,9 +144,11 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             return false;
         }
 
-        // Back off so that single enqueues do not starve. Those arriving at other nodes are invisible here, so high latency also
-        // counts as contention.
-        TimeSpan excess = time.GetElapsedTime(startedAt) - (backpressure.HasSingleJobs ? TimeSpan.Zero : LatencyAllowance);
+        // Back off so that single enqueues do not starve. Those arriving at other nodes are invisible here, so in a cluster, high
+        // latency also counts as contention.
+        TimeSpan excess = backpressure.HasSingleJobs ? time.GetElapsedTime(startedAt)
+            : backpressure.IsOnlyNode ? TimeSpan.Zero
+            : time.GetElapsedTime(startedAt) - LatencyAllowance;
         if (excess > TimeSpan.Zero)
         {
             await Task.Delay(BackoffFactor * excess, time, http.RequestAborted);
@@ -156,7 +158,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             problem => problem.Status is StatusCodes.Status429TooManyRequests or >= StatusCodes.Status500InternalServerError);
     }
 
-    private Command[] ToCommands(JobLine[] chunk) => enqueuer.ToCommands([.. chunk.Select(line => line.Job).OfType<Job>()], http);
+    private Command[] ToCommands(JobLine[] chunk) =>
+        enqueuer.ToCommands([.. chunk.Where(line => line.Problem is null).Select(line => line.Job)], http);
 
     /// <summary>Enqueues the valid jobs, responds to each line, and returns the problems among them.</summary>
     private async Task<List<Problem>> SendAsync(JobLine[] chunk, Command[] commands)
@@ -168,14 +171,14 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         }
         catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
         {
-            results = Array.ConvertAll(commands, _ => new Enqueued(problem));
+            results = Array.ConvertAll(chunk, _ => new Enqueued(problem));
         }
 
         var problems = new List<Problem>();
         int next = 0;
         foreach (JobLine line in chunk)
         {
-            Enqueued result = line.Job is null ? new Enqueued(line.Problem) : results[next++];
+            Enqueued result = line.Problem is null ? results[next++] : new Enqueued(line.Problem);
             if (result.Problem is null)
             {
                 // Without a source, the response to a retry is the same as the first.

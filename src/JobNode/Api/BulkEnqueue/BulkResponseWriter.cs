@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Unicode;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
+using JobNode.Jobs;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 
@@ -47,10 +48,10 @@ internal sealed class BulkResponseWriter
         const int MaxBytes = 256;
         Span<byte> line = stackalloc byte[MaxBytes];
         Utf8.TryWrite(line, $"{{\"id\":\"{job.Id.ToGuid()}\"{(job.IsReplay ? ",\"replayed\":true" : "")}", out int length);
-        if (_wantsResults && !job.Result.IsEmpty)
+        if (_wantsResults && job.Result is { } result)
         {
-            Span<byte> hex = stackalloc byte[2 * job.Result.Length];
-            Convert.TryToHexStringLower(job.Result.Span, hex, out _);
+            Span<byte> hex = stackalloc byte[2 * Digest512.LengthOf(job.Hash)];
+            Convert.TryToHexStringLower(result.Bytes[..Digest512.LengthOf(job.Hash)], hex, out _);
             Utf8.TryWrite(line[length..], $",\"result\":\"{hex}\"", out int more);
             length += more;
         }

@@ -1,7 +1,5 @@
 using JobNode.Api.Parsing;
-using JobNode.Hashing;
 using JobNode.Hashing.Messages;
-using JobNode.Protocol;
 using JobNode.Settings;
 
 namespace JobNode.Api.BulkEnqueue;
@@ -15,7 +13,7 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
     private readonly List<(Task<UploadDigest> Digest, string Name)> _files = [];
     private int _jobCount;
 
-    public async IAsyncEnumerable<Job[]> ReadChunksAsync()
+    public async IAsyncEnumerable<NewJob[]> ReadChunksAsync()
     {
         // Rejects an invalid query before the body is read.
         if (fields.Iterations is not null)
@@ -64,11 +62,6 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
         return _files.Count == MaxBufferedFiles;
     }
 
-    private Job ToJob(string fileName, UploadDigest digest)
-    {
-        Job job = fields.ToJob(options.MaxIterations, ++_jobCount);
-        job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
-        job.Name = fields.Name is null ? fileName : job.Name;
-        return job;
-    }
+    private NewJob ToJob(string fileName, UploadDigest digest) =>
+        fields.ToUpload(fields.ToJob(options.MaxIterations, ++_jobCount), digest, fileName);
 }

@@ -5,7 +5,6 @@ using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
-using JobNode.Protocol;
 using JobNode.Settings;
 using Microsoft.Net.Http.Headers;
 
@@ -84,8 +83,16 @@ internal sealed class JobLineReader(
 
         // All are started first, so that their data shares the lanes.
         var chunk = new JobLine[lines.Count];
-        await Task.WhenAll(lines.Select((line, i) => ParseAsync(line.Text, line.Number, chunk, i))
-            .Where(task => !task.IsCompletedSuccessfully));
+        List<Task> hashing = [];
+        for (int i = 0; i < chunk.Length; i++)
+        {
+            if (ParseAsync(lines[i].Text, lines[i].Number, chunk, i) is { IsCompletedSuccessfully: false } task)
+            {
+                hashing.Add(task);
+            }
+        }
+
+        await Task.WhenAll(hashing);
         return chunk;
     }
 
@@ -104,19 +111,20 @@ internal sealed class JobLineReader(
     {
         try
         {
-            (Job job, ReadOnlyMemory<byte> data) = JsonJobParser.Parse(text, line, fields, ++_jobCount, options.MaxIterations);
-            await enqueuer.RequireSupportAsync(job, http);
-            if (job.Digest.IsEmpty)
+            (NewJob job, ReadOnlyMemory<byte>? data) =
+                JsonJobParser.Parse(text, line, fields, ++_jobCount, options.MaxIterations);
+            await enqueuer.RequireSupportAsync(job.Settings, http);
+            if (data is not null)
             {
-                var hasher = new BodyHasher(HashFunction.Of(job.Hash));
-                job.Digest = (await lanes.AppendAsync(hasher, new(data), mayBlock: false)).Finish().ToBytes();
+                var hasher = new BodyHasher(HashFunction.Of(job.Settings.Hash));
+                job = job with { Digest = (await lanes.AppendAsync(hasher, new(data.Value), mayBlock: false)).Finish() };
             }
 
             chunk[index] = new JobLine(job);
         }
         catch (ProblemException invalid)
         {
-            chunk[index] = new JobLine(Job: null, invalid.Problem);
+            chunk[index] = new JobLine(Job: default, invalid.Problem);
         }
     }
 
@@ -138,4 +146,4 @@ internal sealed class JobLineReader(
 }
 
 /// <summary>A job of a bulk enqueue, or why its line is invalid.</summary>
-internal readonly record struct JobLine(Job? Job, Problem? Problem = null);
+internal readonly record struct JobLine(NewJob Job, Problem? Problem = null);

@@ -1,8 +1,9 @@
 using System.Runtime.CompilerServices;
-using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
+using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -12,7 +13,14 @@ namespace JobNode.Api.Endpoints;
 
 /// <summary>Submits jobs to the leader once their bodies are hashed.</summary>
 internal sealed class Enqueuer(
-    CommandRouter router, ProtocolGate gate, CheapChains cheapChains, LegacyFields legacy, NodeOptions options, TimeProvider time)
+    CommandRouter router,
+    ProtocolGate gate,
+    VoterSet voters,
+    CheapChains cheapChains,
+    MessageLanes lanes,
+    LegacyFields legacy,
+    NodeOptions options,
+    TimeProvider time)
 {
     /// <summary>Reads the fields of a request's query and headers.</summary>
     public async ValueTask<JobFields> ReadFieldsAsync(HttpContext http, Places query)
@@ -31,40 +39,109 @@ internal sealed class Enqueuer(
 
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<Enqueued> EnqueueAsync(Job job, HttpContext http)
+    public async ValueTask<Enqueued> EnqueueAsync(NewJob job, HttpContext http)
     {
-        await RequireSupportAsync(job, http);
-        Caller caller = Caller.Of(http);
-        Command command = ToCommand(job, Query.BatchKey(job.Batch).ToBytes(), caller, legacy.BucketOf(caller));
-        Enqueued enqueued = ToResult(job, (await router.SendAsync([command], http.RequestAborted))[0]);
+        await RequireSupportAsync(job.Settings, http);
+        Command[] commands = ToCommands([job], http);
+        Enqueued enqueued = ToResult(commands[0], (await router.SendAsync(commands, http.RequestAborted))[0], index: 0);
         return enqueued.Problem is { } problem ? throw new ProblemException(problem) : enqueued;
     }
 
     /// <summary>Enqueues jobs in order, in one log entry.</summary>
     /// <exception cref="NoQuorumException">They were not all committed in time.</exception>
-    public async Task<Enqueued[]> EnqueueAsync(Command[] commands, HttpContext http) => commands.Length == 0 ? []
-        : [.. commands.Zip(await router.SendAsync(commands, http.RequestAborted), ToResult)];
+    public async Task<Enqueued[]> EnqueueAsync(Command[] commands, HttpContext http)
+    {
+        IReadOnlyList<Outcome> outcomes = commands.Length == 0 ? [] : await router.SendAsync(commands, http.RequestAborted);
+        var results = new Enqueued[Command.WeightOf(commands)];
+        for (int i = 0, next = 0; i < commands.Length; i++)
+        {
+            for (int index = 0; index < (commands[i].EnqueueFiles?.Count ?? 1); index++)
+            {
+                results[next++] = ToResult(commands[i], outcomes[i], index);
+            }
+        }
 
-    /// <summary>The caller has checked that the voters support the jobs.</summary>
-    public Command[] ToCommands(Job[] jobs, HttpContext http)
+        return results;
+    }
+
+    /// <summary>Files that share their settings also share a command. The caller has checked that the voters support the jobs.
+    /// </summary>
+    public Command[] ToCommands(ReadOnlySpan<NewJob> jobs, HttpContext http)
     {
         Caller caller = Caller.Of(http);
         uint bucket = legacy.BucketOf(caller);
-        var commands = new Command[jobs.Length];
-        for (int i = 0; i < jobs.Length; i++)
+        Span<JobRow> rows = stackalloc JobRow[jobs.Length];
+        Job? previous = null;
+        for (int i = 0; i < jobs.Length; previous = jobs[i++].Settings)
         {
-            ByteString batchKey = i > 0 && jobs[i].Batch == jobs[i - 1].Batch ? jobs[i - 1].BatchKey
-                : Query.BatchKey(jobs[i].Batch).ToBytes();
-            commands[i] = ToCommand(jobs[i], batchKey, caller, bucket);
+            Job job = jobs[i].Settings;
+            rows[i] = new() { Id = JobId.Create(time.GetUtcNow()).Value, Key = job.Key.ToUInt128(), Digest = jobs[i].Digest };
+            if (!ReferenceEquals(job, previous))
+            {
+                job.BatchKey = job.Batch == previous?.Batch ? previous.BatchKey : Query.BatchKey(job.Batch).ToBytes();
+                job.Client = bucket;
+                job.ClientName = job.Run.IsEmpty ? caller.Name : job.ClientName;
+                job.IsGlobalPriority = caller.HasGlobalPriority && job.Priority > 0;
+                job.ClientJobsMax = (uint)options.ClientQuota;
+            }
         }
 
-        return commands;
+        cheapChains.TryFinish(jobs, rows);
+        FileKey.Assign(jobs, rows, lanes.PlanOf(HashFunction.Sha512));
+        var commands = new List<Command>(1);
+        for (int first = 0, end = 0; first < jobs.Length; first = end)
+        {
+            while (end < jobs.Length && ReferenceEquals(jobs[end].Settings, jobs[first].Settings))
+            {
+                end++;
+            }
+
+            if (jobs[first].IsFile)
+            {
+                commands.AddRange(LogProtocol.ToEnqueues(ToFileJobs(jobs[first..end], rows[first..end]), voters.Protocol));
+            }
+            else
+            {
+                commands.Add(ToCommand(jobs[first], rows[first], caller));
+            }
+        }
+
+        return [.. commands];
     }
 
-    private static Enqueued ToResult(Command command, Outcome outcome) =>
-        ToResult(command.EnqueueFile ?? command.EnqueueWithHash ?? command.EnqueueWithProof ?? command.Enqueue, outcome);
+    private static Command ToCommand(in NewJob plain, in JobRow row, Caller caller)
+    {
+        Job job = plain.Settings;
+        (job.Name, job.SourceKey, job.Path, job.LegacyKey) = (plain.Name, 0, "", "");
+        row.CopyTo(job);
+        Command command = LogProtocol.ToEnqueue(job);
+        command.IsConfined = caller.IsConfined;
+        return command;
+    }
 
-    private static Enqueued ToResult(Job job, Outcome outcome) => outcome.Code switch
+    private static FileJobs ToFileJobs(ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows)
+    {
+        var files = new FileJobs
+        {
+            Settings = new Job(jobs[0].Settings) { Name = "", Path = "", LegacyKey = "" },
+            Rows = JobRow.ToBytes(rows),
+        };
+        files.Names.Capacity = files.Paths.Capacity = files.LegacyKeys.Capacity = jobs.Length;
+        foreach (ref readonly NewJob job in jobs)
+        {
+            files.Names.Add(job.Name);
+            files.Paths.Add(job.Path);
+            files.LegacyKeys.Add(job.LegacyKey);
+        }
+
+        return files;
+    }
+
+    private static Enqueued ToResult(Command command, Outcome outcome, int index) => command.EnqueueFiles is { } files
+        ? ToResult(files.Settings, files.RowAt(index), outcome.Files[index])
+        : ToResult(command.NewJob!, JobRow.Of(command.NewJob!), outcome);
+
+    private static Enqueued ToResult(Job job, in JobRow row, Outcome outcome) => outcome.Code switch
     {
         Code.KeyReused => new(Problems.IdempotencyKeyReused()),
         Code.TooManyBatches => new(Problems.TooManyBatches()),
@@ -74,42 +151,21 @@ internal sealed class Enqueuer(
         Code.RunEnded => new(Problems.RunEnded()),
         var code => new(
             Problem: null,
-            JobId.From(code == Code.Duplicate ? outcome.Id : job.Id),
-            IsReplay: code == Code.Duplicate && outcome.Id != job.Id,
-            (job.Iterations == 1 ? job.Digest : outcome.Result) is { IsEmpty: false } result
-                ? result.Memory[..Digest512.LengthOf(job.Hash)]
-                : default),
+            new JobId(code == Code.Duplicate ? outcome.Id.ToUInt128() : row.Id),
+            IsReplay: code == Code.Duplicate && outcome.Id.ToUInt128() != row.Id,
+            job.Hash,
+            job.Iterations == 1 ? row.Digest
+                : outcome.HasRowResult ? row.Result
+                : outcome.Result.IsEmpty ? null
+                : Digest512.From(outcome.Result.Span)),
     };
-
-    private Command ToCommand(Job job, ByteString batchKey, Caller caller, uint bucket)
-    {
-        job.Id = JobId.Create(time.GetUtcNow()).ToBytes();
-        job.BatchKey = batchKey;
-        job.Client = bucket;
-        job.ClientName = job.Run.IsEmpty ? caller.Name : job.ClientName;
-        job.IsGlobalPriority = caller.HasGlobalPriority && job.Priority > 0;
-        job.ClientJobsMax = (uint)options.ClientQuota;
-        cheapChains.TryFinish(job);
-
-        // A key of the client's own choice identifies the job instead of its path.
-        if (job.SourceKey != 0 && job.Key.IsEmpty)
-        {
-            job.Path = job.Path.Length > 0 ? job.Path : job.Name;
-            job.Key = FileKey.Of(job).ToBytes();
-            return LogProtocol.ToEnqueue(job);
-        }
-
-        (job.SourceKey, job.Path, job.LegacyKey) = (0, "", "");
-        Command command = LogProtocol.ToEnqueue(job);
-        command.IsConfined = caller.IsConfined;
-        return command;
-    }
 }
 
 /// <summary>The outcome of an enqueue.</summary>
 /// <param name="Problem">Why it was refused, or null.</param>
 /// <param name="Id">Its job.</param>
 /// <param name="IsReplay">Whether the cluster already had that job.</param>
-/// <param name="Result">Empty unless it is known.</param>
+/// <param name="Hash">The job's function.</param>
+/// <param name="Result">Null unless it is known.</param>
 internal readonly record struct Enqueued(
-    Problem? Problem, JobId Id = default, bool IsReplay = false, ReadOnlyMemory<byte> Result = default);
+    Problem? Problem, JobId Id = default, bool IsReplay = false, HashKind Hash = default, Digest512? Result = null);

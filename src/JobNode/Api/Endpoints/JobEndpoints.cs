@@ -99,9 +99,7 @@ internal static class JobEndpoints
         http.Request.Decompress();
         (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
         job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
-        job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
-        job.Name = fields.Name is null ? Query.SanitizeFileName(file) : job.Name;
-        Enqueued enqueued = await enqueuer.EnqueueAsync(job, http);
+        Enqueued enqueued = await enqueuer.EnqueueAsync(fields.ToUpload(job, digest, Query.SanitizeFileName(file)), http);
         string id = enqueued.Id.ToString();
         if (enqueued.IsReplay)
         {

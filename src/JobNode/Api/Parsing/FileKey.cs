@@ -1,9 +1,10 @@
-using System.Buffers;
 using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -22,25 +23,57 @@ internal static class FileKey
     private static ReadOnlySpan<byte> Prefix => "enqueue\0file-"u8;
 
     /// <summary>
-    /// Hashes a job's client, batch, settings, path and content. Returns what <see cref="Query.ParseKey"/> would for the
-    /// idempotency key "file-HASH", but without creating strings.
+    /// Gives each file the hash of its client, batch, settings, path and content as its key. This is what
+    /// <see cref="Query.ParseKey"/> would return for the idempotency key "file-HASH".
     /// </summary>
-    public static UInt128 Of(Job job)
+    public static void Assign(ReadOnlySpan<NewJob> jobs, Span<JobRow> rows, LanePlan<MessageKernel> sha512)
     {
-        byte[] text = ArrayPool<byte>.Shared.Rent(
-            Encoding.UTF8.GetMaxByteCount(job.ClientName.Length + job.Batch.Length + job.Path.Length) + MaxOtherBytes);
+        int maxChars = -1;
+        foreach (ref readonly NewJob job in jobs)
+        {
+            maxChars = !job.IsFile ? maxChars
+                : Math.Max(maxChars, job.Settings.ClientName.Length + job.Settings.Batch.Length + job.Path.Length);
+        }
+
+        if (maxChars < 0)
+        {
+            return;
+        }
+
+        Span<Digest512> hashes = stackalloc Digest512[jobs.Length];
+        sha512.HashEach(jobs, Encoding.UTF8.GetMaxByteCount(maxChars) + MaxOtherBytes, WriteIdentity, hashes);
+        sha512.HashEach<Digest512>(hashes, MaxOtherBytes, WriteKey, hashes);
+        for (int i = 0; i < jobs.Length; i++)
+        {
+            if (jobs[i].IsFile)
+            {
+                rows[i] = rows[i] with { Key = TextKey.From(hashes[i]) };
+            }
+        }
+    }
+
+    private static int WriteIdentity(NewJob file, Span<byte> text)
+    {
+        if (!file.IsFile)
+        {
+            return 0;
+        }
+
+        (Job job, Digest512 digest) = (file.Settings, file.Digest);
         int proof = job.HasProof ? 1 : 0;
         Utf8.TryWrite(
             text,
             CultureInfo.InvariantCulture,
-            $"{job.ClientName}\0{job.Batch}\0{(int)job.Hash} {job.Iterations} {job.Priority} {proof}\0{job.Path}\0",
+            $"{job.ClientName}\0{job.Batch}\0{(int)job.Hash} {job.Iterations} {job.Priority} {proof}\0{file.Path}\0",
             out int length);
-        Base64.EncodeToUtf8(job.Digest.Span, text.AsSpan(length), out _, out int digestLength);
-        Digest512 hash = HashFunction.Sha512.Hash(text.AsSpan(0, length + digestLength));
+        Base64.EncodeToUtf8(digest.Bytes, text[length..], out _, out int digestLength);
+        return length + digestLength;
+    }
+
+    private static int WriteKey(Digest512 hash, Span<byte> text)
+    {
         Prefix.CopyTo(text);
-        Convert.TryToHexStringLower(hash.Bytes[..HashBytes], text.AsSpan(Prefix.Length), out length);
-        UInt128 key = TextKey.Of(text.AsSpan(0, Prefix.Length + length));
-        ArrayPool<byte>.Shared.Return(text);
-        return key;
+        Convert.TryToHexStringLower(hash.Bytes[..HashBytes], text[Prefix.Length..], out int length);
+        return Prefix.Length + length;
     }
 }

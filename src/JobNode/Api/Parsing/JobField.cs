@@ -67,11 +67,11 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
         new("priority", FieldType.Integer, Places.Anywhere, "0 (the default) to 9; higher runs first.",
             (job, text, _) => job.Priority = (uint)Query.ParsePriority(text)),
         new("name", FieldType.Text, Places.Anywhere, "A name to find the job by.",
-            (job, text, _) => job.Name = Query.ParseJobName(text)),
+            (job, text, _) => job.Name = Query.ParseJobName(text)) { IsPerJob = true },
         new("batch", FieldType.Text, Places.Anywhere, "The name of a batch.",
             (job, text, _) => job.Batch = Query.ParseBatch(text)),
         new("idempotencyKey", FieldType.Text, Places.Anywhere, "Makes retries safe: send the same key with each attempt.",
-            ParseKey) { Header = JobEndpoints.KeyHeader },
+            ParseKey) { Header = JobEndpoints.KeyHeader, IsPerJob = true },
         new("proof", FieldType.Boolean, Places.Anywhere, "Keep points along the chain, so that anyone can verify the result.",
             (job, text, _) => job.HasProof = Query.ParseProof(text)),
         new("hash", FieldType.Text, Places.Anywhere, $"The function: {HashSetting.Choices}.",
@@ -80,9 +80,9 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
             "What is being sent, such as a folder. Its files can safely be sent again.",
             (job, _, context) => job.SourceKey = context.SourceKey),
         new("path", FieldType.Text, Places.Query | Places.Json, "With a source: identifies the file, together with its content.",
-            (job, text, context) => job.Path = ParsePath(text, "path", context)),
+            (job, text, context) => job.Path = ParsePath(text, "path", context)) { IsPerJob = true },
         new("legacyKey", FieldType.Text, Places.Json, "With a source: the key that an older CLI gave the file.",
-            (job, text, context) => job.LegacyKey = ParsePath(text, "legacyKey", context)) { IsHidden = true },
+            (job, text, context) => job.LegacyKey = ParsePath(text, "legacyKey", context)) { IsHidden = true, IsPerJob = true },
         new("run", FieldType.Text, Places.Query | Places.BulkQuery, "With a batch: the run that POST /senders has begun.",
             (job, _, context) => (job.Run, job.ClientName) = (context.Run.Key.ToBytes(), context.Run.Client ?? "")),
     ];
@@ -111,6 +111,9 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
     public bool IsData => parse is null;
 
     public bool IsRequired { get; private init; }
+
+    /// <summary>False for a setting, which the jobs of a request usually share.</summary>
+    public bool IsPerJob { get; private init; }
 
     /// <summary>Whether <c>/openapi.json</c> omits it.</summary>
     public bool IsHidden { get; private init; }

@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;
@@ -68,18 +69,25 @@ internal sealed class JobFields
     public Job ToJob(ulong maxIterations, int part = 0) =>
         Parse(new Job(), _context with { MaxIterations = maxIterations, Part = part }, parsed: null);
 
+    /// <summary>Completes the job of an upload. It is named after its file unless the request names it.</summary>
+    public NewJob ToUpload(Job job, UploadDigest digest, string file) =>
+        new(job) { Digest = digest.For(HashFunction.Of(job.Hash)), Name = Name is null ? file : job.Name };
+
     /// <summary>Builds the job of a line, which takes whatever it does not say from this request.</summary>
-    public Job ToJob(JobFields line, ulong maxIterations, int part)
+    public NewJob ToJob(JobFields line, ulong maxIterations, int part)
     {
         JobContext context = _context with { MaxIterations = maxIterations, Part = line.Key is null ? part : 0 };
+        bool isLikeFirst = true;
         for (int i = 0; i < _texts.Length; i++)
         {
             line._texts[i] ??= _texts[i];
+            isLikeFirst &= JobField.All[i].IsPerJob || _firstLine is null || _firstLine.Value.Texts[i] == line._texts[i];
         }
 
         // Lines share most of their fields, so only those that differ from the first line's are parsed.
-        _firstLine ??= (line._texts, line.Parse(new Job(), context, parsed: null));
-        return line.Parse(new Job(_firstLine.Value.Job), context, _firstLine.Value.Texts);
+        (string?[] parsed, Job first) = _firstLine ??= (line._texts, line.Parse(new Job(), context, parsed: null));
+        bool sharesSettings = isLikeFirst && SourceKey != 0 && line.Key is null && parsed[KeyIndex] is null;
+        return new NewJob(line.Parse(sharesSettings ? first : new Job(first), context, parsed));
     }
 
     /// <param name="job">Receives the values.</param>
@@ -89,8 +97,7 @@ internal sealed class JobFields
     {
         for (int i = 0; i < _texts.Length; i++)
         {
-            // A key also depends on the line's position.
-            if (parsed is null || parsed[i] != _texts[i] || (i == KeyIndex && _texts[i] is not null))
+            if (parsed is null || JobField.All[i].IsPerJob || parsed[i] != _texts[i])
             {
                 JobField.All[i].Parse?.Invoke(job, _texts[i], context);
             }

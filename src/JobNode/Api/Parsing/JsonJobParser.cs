@@ -5,7 +5,6 @@ using System.Text.Json;
 using System.Text.Unicode;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;
 
@@ -58,7 +57,7 @@ internal sealed class JsonJobParser
     /// include the line number.
     /// </summary>
     /// <returns>The job, and the data to hash unless the line gives the digest.</returns>
-    public static (Job Job, ReadOnlyMemory<byte> Data) Parse(
+    public static (NewJob Job, ReadOnlyMemory<byte>? Data) Parse(
         byte[] json, int line, JobFields defaults, int part, ulong maxIterations)
     {
         try
@@ -78,7 +77,7 @@ internal sealed class JsonJobParser
         }
     }
 
-    private static (Job, ReadOnlyMemory<byte>) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
+    private static (NewJob, ReadOnlyMemory<byte>?) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
     {
         if (!Utf8.IsValid(json))
         {
@@ -123,26 +122,23 @@ internal sealed class JsonJobParser
                 continue;
             }
 
-            ReadOnlySpan<byte> value = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan;
+            ReadOnlyMemory<byte> value = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!)
+                : json.AsMemory((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
             data = data is not null
                 ? throw new ProblemException(Problems.LineInvalid(
                     $"A job has either \"data\" (base64), \"text\" or \"digest\", and only once, {Example}."))
-                : field.Type == FieldType.Base64 ? FromBase64(value) : value.ToArray();
+                : field.Type == FieldType.Base64 ? FromBase64(value.Span) : value;
             isDigest = field.Name == "digest";
         }
 
         // Throws if anything follows the object.
         reader.Read();
 
-        Job job = defaults.ToJob(fields, maxIterations, part);
+        NewJob job = defaults.ToJob(fields, maxIterations, part);
         ReadOnlyMemory<byte> content = data ?? throw new ProblemException(Problems.LineInvalid(
             $"The job has no data: put it in \"text\", in \"data\" as base64, or its hash in \"digest\", {Example}."));
-        if (isDigest)
-        {
-            job.Digest = ParseDigest(content.Span, HashFunction.Of(job.Hash)).ToBytes();
-        }
-
-        return (job, content);
+        return isDigest ? (job with { Digest = ParseDigest(content.Span, HashFunction.Of(job.Settings.Hash)) }, null)
+            : (job, (ReadOnlyMemory<byte>?)content);
     }
 
     /// <returns>The field, and its name as the line spells it.</returns>

@@ -10,13 +10,13 @@ namespace JobNode.Jobs.Legacy;
 internal static class LegacyKeys
 {
     public static bool HasAny(Command command) =>
-        JobOf(command)?.OldKeys.Count > 0
+        command.NewJob?.OldKeys.Count > 0
         || ((command.Pull ?? command.Lease?.Pull) is { } pull && pull.OldKeys.Count + pull.OldBatchKeys.Count > 0);
 
     /// <summary>Picks the key form under which a retried request's job or pull was stored.</summary>
     public static void ResolveKey(JobTables tables, Command command)
     {
-        if (JobOf(command) is { } job)
+        if (command.NewJob is { } job)
         {
             job.Key = job.OldKeys.FirstOrDefault(key => tables.Jobs.Keys.Find(key.ToUInt128()) >= 0, job.Key);
             job.OldKeys.Clear();
@@ -42,8 +42,6 @@ internal static class LegacyKeys
     public static UInt128[] BatchKeysOf(Pull pull) => pull.OldBatchKeys.Count == 0
         ? [pull.BatchKey.ToUInt128()]
         : [.. pull.OldBatchKeys.Prepend(pull.BatchKey).Select(batch => batch.ToUInt128())];
-
-    public static Job? JobOf(Command command) => command.Enqueue ?? command.EnqueueWithProof ?? command.EnqueueWithHash;
 
     private static void ResolveBatch(JobTables tables, Pull? pull)
     {

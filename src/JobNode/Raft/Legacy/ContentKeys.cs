@@ -18,17 +18,25 @@ internal static class ContentKeys
     /// <summary>Runs on the leader before a command is logged, and gives a file the key of its earlier job, if any.</summary>
     public static void Resolve(JobTables tables, Command command)
     {
-        if (command.EnqueueFile is not { } file)
+        if (command.EnqueueFile is { } file)
         {
-            return;
-        }
+            if (file.Path.Length > 0 && MayExist(tables, file) && FindKey(tables, file) is { } key)
+            {
+                file.Key = key.ToBytes();
+            }
 
-        if (file.Path.Length > 0 && MayExist(tables, file) && FindKey(tables, file) is { } key)
+            (file.Path, file.LegacyKey) = ("", "");
+        }
+        else if (command.EnqueueFiles is { Paths.Count: > 0 } files)
         {
-            file.Key = key.ToBytes();
-        }
+            if (MayExist(tables, files.Settings))
+            {
+                files.Rows = JobRow.ToBytes([.. Enumerable.Range(0, files.Count).Select(i => Resolve(tables, files, i))]);
+            }
 
-        (file.Path, file.LegacyKey) = ("", "");
+            files.Paths.Clear();
+            files.LegacyKeys.Clear();
+        }
     }
 
     /// <summary>Returns the key of 0.12 and 0.13, then that of earlier versions, which left out the client and batch.</summary>
@@ -58,15 +66,19 @@ internal static class ContentKeys
             string.Concat(Encoding.UTF8.GetString(StoredName.Unescape(path)).Select(c => char.IsControl(c) ? ' ' : c));
     }
 
+    private static JobRow Resolve(JobTables tables, FileJobs files, int index) =>
+        files.Paths[index].Length > 0 && FindKey(tables, files.ToJob(index)) is { } key
+            ? files.RowAt(index) with { Key = key }
+            : files.RowAt(index);
+
     private static bool MayExist(JobTables tables, Job file) =>
         tables.Clients.Find(file) is { } client
         && (file.BatchKey.IsEmpty
-            || tables.Labels.FindBatch(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 })
-        && tables.Jobs.Keys.Find(file.Key.ToUInt128()) < 0;
+            || tables.Labels.FindBatch(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 });
 
     private static UInt128? FindKey(JobTables tables, Job file)
     {
-        foreach (string first in Of(file))
+        foreach (string first in tables.Jobs.Keys.Find(file.Key.ToUInt128()) < 0 ? Of(file) : [])
         {
             UInt128? found = null;
             for (string text = first; TextKey.Of($"enqueue\0{text}") is var key && tables.Jobs.FindByKey(key) is { } job;)
