@@ -63,6 +63,30 @@ public sealed class EnqueueFailureTests : IDisposable
         Assert.Equal(string.Concat("abc".Select(name => $"r{name}  {_directory}/{name}\n")), run.Output);
     }
 
+    /// <summary>The results of earlier requests are printed while the last is in flight.</summary>
+    [Theory]
+    [InlineData("n0003")]
+    [InlineData("n1499")]
+    public async Task Each_result_is_printed_once_and_in_order_around_a_file_that_is_refused(string refused)
+    {
+        string[] names = ["a", "b", .. Enumerable.Range(0, 1_500).Select(i => $"n{i:0000}")];
+        Array.ForEach(names, name => File.WriteAllText($"{_directory}/{name}", name));
+        string result = new('7', 128);
+        List<string> accepted = [];
+        await using FakeNode node = await FakeNode.StartAsync(http => string.Concat(ReadLines(http).Select(line =>
+        {
+            string name = line[(line.LastIndexOf('/') + 1)..^2];
+            accepted.AddRange(name == refused ? [] : [name]);
+            return name == refused ? FakeNode.ProblemOf("queue-full", 507)
+                : $"{{\"id\":\"{FakeNode.NewId}\",\"result\":\"{result}\"}}\n";
+        })));
+
+        CliRun run = await node.RunAsync($"enqueue {_directory} -i 3 --wait");
+
+        Assert.Equal(1, run.Code);
+        Assert.Equal(string.Concat(names.Intersect(accepted).Select(name => $"{result}  {_directory}/{name}\n")), run.Output);
+    }
+
     public void Dispose() => _directory.Delete(recursive: true);
 
     /// <summary>The body is buffered, so the read completes at once.</summary>

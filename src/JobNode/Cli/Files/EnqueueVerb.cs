@@ -33,6 +33,9 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     /// <summary>Null unless the run has finished its part of a batch.</summary>
     private RunView? _finished;
 
+    /// <summary>Prints results while the last request is in flight, and returns how many files it has dealt with.</summary>
+    private Task<int> _printing = Task.FromResult(0);
+
     private bool _hasLostReader;
 
     /// <summary>Whether repeating the command finds the same jobs.</summary>
@@ -182,7 +185,9 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     {
         try
         {
-            _finished = await _run.SendAsync(bar, cancellation);
+            // On a thread of its own, since a slow reader must not hold up the run.
+            _finished = await _run.SendAsync(
+                bar, count => _printing = DedicatedThread.RunAsync(() => PrintKnownResults(0, count)), cancellation);
         }
         catch (CliException failure) when (failure.Problem is { Type: "/problems/run-incomplete" } problem)
         {
@@ -198,9 +203,33 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         }
     }
 
+    /// <summary>Prints the sums of a range of files, up to the first whose result did not come with its job.</summary>
+    /// <returns>The index of that file, or the end of the range.</returns>
+    private int PrintKnownResults(int next, int end)
+    {
+        var output = new Sums(parsed);
+        for (end = parsed.AsJson ? next : end; next < end && _run.Jobs[next].Result is { } digest; next++)
+        {
+            output.Add(digest.Bytes[..options.Function.DigestBytes], inputs.Files[next].Path);
+            if (output.IsFull)
+            {
+                output.Flush();
+            }
+        }
+
+        output.Flush();
+        return next;
+    }
+
     /// <summary>Prints a line per file, in order. With --wait, each line waits for its result.</summary>
     private async Task PrintAsync(ProgressTask bar, CancellationToken cancellation)
     {
+        int printed = PrintKnownResults(await _printing, _run.Jobs.Length);
+        if (printed == _run.Jobs.Length)
+        {
+            return;
+        }
+
         string[] unfinished = !waits ? []
             : [.. _run.Jobs.Where(job => job is { Exists: true, Result: null }).Select(job => job.Id.ToString())];
         var waiter = new JobPoller(parsed, client, unfinished, bar, timeout: null)
@@ -213,18 +242,12 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         // After an interruption, IDs stand in for the missing results, unless they would only spoil a list of checksums.
         bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1 || asJson;
         int next = 0;
-        foreach ((InputFile file, SentJob job) in Sent)
+        foreach ((InputFile file, SentJob job) in inputs.Files.Zip(_run.Jobs).Skip(printed).Where(file => file.Second.Exists))
         {
             int index = waits && job.Result is null ? next++ : -1;
             if (output.IsFull || (index >= 0 && waiter.ResultOf(index) is null))
             {
                 output.Flush();
-            }
-
-            if (job.Result is { } digest && !asJson)
-            {
-                output.Add(digest.Bytes[..options.Function.DigestBytes], file.Path);
-                continue;
             }
 
             string? result = job.Result is { } known ? options.Function.Format(known) : null;

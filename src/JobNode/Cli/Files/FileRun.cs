@@ -39,14 +39,18 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     /// <summary>By file, also after a failure.</summary>
     public SentJob[] Jobs { get; } = new SentJob[inputs.Files.Count];
 
+    /// <param name="bar">Shows the progress.</param>
+    /// <param name="onLastRequest">Receives the number of leading <see cref="Jobs"/> that no longer change.</param>
+    /// <param name="cancellation">Ends the command.</param>
     /// <returns>How the run has changed its batch, or null if it has no batch or could not read every file.</returns>
-    public async Task<RunView?> SendAsync(ProgressTask bar, CancellationToken cancellation)
+    public async Task<RunView?> SendAsync(ProgressTask bar, Action<int> onLastRequest, CancellationToken cancellation)
     {
         List<InputFile> files = inputs.Files;
         Task connecting = client.ConnectAsync(cancellation);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var hasher = new FileHasher(options.Function, files.Count, i => files[i].Open(), mayBlock: i => files[i].IsStream);
-        IAsyncEnumerable<List<HashedFile>> chunks = HashOrder.ReadChunksAsync(hasher.Start(stop.Token), client.Time, stop.Token);
+        IAsyncEnumerable<List<HashedFile>> chunks =
+            HashOrder.ReadChunksAsync(hasher.Start(stop.Token), files.Count, client.Time, stop.Token);
         try
         {
             await connecting;
@@ -57,7 +61,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             // Only for the bar, since it takes a system call per file.
             Task<long> sizes = !Terminal.IsTerminal(parsed.Error) ? Task.FromResult(0L)
                 : Task.Run(() => files.TakeWhile(_ => !cancellation.IsCancellationRequested).Sum(file => file.Size), stop.Token);
-            await SubmitAllAsync(chunks, ShowProgress, cancellation);
+            await SubmitAllAsync(chunks, ShowProgress, onLastRequest, cancellation);
             return sender is null || inputs.Errors.Count > 0 ? null
                 : await parsed.RetryAsync(() => sender.FinishAsync(cancellation), cancellation);
 
@@ -77,11 +81,14 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     }
 
     private async Task SubmitAllAsync(
-        IAsyncEnumerable<List<HashedFile>> chunks, Action<long> showProgress, CancellationToken cancellation)
+        IAsyncEnumerable<List<HashedFile>> chunks,
+        Action<long> showProgress,
+        Action<int> onLastRequest,
+        CancellationToken cancellation)
     {
         Task<RequestLines> sending = Task.FromResult(new RequestLines());
         var spare = new RequestLines();
-        long submitted = 0;
+        (long submitted, int firstInFlight) = (0, 0);
         try
         {
             await foreach (List<HashedFile> chunk in chunks.WithCancellation(cancellation))
@@ -96,7 +103,10 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
                 spare = await sending;
                 showProgress(submitted);
                 (sending, submitted) = (SubmitAsync(lines, cancellation), submitted + count);
+                firstInFlight = chunk.Count == 0 ? Jobs.Length : chunk.Min(file => file.Index);
             }
+
+            onLastRequest(firstInFlight);
         }
         finally
         {

@@ -13,25 +13,31 @@ internal static class HashOrder
     /// <summary>About 4 MB, and a tenth of a second of work for the node.</summary>
     public const int MaxChunkFiles = 16_384;
 
-    /// <summary>The first chunk is small, so that the node starts early, and a refusal comes before much was sent.</summary>
-    private const int FirstChunkFiles = 1_024;
+    /// <summary>
+    /// A request costs as much as two hundred files, so a chunk waits for this many. The first takes no more, so that a refusal
+    /// comes before much was sent.
+    /// </summary>
+    private const int UsualChunkFiles = 1_024;
 
-    /// <summary>A request costs as much as a hundred files, so a chunk gathers files for this long.</summary>
-    private static readonly TimeSpan GatherTime = TimeSpan.FromMilliseconds(25);
+    /// <summary>Chunks shrink to this towards the end, since nothing else runs during the last request.</summary>
+    private const int MinChunkFiles = 128;
+
+    private static readonly TimeSpan GatherTime = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(1);
 
     /// <summary>Yields every file once, in chunks. A chunk is empty if no file became ready in time.</summary>
     /// <remarks>The next chunk reuses the list. Files that do not fit stay in the channel, as backpressure.</remarks>
     public static async IAsyncEnumerable<List<HashedFile>> ReadChunksAsync(
-        ChannelReader<HashedFile> hashed, TimeProvider time, [EnumeratorCancellation] CancellationToken cancellation)
+        ChannelReader<HashedFile> hashed, int count, TimeProvider time, [EnumeratorCancellation] CancellationToken cancellation)
     {
         var waiting = new PriorityQueue<(HashedFile File, long Since), int>();
         Task<bool> readable = hashed.WaitToReadAsync(cancellation).AsTask();
         bool hasMore = true;
         List<HashedFile> chunk = [];
-        (int next, int limit, long requestTicks) = (0, FirstChunkFiles, 0);
+        (int next, int limit, long requestTicks) = (0, UsualChunkFiles, 0);
         for (; hasMore || waiting.Count > 0; chunk.Clear())
         {
+            int enough = Math.Clamp((count - next) * 2 / 3, MinChunkFiles, UsualChunkFiles);
             Task gathered = Task.Delay(GatherTime, time, cancellation);
             do
             {
@@ -58,7 +64,7 @@ internal static class HashOrder
 
                 Release(mayOvertake: true);
             }
-            while (hasMore && chunk.Count < limit && await Task.WhenAny(readable, gathered) == readable
+            while (hasMore && chunk.Count < enough && await Task.WhenAny(readable, gathered) == readable
                 && !gathered.IsCompleted);
 
             limit = chunk.Count > 0 ? MaxChunkFiles : limit;
