@@ -138,9 +138,10 @@ internal sealed class RaftNode
             return !leading.IsCancellationRequested;
         }
         catch (Exception error) when (
-            error is NotLeaderException or LogFailedException
+            error is NotLeaderException or LogFailedException or ObjectDisposedException
                 || (error is OperationCanceledException && leading.IsCancellationRequested && !token.IsCancellationRequested))
         {
+            // A leader that steps down disposes of the queue in which this call waits.
             return false;
         }
     }
