@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using JobNode.Hashing;
 using JobNode.Hashing.Diagnostics;
 using JobNode.Hashing.Kernels;
+using JobNode.Platform;
 
 namespace JobNode.Tests.Hashing;
 
@@ -36,6 +37,7 @@ public sealed class BurnInTests
         TestedCore[] cores = await BurnIn.RunAsync(KernelCatalog.Create(null), TimeSpan.Zero, default);
         Assert.InRange(cores.DistinctBy(core => core.Core).Count(), Environment.ProcessorCount, cores.Length);
         Assert.All(cores, core => Assert.Equal(((long)HashFunction.Count, 0L), (core.Chains, core.Wrong)));
+        Assert.Equal(cores.Select(core => core.Core), Threads.GetAllowedCores());
     }
 
     [Fact]

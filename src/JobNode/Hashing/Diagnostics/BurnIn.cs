@@ -31,10 +31,12 @@ internal static class BurnIn
     public static async Task<TestedCore[]> RunAsync(KernelCatalog kernel, TimeSpan duration, CancellationToken token)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(token);
+
+        // The caller must not continue on one of these threads, which stay pinned to their cores.
         return await Task.WhenAll(Threads.GetAllowedCores().Select(core => Task.Factory.StartNew(
             () => Test(core, [.. HashFunction.All.Select(kernel.CreateLanes)], duration, stop, token),
             CancellationToken.None,
-            TaskCreationOptions.LongRunning,
+            TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously,
             TaskScheduler.Default)));
     }
 
