@@ -19,28 +19,37 @@ export DOTNET_NOLOGO := 1
 # MSBuild's server and worker nodes would outlive make and hold its output open.
 export DOTNET_CLI_USE_MSBUILD_SERVER := 0
 export MSBUILDDISABLENODEREUSE := 1
+# The compiler does not run long enough to gain from profiling itself.
+export DOTNET_TieredPGO := 0
 
 SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 docs/http.md *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
-.PHONY: help run test test-tools promise reference chaos interruptions upgrade journeys siege bench publish kernels deb dist ec2 \
-	kubernetes alerts lint clean install uninstall windows linux native
+.PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
+	kernels deb dist ec2 kubernetes alerts lint clean install uninstall windows linux native
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
 
 run: publish ## start one node on port 5000 (PORT=, CLUSTER_PORT=, DATA=)
 	@bash scripts/run.sh "$(PORT)" "$(CLUSTER_PORT)" "$(DATA)"
 
-test: publish test-tools ## run the tests (FILTER=, for example FILTER=Hashing; PORTABLE=1)
+test: publish ## run the tests that need no other programs (FILTER= selects among all tests, such as FILTER=Hashing; PORTABLE=1)
 	@bash scripts/test.sh "$(FILTER)"
 
-# Elsewhere, a test that lacks a tool is skipped.
+test-system: publish test-tools ## install a browser, Python, Node.js and more, and run the tests that need them (FILTER=)
+	@bash scripts/test.sh "$(or $(FILTER),Suite=System)"
+
+stress: publish ## repeat the tests beside busy loops, and count the failures of each (ROUNDS=3, LOOPS=one per core, FILTER=)
+	@ROUNDS="$(ROUNDS)" LOOPS="$(LOOPS)" bash scripts/stress.sh "$(FILTER)"
+
+# A test whose program cannot be installed is skipped, or fails with REQUIRE_TOOLS=1. Not every distribution packages the browser.
 test-tools:
 ifeq ($(SYSTEM),Linux)
-	@command -v chromium >/dev/null || bash scripts/install-tools.sh chromium-headless-shell
-	@bash scripts/install-tools.sh curl python3 node=nodejs ip=iproute2 promtool=prometheus readelf=binutils \
-		busybox git npm zsh /usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
+	@command -v chromium >/dev/null || bash scripts/install-tools.sh --optional chromium-headless-shell
+	@bash scripts/install-tools.sh --optional busybox curl dash git ip=iproute2 node=nodejs npm openssl promtool=prometheus \
+		python3 readelf=binutils script=bsdutils systemctl=systemd zsh \
+		/usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 endif
 
 install: publish ## install jobnode with its man page and shell completions (PREFIX=~/.local, DESTDIR=)

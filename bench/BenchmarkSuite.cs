@@ -17,6 +17,7 @@ internal static class BenchmarkSuite
         new("peers", "Enqueue throughput and latency, compared with other queues", 3, PeerComparison.RunAsync),
         new("enqueue", "Enqueue throughput, latency and CPU time", 5, run => new ClusterBenchmarks(run).EnqueueAsync()),
         new("jobs", "End-to-end latency and throughput of small jobs", 5, run => new ClusterBenchmarks(run).RunEndToEndAsync()),
+        new("allocations", "Allocations per request", 3, Allocations.RunAsync),
         new("clients", "Five thousand clients, compared with one", 3, ManyClients.RunAsync),
         new("growth", "Every route, at one and at ten times the state", 1, GrowthBenchmark.RunAsync),
         new("lanes", "Lane utilization", 3, run => new ClusterBenchmarks(run).FillLanesAsync()),

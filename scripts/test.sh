@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
 # Runs the tests, and prints a dot for each that passes; the last line is "N passed, N failed, N skipped".
-# In-process nodes log to artifacts/test-nodes.log.
-# Usage: scripts/test.sh [FILTER [LOGGER]]   (in the syntax of 'dotnet test')
+# A test that fails leaves the logs of its nodes in artifacts/test-results.
+# Usage: scripts/test.sh [FILTER [LOGGER]]   (in the syntax of 'dotnet test'; by default, all but the system tests)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 mkdir -p artifacts
+rm -rf artifacts/test-results
 log=artifacts/test.log
 code=0
 # The analyzers take longer than the compiler, and 'make lint' runs them.
 dotnet test src/JobNode.Tests -c Release -p:RunAnalyzers=false --nologo -v minimal --logger "${2:-console;verbosity=normal}" \
     --blame-hang-timeout "${HANG_AFTER:-5m}" --blame-hang-dump-type none --results-directory artifacts/test-results \
-    ${1:+--filter "$1"} 2>&1 | tee "$log" |
+    --filter "${1:-Suite!=System}" 2>&1 | tee "$log" |
     while IFS= read -r line; do
         case $line in
             "  Passed "*) printf . && end=$'\n' ;;
@@ -29,8 +30,8 @@ skipped=$(sed -n 's/^ *Skipped: \([0-9]*\)$/\1/p' "$log" | tail -1)
 
 # A hang or a crash ends the run early. Other failures must not hide that.
 aborted=$(sed -n '/^The test running when the crash occurred/,/^$/ s/^JobNode\./  Hung or crashed: &/p' "$log")
-if grep -q '^Test Run Aborted' "$log"; then
-    aborted="${aborted:+$aborted$'\n'}  The run was aborted, so some tests did not run."
+if grep -qE '^Test Run Aborted|^\[xUnit.net .* \[FATAL ERROR\]' "$log"; then
+    aborted="${aborted:+$aborted$'\n'}  The run was aborted, so some tests did not run. $log has the reason."
     failed=$((${failed:-0} + 1))
 fi
 
@@ -38,6 +39,8 @@ fi
 if [ "${failed:-0}" -eq 0 ] && { [ "${passed:-0}" -eq 0 ] || [ "$code" -ne 0 ]; }; then
     failed=1
 fi
+
+[ -n "${1:-}" ] || echo "'make test-system' runs the other tests, which need a browser, Python, Node.js and more."
 
 # CI logs are often truncated to their tail, so list the skipped and failed tests last.
 sed -n 's/^\[xUnit.net [^]]*\] *//p' "$log" | sed -n '/ \[SKIP\]$/ { N; s/\(.*\) \[SKIP\]\n/  Skipped \1: /p; }' | sort -u

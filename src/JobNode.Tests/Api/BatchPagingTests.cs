@@ -5,6 +5,7 @@ using JobNode.Api.Endpoints;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Processes;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -68,6 +69,7 @@ public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
+    [SystemTest("python3", "node")]
     public async Task The_clients_read_all_pages_and_sort_them()
     {
         await using var cluster = new ClusterUnderTest(1);
@@ -80,6 +82,7 @@ public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
+    [SystemTest("python3", "node")]
     public async Task The_clients_read_the_whole_list_from_a_node_without_paging()
     {
         List<BatchView> batches = [.. ".a".Select(name => new BatchView($"{name}", 0, 1, 0, 0, 1, Owners: [], Senders: []))];

@@ -6,27 +6,22 @@ using Microsoft.Playwright;
 namespace JobNode.Tests.Api;
 
 /// <summary>One headless Chromium for all tests. Each page gets its own browser context, and thus its own storage.</summary>
-public sealed class Browser : IAsyncLifetime
+internal static class Browser
 {
+    /// <summary>In order of preference. The full browser builds a window with its toolbars for every page.</summary>
+    public const string Program = "chromium-headless-shell|chromium|chromium-browser";
+
     /// <summary>Generous, so that a busy machine does not cause failures. Only a failing test waits this long.</summary>
     private const int TimeoutMs = 120_000;
-
-    /// <summary>In order of preference. The full browser builds a window with its toolbars for every page.</summary>
-    private static readonly string[] Programs = ["chromium-headless-shell", "chromium"];
 
     /// <summary>Playwright's driver closes it when this process exits.</summary>
     private static readonly Lazy<Task<IBrowser>> s_chromium = new(LaunchAsync);
 
-    private IBrowser _browser = null!;
-
-    public async Task InitializeAsync() => _browser = await s_chromium.Value;
-
-    public Task DisposeAsync() => Task.CompletedTask;
-
-    internal async Task<OpenPage> OpenAsync(
+    public static async Task<OpenPage> OpenAsync(
         string url, int width = 1280, ColorScheme scheme = ColorScheme.Light, string? script = null)
     {
-        IBrowserContext context = await _browser.NewContextAsync(new()
+        IBrowser browser = await s_chromium.Value;
+        IBrowserContext context = await browser.NewContextAsync(new()
         {
             ColorScheme = scheme,
             ViewportSize = new() { Width = width, Height = 900 },
@@ -47,7 +42,7 @@ public sealed class Browser : IAsyncLifetime
 
     private static async Task<IBrowser> LaunchAsync()
     {
-        string program = Needs.Program(Programs);
+        string program = Needs.Program(Program);
         IPlaywright playwright = await Playwright.CreateAsync();
         return await playwright.Chromium.LaunchAsync(new()
         {

@@ -1,19 +1,21 @@
 using System.Text;
 using JobNode.Api;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>The batch list, and the confirmation of bulk actions.</summary>
-public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed class DashboardBatchTests
 {
     [Fact]
     public async Task The_page_opens_on_the_batches_with_their_clients_state_progress_and_time_left()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Batch = node.Batch with { Owners = ["anna", "bob"], Expired = 100 };
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Row("night/1").GetByRole(AriaRole.Cell))
             .ToContainTextAsync(["annabob", "running", "240 of 600", "about 50 s left"]);
         await Expect(open.Row("night/1").GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.4);
@@ -30,7 +32,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.HasBatch = false;
         node.AddJobs("pending", 1);
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Names).ToHaveTextAsync(["job 1"]);
         await open.Tab("Batches").ClickAsync();
         await Expect(open.Page.GetByText("No batches.")).ToBeVisibleAsync();
@@ -47,7 +49,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
             node.Jobs[^1] = node.Jobs[^1] with { Name = "Müller", Batch = "night/1" };
         }
 
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         IDownload saved = await open.Page.RunAndWaitForDownloadAsync(
             () => open.Button("Download 140 results: night/1").ClickAsync());
         string text = Encoding.UTF8.GetString(await File.ReadAllBytesAsync(await saved.PathAsync()));
@@ -70,7 +72,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         node.PagesBatches = isPaged;
         node.OtherBatches.AddRange(Enumerable.Range(0, 5100)
             .Select(number => new BatchView($"old-{number}", 0, 0, 1, 0, 1, State: "done", Owners: ["bob"])));
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#batches");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#batches");
         await Expect(open.Row("night/1")).ToContainTextAsync("running");
         await Expect(open.Page.GetByText("There are too many batches to list them all.")).ToHaveCountAsync(isPaged ? 1 : 0);
 
@@ -96,7 +98,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
             node.Jobs[^1] = node.Jobs[^1] with { Name = name, Batch = "night/1" };
         }
 
-        await using OpenPage open = await browser.OpenAsync(node.Url, width: 390);
+        await using OpenPage open = await Browser.OpenAsync(node.Url, width: 390);
         Assert.Contains(",unwanted,cancelled,", await open.DownloadAsync("Download 3 results: night/1"));
         await Expect(open.Dialog).ToContainTextAsync("The results are incomplete.");
         Assert.Equal("aa  edited\nbb  ␛…tail\ncc  edited\n", await open.DownloadAsync("SHA-512 sums"));
@@ -123,7 +125,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
             node.Jobs[^1] = node.Jobs[^1] with { Name = name };
         }
 
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed?sort=oldest");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#completed?sort=oldest");
         await open.Button("Download").ClickAsync();
         byte[] expected = [.. "00  caf"u8, 0xE9, .. "\n00  ./-\n00  ␛0A\n"u8];
         Assert.Equal(expected, await File.ReadAllBytesAsync(await open.SaveAsync("SHA-512 sums")));
@@ -137,7 +139,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Caller = ("anna", ["enqueue", "cancel", "pull"]);
         node.Batch = new("night/1", 0, 0, 0, 0, 0, State: "sending", Owners: ["anna"], Senders: [new("anna", "a", 25, false)]);
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#batches", width, scheme);
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#batches", width, scheme);
         ILocator row = open.Row("night/1");
         await Expect(row.GetByRole(AriaRole.Cell)).ToContainTextAsync(["sending", "0 of 25", "still being sent"]);
 
@@ -168,7 +170,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
     public async Task An_expired_dry_run_is_repeated_and_must_be_confirmed_again()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await open.Button("Cancel: night/1").ClickAsync();
         await Expect(open.Button("Cancel 10,000 jobs")).ToBeEnabledAsync();
         node.DryRunId = "second";
@@ -187,7 +189,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJobs("pending", 101);
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
         foreach (int shown in (int[])[100, 101])
         {
             await open.Button("Show more").ClickAsync();
@@ -212,7 +214,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("completed", 3, 1, null, "00");
         node.Jobs[0] = node.Jobs[0] with { Name = "of bob", Client = "bob" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#completed");
         await open.Button("Download").ClickAsync();
         await open.Page.GetByText("Pull results from the queue").ClickAsync();
         await open.Button("Pull").ClickAsync();

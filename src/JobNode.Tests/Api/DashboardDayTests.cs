@@ -1,10 +1,12 @@
 using JobNode.Api.Endpoints;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
-public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed class DashboardDayTests
 {
     [Fact]
     public async Task The_page_shows_past_events_and_highlights_the_one_clicked()
@@ -18,7 +20,7 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
             ],
             [.. Enumerable.Range(1, 600).Select(i => new MinuteView(
                 Iso(loss.AddMinutes(i - 300)), 120, 3, 0, i < 300 ? 15.8e6 : 4e6, i < 300 ? 3 : 2))]);
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
 
         await open.Button("Events").ClickAsync();
         ILocator events = open.Page.GetByRole(AriaRole.List, new() { Name = "Events" }).GetByRole(AriaRole.Listitem);
@@ -44,7 +46,7 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
             [], [.. Enumerable.Range(-30, 30).Select(i => new MinuteView(Iso(now.AddMinutes(i)), 1, 1, 0, 90e6, 3))]);
 
         // Without the long timers, only the sign-in itself can bring the history.
-        await using OpenPage open = await browser.OpenAsync(
+        await using OpenPage open = await Browser.OpenAsync(
             node.Url, script: "{ const set = setTimeout; window.setTimeout = (run, ms) => ms > 2000 ? 0 : set(run, ms); }");
         await open.Field("Token").FillAsync("the-right-token");
         await open.Button("Sign in").ClickAsync();

@@ -3,13 +3,15 @@ using JobNode.Settings;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hashing;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>The dashboard with each hash function.</summary>
-public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed class DashboardHashTests
 {
     public static TheoryData<string> OtherFunctions => [.. HashFunction.All.Except([HashSetting.Default]).Select(f => f.Name)];
 
@@ -21,7 +23,7 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         await open.Page.Locator("#open-send").ClickAsync();
         await open.Page.Locator("#text").FillAsync("abc");
         await open.Page.GetByRole(AriaRole.Combobox, new() { Name = "Function" }).SelectOptionAsync(title);
@@ -61,7 +63,7 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
     public async Task The_worker_pads_files_of_every_length(string hash)
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         string[] digests = await open.Page.EvaluateAsync<string[]>(
             """
             async hash => {
@@ -87,7 +89,7 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("completed", 3, 1, null, "aa");
         node.Jobs[^1] = node.Jobs[^1] with { Hash = "future" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[^1].Id}");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#job/{node.Jobs[^1].Id}");
         await Expect(open.Page.Locator("#job-facts")).ToContainTextAsync("future");
         await open.Button("Verify result").ClickAsync();
         await open.Button("Verify").ClickAsync();
@@ -104,7 +106,7 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
             node.Jobs[^1] = node.Jobs[^1] with { Name = "file", Hash = hash };
         }
 
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#completed");
         await open.Button("Download").ClickAsync();
         Assert.Equal("aa  file\n", await open.DownloadAsync("SHA-512 sums"));
         Assert.Equal("bb  file\n", await open.DownloadAsync("SHA-256 sums"));

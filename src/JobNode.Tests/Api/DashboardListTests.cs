@@ -1,12 +1,14 @@
 using System.Security.Cryptography;
 using JobNode.Api;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>Sorting, bulk actions, and the job detail view.</summary>
-public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed class DashboardListTests
 {
     [Fact]
     public async Task The_list_of_all_jobs_is_newest_first_until_a_column_sorts_it()
@@ -20,7 +22,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
             node.Jobs[^1] = node.Jobs[^1] with { Name = name, EnqueuedAt = $"2026-12-06T10:0{minute}:00.000Z" };
         }
 
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#all");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#all");
         await Expect(open.Names).ToHaveTextAsync(["last", "third", "second", "first"]);
         (string Column, string Names)[] clicks =
         [
@@ -45,7 +47,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         node.AddJob("pending", 1, 0, null);
         node.AddJobs("completed", 1001);
         node.Status = node.Status with { Queue = node.Status.Queue with { Completed = 20_000 } };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#completed");
         await Expect(open.Tab("Completed")).ToContainTextAsync("20 k");
         await open.Button("Job").ClickAsync();
         await Expect(open.Page.GetByText("can be sorted only by time")).ToBeVisibleAsync();
@@ -61,7 +63,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("pending", 1, 0, null);
         node.Jobs[^1] = node.Jobs[^1] with { Name = "x", Batch = "night/1" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#all?batch=night%2F1&search=x");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#all?batch=night%2F1&search=x");
         await open.Button("Pause all that match").ClickAsync();
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("10,000 jobs would be changed.");
         await open.Button("Pause 10,000 jobs").ClickAsync();
@@ -95,7 +97,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         node.AddJob("completed", 100_000, 1, null, Convert.ToHexStringLower(digest));
         node.Jobs[0] = node.Jobs[0] with { Name = "x", Batch = "night/1", Priority = 3, Proof = true };
         node.History.Add(new JobHistoryEntry("2026-12-06T10:00:30.000Z", "Started on 10.0.0.2:5000"));
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
         await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Job history" }))
             .ToContainTextAsync("Started on 10.0.0.2:5000");
 
@@ -126,7 +128,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         var mayRespond = new TaskCompletionSource();
         node.BeforeStatus = () => mayRespond.Task;
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Page.GetByText("No response yet.")).ToBeVisibleAsync();
         mayRespond.SetResult();
         await Expect(open.Heading).ToContainTextAsync("All is well");

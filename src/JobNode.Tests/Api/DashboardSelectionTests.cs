@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net.Http.Headers;
 using JobNode.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
@@ -9,12 +10,13 @@ namespace JobNode.Tests.Api;
 
 /// <summary>Which jobs the page shows and changes, against a real node that several clients share.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]
-public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Browser>, IAsyncLifetime
+[SystemTest(Browser.Program)]
+public sealed class DashboardSelectionTests : IAsyncLifetime
 {
     private readonly string _tokenFile = Path.GetTempFileName();
     private ClusterUnderTest _cluster = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await File.WriteAllLinesAsync(
             _tokenFile,
@@ -30,7 +32,7 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
         await EnqueueAsync("bob", "Übung", "b-2");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
         File.Delete(_tokenFile);
@@ -56,7 +58,7 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
     [Fact]
     public async Task An_anonymous_visitor_signs_in_to_cancel_and_still_finds_what_it_has_sent()
     {
-        await using OpenPage open = await browser.OpenAsync($"{_cluster.Api(0, "/")}");
+        await using OpenPage open = await Browser.OpenAsync($"{_cluster.Api(0, "/")}");
         await open.Button("New job").ClickAsync();
         await open.Field("or text").FillAsync("oops");
         await open.Dialog.GetByLabel("Batch").FillAsync("mistake");
@@ -77,7 +79,7 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
     public async Task A_short_ID_opens_a_job_and_a_token_that_hides_it_is_named_as_the_reason()
     {
         JobView job = (await SendAsync("op", HttpMethod.Get, "/jobs?search=b-2")).Read(ApiJson.Default.JobPage).Jobs.Single();
-        await using OpenPage open = await browser.OpenAsync($"{_cluster.Api(0, "/")}#job/{job.Id[^12..]}");
+        await using OpenPage open = await Browser.OpenAsync($"{_cluster.Api(0, "/")}#job/{job.Id[^12..]}");
         await Expect(open.Heading).ToHaveTextAsync("b-2");
         await open.Button("Sign in to cancel").ClickAsync();
         await open.Field("Token").FillAsync(TokenOf("eve"));
@@ -185,7 +187,7 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
 
     private static string TokenOf(string client) => $"{client}-0123456789abcdef0123456789abcdef";
 
-    private Task<OpenPage> OpenAsync(string client, string fragment = "") => browser.OpenAsync(
+    private Task<OpenPage> OpenAsync(string client, string fragment = "") => Browser.OpenAsync(
         $"{_cluster.Api(0, "/")}{fragment}", script: $"sessionStorage.setItem('jobnode-token', '{TokenOf(client)}')");
 
     private async Task EnqueueAsync(string client, string batch, params string[] names)

@@ -3,13 +3,15 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>Sending files from the dashboard.</summary>
-public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed class DashboardSendTests
 {
     /// <summary>As on a page that was loaded over plain HTTP from another machine.</summary>
     private const string WithoutWebCrypto = "delete Crypto.prototype.subtle";
@@ -33,7 +35,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         string[] names = [.. Enumerable.Range(1000, 600).Select(number => $"photos/{number / 100}/{number}.jpg")];
         using var folder = new UploadDirectory(names);
         await using ClusterUnderTest cluster = await StartClusterAsync();
-        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}", script: HangingUpload);
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}", script: HangingUpload);
         open.Page.Dialog += async (_, dialog) => await dialog.AcceptAsync();
         await Expect(open.Button("Try a sample job")).ToBeVisibleAsync();
         await Expect(open.Tab("Batches").Or(open.Page.Locator("#figures:visible"))).ToHaveCountAsync(0);
@@ -85,7 +87,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
             "photos/\uFF21", "photos/\U0001F600"];
         using var folder = new UploadDirectory(names);
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await SendAsync(open, folder.PathOf("photos"));
         await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("photos: 604 files sent.");
         await Expect(open.Runs).ToContainTextAsync("Until every node runs jobnode 0.18");
@@ -108,13 +110,13 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         File.WriteAllBytes(folder.PathOf("f/empty too"), []);
         File.WriteAllBytes(folder.PathOf("f/large"), new byte[2_000_000]);
         await using ClusterUnderTest cluster = await StartClusterAsync();
-        await using OpenPage uploading = await browser.OpenAsync($"{cluster.Api(0, "/")}", script: WithoutWebCrypto);
+        await using OpenPage uploading = await Browser.OpenAsync($"{cluster.Api(0, "/")}", script: WithoutWebCrypto);
         await SendAsync(uploading, folder.PathOf("f"), hash);
         await Expect(uploading.Runs).ToContainTextAsync("9 files sent.");
         await Expect(uploading.Runs).ToContainTextAsync("Files are uploaded, because the browser can hash them only");
 
         File.WriteAllText(folder.PathOf("f/new"), "new");
-        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         await SendAsync(open, folder.PathOf("f"), hash);
         await Expect(open.Runs).ToContainTextAsync("10 files sent. The cluster already had 9: 1 new job.");
         await Expect(open.Runs).Not.ToContainTextAsync("uploaded");
@@ -135,7 +137,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         await DropAsync("f", "loose");
         await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("f: 4 files sent.");
 
@@ -173,7 +175,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
     {
         using var folder = new UploadDirectory("f/1");
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await open.Page.RouteAsync(
             url => url.Contains("&machine="),
             route => route.FulfillAsync(new() { Body = """{"client":"before","warning":"this machine has moved."}""" }));
@@ -190,7 +192,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         using var folder = new UploadDirectory(paths);
         Array.ForEach(paths, path => File.WriteAllText(folder.PathOf(path), "the same"));
         await using ClusterUnderTest cluster = await StartClusterAsync();
-        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("2 names had more than 255 bytes");
         await Expect(open.BatchCount).ToHaveTextAsync("2 of 2 completed");
@@ -203,7 +205,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
     {
         using var folder = new UploadDirectory("a.txt");
         await using ClusterUnderTest cluster = await StartClusterAsync();
-        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         await open.Button("Try a sample job").ClickAsync();
         await open.Field("Iterations").FillAsync("9");
         await open.Button("Send").ClickAsync();
@@ -239,7 +241,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         using var folder = new UploadDirectory("photos/1.png", "photos/3.png");
         File.WriteAllBytes(folder.PathOf("photos/2.png"), new byte[size]);
         await using ClusterUnderTest cluster = await StartClusterAsync();
-        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}", script: script);
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}", script: script);
         await open.DropAsync(folder.PathOf("photos"));
         await Expect(open.Dialog).ToContainTextAsync("3 files");
         await open.Field("Iterations").FillAsync("1");
@@ -265,7 +267,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         using var folder = new UploadDirectory("f/plain");
         await RunAsync(folder, "sh", "-c", @"mkdir ""$(printf 'f/caf\351')""");
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("f/: has a name in it that the browser cannot decode");
         Assert.Equal("f/plain", Assert.Single(node.Jobs).Name);
@@ -287,7 +289,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
             2 => new("/problems/forbidden", "Not allowed", 403, "This is not allowed.", "a"),
             _ => null,
         };
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("Stopped: 1 of 3 files sent.");
         await Expect(open.Runs).ToContainTextAsync("This is not allowed.");
@@ -310,7 +312,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         var mayRead = new TaskCompletionSource();
         node.BeforeEnqueue = () => mayRead.Task;
-        await using OpenPage open = await browser.OpenAsync(node.Url, script: LittleMemory);
+        await using OpenPage open = await Browser.OpenAsync(node.Url, script: LittleMemory);
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("1 of 2 files");
         await Expect(open.Runs).ToContainTextAsync("MB of 20 MB · ");
@@ -339,7 +341,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         var mayRead = new TaskCompletionSource();
         node.BeforeEnqueue = () => mayRead.Task;
-        await using OpenPage open = await browser.OpenAsync(node.Url, script: LittleMemory);
+        await using OpenPage open = await Browser.OpenAsync(node.Url, script: LittleMemory);
         await open.Page.Clock.InstallAsync();
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("1 of 2 files");

@@ -3,13 +3,15 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>End-to-end tests of the dashboard in a real browser.</summary>
-public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed class DashboardTests
 {
     private const string Digest = "0123456789abcdef";
 
@@ -18,7 +20,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     {
         using var folder = new UploadDirectory("dropped.bin");
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Heading).ToHaveTextAsync("All is well. About 3 min left.");
 
         await open.DropAsync(folder.PathOf("dropped.bin"));
@@ -59,7 +61,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("running", 60_000_000, 0.5, 30);
         node.Jobs[0] = node.Jobs[0] with { Name = "film.mp4", Batch = "night/1", Client = "anna", Node = "10.0.0.2:5000" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "film.mp4" }).ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("film.mp4");
         await open.Button("Copy link").ClickAsync();
@@ -100,7 +102,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
             node.Jobs[^1] = node.Jobs[^1] with { Name = name, Batch = batch };
         }
 
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
         await Expect(open.Heading).ToContainTextAsync("All is well");
         await open.Page.Keyboard.PressAsync("/");
         await open.Page.Keyboard.TypeAsync("night");
@@ -125,7 +127,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJobs("pending", 1100);
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
         foreach (int shown in (int[])[25, 100, 400])
         {
             await Expect(open.Names).ToHaveCountAsync(shown);
@@ -154,7 +156,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
             Nodes = [.. node.Status.Nodes, .. Enumerable.Range(4, nodes - 3).Select(
                 number => FakeCluster.Node($"10.0.0.{number}", "worker", 16, 1e6) with { Alive = number != 99 })],
         };
-        await using OpenPage open = await browser.OpenAsync(node.Url, width);
+        await using OpenPage open = await Browser.OpenAsync(node.Url, width);
         await Expect(open.Names).ToBeInViewportAsync();
         if (nodes == 100)
         {
@@ -182,7 +184,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 
         node.AddJob("completed", 3, 1, null, Digest);
         node.Batch = node.Batch with { Progress = 0.9, Cancelled = 50, Expired = 10 };
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await open.Link("night/1").ClickAsync();
         await Expect(open.Heading).ToBeFocusedAsync();
         await Expect(open.Page.Locator("#batch-card")).ToContainTextAsync("150 of 560 completed about 50 s left");
@@ -207,7 +209,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         FakeCluster node = await FakeCluster.StartAsync();
         int port = new Uri(node.Url).Port;
         ClusterStatus healthy = node.Status;
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Heading).ToContainTextAsync("All is well");
 
         node.Lose(quorum: false);
@@ -249,7 +251,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     public async Task A_job_can_be_sent_and_cancelled_with_the_keyboard_alone()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Row("night/1")).ToBeVisibleAsync();
         await open.TabToAsync("Skip to the list");
         await open.Page.Keyboard.PressAsync("Enter");
@@ -281,7 +283,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer the-right-token";
-        await using OpenPage open = await browser.OpenAsync(
+        await using OpenPage open = await Browser.OpenAsync(
             node.Url, script: "Object.defineProperty(window, 'isSecureContext', { value: false })");
         ILocator field = open.Field("Token");
         await Expect(field).ToBeFocusedAsync();
@@ -328,7 +330,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         Assert.All(ofCli, text => Assert.Equal(Token, TokenFile.ParseToken(text)));
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer another-token";
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         foreach (string text in ofCli.Concat([$"# tokens\n\n* pull\n{Token} admin\n", $"“{Token}”", $"\u200B`{Token}`\u00A0"]))
         {
             await open.Field("Token").FillAsync("");
@@ -349,7 +351,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         {
             Nodes = [.. node.Status.Nodes, FakeCluster.Node("10.0.0.4", "worker", 0, 0) with { Quarantine = "Job 7 was wrong." }],
         };
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         (string Node, string Fact, string Action)[] cards =
             [("1", "12 of 16 lanes busy", "Make leader"), ("2", "unreachable", "Remove"), ("4", "Job 7 was wrong.", "Release")];
         foreach ((string number, string fact, string action) in cards)
@@ -387,7 +389,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         node.AddJob("running", 60_000_000, 0.5, 30);
         node.AddJob("pending", 60_000_000, 0, null);
         node.Jobs[1] = node.Jobs[1] with { Name = $"folder/{new string('x', 200)}" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active", width, scheme);
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active", width, scheme);
         await Expect(open.Row(node.Jobs[0].Id)).ToContainTextAsync("50%");
         await open.Field("Select all jobs").CheckAsync();
         await open.AuditAsync();
@@ -432,7 +434,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         Assert.Equal("gzip", Assert.Single(page.Content.Headers.ContentEncoding));
         Assert.InRange((await page.Content.ReadAsByteArrayAsync()).Length, 1_000, 60_000);
 
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Heading).ToContainTextAsync("All is well");
         Assert.Empty(await open.Page.EvaluateAsync<string[]>(
             "() => performance.getEntriesByType('resource').map(file => file.name).filter(name => name.includes('dashboard'))"));

@@ -1,13 +1,15 @@
 using System.Text.RegularExpressions;
 using JobNode.Api;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>The page's wording, and how its text is laid out.</summary>
-public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed partial class DashboardTextTests
 {
     [Fact]
     public async Task Estimates_are_rounded_as_the_node_rounds_them()
@@ -15,7 +17,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         double[] estimates = [1, 23, 56, 100, 700, 2000, 3400, 5000, 11_000, 40_000, 90_000, 130_000, 4e6, 3.3e7, 2e8, 1e12];
         await using FakeCluster node = await FakeCluster.StartAsync();
         Array.ForEach(estimates, seconds => node.AddJob("running", 9, 0.5, seconds));
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
         await Expect(open.Page.Locator("#jobs td.time"))
             .ToHaveTextAsync(estimates.Select(seconds => $"{HumanFormat.Estimate(seconds)} left"));
     }
@@ -25,7 +27,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         Set(hours: 3.4, running: 1);
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Row("night/1")).ToContainTextAsync("about 3 h left");
         await Expect(open.Heading).ToContainTextAsync(" h left");
         string headline = (await open.Heading.TextContentAsync())!;
@@ -55,7 +57,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         node.AddJobs("pending", 1);
         node.Batch = node.Batch with { Pending = 0, State = "done" };
         node.Lose(quorum: false);
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         (string Fragment, string Text)[] views =
         [
             ("batches", "140 of 140"), ("all", "Copy result"), ($"job/{node.Jobs[0].Id}", "Enqueued"), ("work", "140 results"),
@@ -79,7 +81,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer token";
         node.Caller = (new string('w', 60), ["enqueue", "cancel", "pull", "admin"]);
-        await using OpenPage open = await browser.OpenAsync(
+        await using OpenPage open = await Browser.OpenAsync(
             node.Url, width, script: "sessionStorage.setItem('jobnode-token', 'token')");
         await Expect(open.Heading).ToContainTextAsync("About 3 min left");
         Assert.True(await open.Heading.EvaluateAsync<bool>(
@@ -115,7 +117,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         node.AddJob("pending", 9, 0, null);
         node.Jobs[0] = node.Jobs[0] with { Name = name };
         node.History.Add(new JobHistoryEntry("2026-12-06T10:00:30.000Z", $"Paused by {name}: 1, 2 or 3 jobs"));
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
         Assert.True(await open.Page.Locator("#job-history li").EvaluateAsync<bool>(IsInOrder));
         await open.Button("Cancel").ClickAsync();
         await Expect(open.Dialog).ToContainTextAsync("will be lost.");
@@ -129,7 +131,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         node.AddJob("running", 9, 0, null);
         string[] texts = ["Enqueued", "Assigned to a", "Assigned to a", "Assigned to b", "Assigned to a"];
         node.History.AddRange(texts.Select((text, second) => new JobHistoryEntry($"2026-12-06T10:00:0{second}.000Z", text)));
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
         ILocator lines = open.Page.Locator("#job-history li");
         await Expect(lines).ToHaveCountAsync(3);
         await Expect(lines).ToContainTextAsync(["Enqueued", "Assigned to a · 3 times, last at", "Assigned to b"]);

@@ -1,10 +1,12 @@
+using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>The "My work" view, sign-in, and permissions.</summary>
-public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
+[SystemTest(Browser.Program)]
+public sealed class DashboardWorkTests
 {
     private const string Digest = "0123456789abcdef";
 
@@ -26,7 +28,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         node.AddJob("running", 3, 0.5, 30);
         node.Jobs[^1] = node.Jobs[^1] with { Name = "b", Batch = "night/1", Client = "anna" };
 
-        await using OpenPage open = await browser.OpenAsync(node.Url, width, scheme);
+        await using OpenPage open = await Browser.OpenAsync(node.Url, width, scheme);
         await Expect(open.Heading).ToHaveTextAsync("About 50 s left.");
         await Expect(open.Work("night/1")).ToContainTextAsync("140 of 500");
         await Expect(open.Work("night/1")).ToContainTextAsync("about 50 s left");
@@ -59,7 +61,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
             };
             """;
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url, script: Notifications);
+        await using OpenPage open = await Browser.OpenAsync(node.Url, script: Notifications);
         await open.Link("My work").ClickAsync();
         await Expect(open.Work("night/1")).ToBeVisibleAsync();
         await open.Page.GetByLabel("Notify me").CheckAsync();
@@ -89,7 +91,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         node.Caller = ("reader", []);
         node.AddJob("pending", 3, 0, null);
         node.Jobs[^1] = node.Jobs[^1] with { Name = "x" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active?search=x");
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active?search=x");
         await Expect(open.Row("x")).ToBeVisibleAsync();
         await Expect(open.Button("Download")).ToBeVisibleAsync();
         foreach (string hidden in (string[])["New job", "Cancel: x", "Pause all that match"])
@@ -108,7 +110,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer the-right-token";
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
         await open.Field("Token").FillAsync("the-right-token");
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await open.Page.Keyboard.PressAsync("Enter");

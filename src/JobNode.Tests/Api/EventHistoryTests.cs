@@ -3,7 +3,6 @@ using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Hosting;
 using Microsoft.Extensions.Time.Testing;
-using Xunit.Abstractions;
 
 namespace JobNode.Tests.Api;
 

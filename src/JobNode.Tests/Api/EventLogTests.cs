@@ -12,7 +12,7 @@ public sealed class EventLogTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        int lost = await cluster.PinLeaderAsync();
+        int lost = await cluster.WaitForLeaderAsync();
         await cluster.UntilHealthyAsync();
         RecordedLog[] logs = [.. cluster.Running.Where(node => node != lost).Select(node => Record(cluster, node))];
         string name = cluster.OptionsOf(lost).Listen.ToString();
@@ -21,7 +21,7 @@ public sealed class EventLogTests
 
         await ClusterUnderTest.UntilAsync(
             () => logs.All(log => log.Lines.Contains($"{name} is unreachable")), "the loss is logged");
-        string next = $"{cluster.OptionsOf(await cluster.PinLeaderAsync()).Listen} is the leader now";
+        string next = $"{cluster.OptionsOf(await cluster.WaitForLeaderAsync()).Listen} is the leader now";
         await ClusterUnderTest.UntilAsync(() => logs.All(log => Leaders(log) is [.., var last] && last == next), next);
 
         // It may have taken more than one election.

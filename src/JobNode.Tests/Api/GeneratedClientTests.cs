@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Text.Json;
+using JobNode.Tests.Support;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
 using NSwag;
@@ -44,6 +45,7 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         """;
 
     [Fact]
+    [SystemTest]
     public async Task A_generated_client_sends_a_job_and_gets_its_result()
     {
         OpenApiDocument description = await OpenApiDocument.FromJsonAsync(await node.Http.GetStringAsync("/openapi.json"));

@@ -83,7 +83,7 @@ public sealed class LargeChangeTests
             }
 
             // Stopping ends the wait for the next leader, which otherwise takes ten seconds.
-            cluster.Network.Cut(cluster.OptionsOf(leader).ClusterListen.Port);
+            cluster.Network.Cut(cluster.PortOf(leader));
             cluster.Get<IHostApplicationLifetime>(entry).StopApplication();
         };
         using var request = new HttpRequestMessage(new HttpMethod(method), cluster.Api(entry, path));
@@ -110,7 +110,7 @@ public sealed class LargeChangeTests
     {
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
-        int leader = await cluster.PinLeaderAsync();
+        int leader = await cluster.WaitForLeaderAsync();
         using var lines = new StringContent(string.Concat(Enumerable.Repeat("{\"text\":\"x\"}\n", Count)));
         (await cluster.Http.PostAsync(cluster.Api(leader, "/jobs?iterations=9&batch=b"), lines)).EnsureSuccessStatusCode();
         return leader;

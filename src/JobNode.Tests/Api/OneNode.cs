@@ -27,14 +27,14 @@ public sealed class OneNode : IAsyncLifetime
 
     internal string Url => Cluster.Api(0, "").ToString().TrimEnd('/');
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await Cluster.StartAsync();
         await Cluster.WaitForLeaderAsync();
         Http = new HttpClient { BaseAddress = Cluster.Api(0, "/") };
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Http.Dispose();
         await Cluster.DisposeAsync();

@@ -36,8 +36,7 @@ internal sealed class SharedCluster : IAsyncDisposable
     {
         var shared = new SharedCluster(nodes);
         await shared.Cluster.StartAsync();
-        shared._node = nodes == 1 ? await shared.Cluster.WaitForLeaderAsync()
-            : (await shared.Cluster.PinLeaderAsync() + 1) % nodes;
+        shared._node = (await shared.Cluster.WaitForLeaderAsync() + 1) % nodes;
 
         await ClusterUnderTest.UntilAsync(
             () => shared.Cluster.Running.All(node => shared.Cluster.Get<VoterSet>(node).Supports(LogProtocol.Current)),

@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -30,9 +31,9 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
         using var form = new MultipartFormDataContent { { new ByteArrayContent(body), "file", "name.bin" } };
         using HttpResponseMessage inForm = await node.PutAsync(form, "iterations=1");
 
-        Assert.Equal((HttpStatusCode.OK, HttpStatusCode.OK), (raw.StatusCode, inForm.StatusCode));
         string expected = Convert.ToHexStringLower(SHA512.HashData(body));
-        Assert.Equal([expected, expected], (await node.Cluster.PullAsync(0, 10)).Select(job => job.Result));
+        Assert.Equal(expected, (await node.ReadAsync(raw.Read(ApiJson.Default.EnqueuedJob).Id)).Result);
+        Assert.Equal(expected, (await node.ReadAsync(inForm.Read(ApiJson.Default.EnqueuedJob).Id)).Result);
     }
 
     [Fact]
@@ -223,7 +224,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
         for (int i = 0; i < Segments; i++)
         {
             // Real time: Kestrel itself would reset the connection after five seconds on the system clock.
-            await Task.Delay(500);
+            await RealTime.DelayAsync(500);
             await stream.WriteAsync(new byte[1]);
         }
 

@@ -162,9 +162,12 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
     [Fact]
     public async Task Batches_suggests_all_clients_only_if_that_would_show_more()
     {
-        await node.EnqueueAsync("ana", "of-both", 1);
-        await node.EnqueueAsync("bob", "of-both", 1);
-        Assert.Contains("--all-clients", (await node.RunAsync("ana", "batches")).Errors, StringComparison.Ordinal);
-        Assert.Empty((await node.RunAsync("op", "batches")).Errors);
+        // On the shared node, op may have jobs from other tests.
+        await using var fresh = new SharedNode();
+        await fresh.InitializeAsync();
+        await fresh.EnqueueAsync("ana", "of-both", 1);
+        await fresh.EnqueueAsync("bob", "of-both", 1);
+        Assert.Contains("--all-clients", (await fresh.RunAsync("ana", "batches")).Errors, StringComparison.Ordinal);
+        Assert.Empty((await fresh.RunAsync("op", "batches")).Errors);
     }
 }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Time.Testing;
 
@@ -59,7 +60,7 @@ internal sealed class FakeResults(int count)
         while ((found = Pull(top, key, lease)).Count == 0 && Environment.TickCount64 < end
             && !http.RequestAborted.IsCancellationRequested)
         {
-            Thread.Sleep(10);
+            RealTime.Sleep(10);
         }
 
         return $"[{string.Join(',', found.Select(result =>

@@ -36,7 +36,7 @@ public sealed class FolderRunTests : IAsyncLifetime
 
     private string Folder => $"{_root}/in";
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Needs.Linux();
         Directory.CreateDirectory($"{Folder}/deep");
@@ -45,7 +45,7 @@ public sealed class FolderRunTests : IAsyncLifetime
         _proxy = await LocalServer.StartAsync(app => app.Run(ForwardAsync));
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _proxy.DisposeAsync();
         await _cluster.DisposeAsync();

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
+using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
@@ -38,7 +39,7 @@ public sealed class LostReaderTests
         using Process program = Start(
             "env", ["--default-signal=HUP", Binary, .. line.Split(' '), "--node", node.Address]);
         await called.Task;
-        using Process kill = Process.Start("kill", ["-HUP", $"{program.Id}"]);
+        await Shell.RunAsync($"kill -HUP {program.Id}");
         Assert.Contains(advice, await program.StandardError.ReadToEndAsync(), StringComparison.Ordinal);
         await program.WaitForExitAsync();
         Assert.Equal(130, program.ExitCode);

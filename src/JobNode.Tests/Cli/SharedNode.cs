@@ -15,7 +15,7 @@ public sealed class SharedNode : IAsyncLifetime
 
     private ClusterUnderTest Cluster { get; set; } = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         string tokens = Path.Combine(_directory.FullName, "tokens");
         await File.WriteAllTextAsync(
@@ -26,7 +26,7 @@ public sealed class SharedNode : IAsyncLifetime
         await Cluster.WaitForLeaderAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Cluster.DisposeAsync();
         _directory.Delete(recursive: true);

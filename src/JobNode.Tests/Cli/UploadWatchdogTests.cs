@@ -1,6 +1,7 @@
 using System.Net;
 using JobNode.Cli.Http;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cli;
@@ -20,7 +21,7 @@ public sealed class UploadWatchdogTests
             async end =>
             {
                 given = end;
-                await Task.Delay(Timeout.InfiniteTimeSpan, end);
+                await RealTime.DelayAsync(Timeout.InfiniteTimeSpan, end);
                 return 1;
             },
             http,
@@ -62,7 +63,7 @@ public sealed class UploadWatchdogTests
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
             Calls++;
-            await (isAlive ? Task.CompletedTask : Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken));
+            await (isAlive ? Task.CompletedTask : RealTime.DelayAsync(Timeout.InfiniteTimeSpan, cancellationToken));
             return new HttpResponseMessage(HttpStatusCode.NotFound);
         }
     }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -64,7 +65,7 @@ internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth re
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
         int read = await inner.ReadAsync(buffer[..PacketOf(buffer.Length, received)], cancellationToken);
-        await Task.Delay(received.Reserve(read), cancellationToken);
+        await RealTime.DelayAsync(received.Reserve(read), cancellationToken);
         return read;
     }
 
@@ -83,7 +84,7 @@ internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth re
         for (int packet; !buffer.IsEmpty; buffer = buffer[packet..])
         {
             packet = PacketOf(buffer.Length, sent);
-            await Task.Delay(sent.Reserve(packet), cancellationToken);
+            await RealTime.DelayAsync(sent.Reserve(packet), cancellationToken);
             await inner.WriteAsync(buffer[..packet], cancellationToken);
         }
     }
@@ -108,7 +109,7 @@ internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth re
     {
         if (time > TimeSpan.Zero)
         {
-            Thread.Sleep(time);
+            RealTime.Sleep(time);
         }
     }
 }

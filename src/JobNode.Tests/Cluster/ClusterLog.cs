@@ -14,6 +14,8 @@ internal sealed class ClusterLog(TimeProvider time)
     /// <summary>Records a step of the test.</summary>
     public void Note(string text) => Add(node: null, text);
 
+    public IEnumerable<string> Format() => _lines.Select(line => line.ToString());
+
     public ILoggerProvider ProviderFor(int node) => new NodeLogger(this, node);
 
     /// <summary>Saves the log of a run with random faults that has failed, and returns the message for the test.</summary>
@@ -25,7 +27,7 @@ internal sealed class ClusterLog(TimeProvider time)
     public string SaveFailure(string run, string failure)
     {
         string path = $"{Directory.CreateDirectory(Repository.PathOf("artifacts/test-results")).FullName}/{run}.log";
-        File.WriteAllLines(path, [.. _lines.Select(line => line.ToString()), failure]);
+        File.WriteAllLines(path, [.. Format(), failure]);
         return $"{failure}\nThe faults and the nodes' logs are in {path}.";
     }
 

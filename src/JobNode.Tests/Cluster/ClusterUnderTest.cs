@@ -15,6 +15,7 @@ using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Storage;
 using JobNode.Tests.Support;
+using JobNode.Transport;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -24,6 +25,7 @@ namespace JobNode.Tests.Cluster;
 
 /// <summary>
 /// Runs real nodes inside the test process. Each has a <see cref="SimulatedDisk"/>, so a power failure loses unsynced writes.
+/// The cluster is <see cref="Calm"/> until the test calls <see cref="UseRealTimeouts"/>.
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
@@ -35,6 +37,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly NodeOptions[] _options;
     private readonly Node?[] _nodes;
+    private readonly Calm _calm;
     private readonly int _seed;
     private int _powerFailures;
     private int _incarnations;
@@ -43,8 +46,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         int[] ports = FreePorts.Take(2 * nodes);
         _seed = seed;
+        _calm = new Calm(this);
         Network = new FaultyNetwork(seed);
         Log = new ClusterLog(Clock);
+        NodeLogsAttribute.Attach(Log.Format);
         HostPort[] peers = [.. ports[..nodes].Select(port => new HostPort("127.0.0.1", port))];
         _options =
         [
@@ -83,6 +88,16 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public IEnumerable<int> Running => Enumerable.Range(0, Count).Where(i => _nodes[i] is not null);
 
+    /// <summary>
+    /// Makes the nodes take silence for a failure, as in production. A test needs this for a hung disk, an unresponsive node or a
+    /// slow link, and must then allow for an election at any time. Only nodes that start afterwards send keep-alive pings.
+    /// </summary>
+    public void UseRealTimeouts()
+    {
+        Log.Note("uses real timeouts");
+        _calm.End();
+    }
+
     public T Get<T>(int node)
         where T : notnull => NodeAt(node).App.Services.GetRequiredService<T>();
 
@@ -113,6 +128,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public int NodeWithPort(int clusterPort) => Array.FindIndex(_options, options => options.ClusterListen.Port == clusterPort);
 
+    /// <summary>The cluster port, by which <see cref="Network"/> knows a node.</summary>
+    public int PortOf(int node) => _options[node].ClusterListen.Port;
+
     public NodeOptions OptionsOf(int node) => _options[node];
 
     public void Change(int node, Func<NodeOptions, NodeOptions> change) => _options[node] = change(_options[node]);
@@ -134,7 +152,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public async Task StartAsync(int node)
     {
-        Log.Note($"starts node {node} at {_options[node].Listen}, cluster port {_options[node].ClusterListen.Port}");
+        Log.Note($"starts node {node} at {_options[node].Listen}, cluster port {PortOf(node)}");
         var directory = new DataDirectory(_options[node].DataDirectory);
         var disk = new SimulatedDisk(directory.Root) { OnSync = sync => OnSync?.Invoke(node, sync) };
         Node started = _nodes[node] = new Node(CreateApp(node, directory), directory, disk);
@@ -158,7 +176,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Interlocked.Increment(ref _powerFailures);
         foreach (int node in nodes)
         {
-            Network.Cut(_options[node].ClusterListen.Port);
+            Network.Cut(PortOf(node));
         }
 
         Array.ForEach(nodes, node => _nodes[node]?.Disk.CutPower());
@@ -208,7 +226,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public async Task<int> WaitForLeaderAsync()
     {
         int leader = -1;
-        await UntilAsync(() => (leader = Leader()) >= 0, () => $"a node leads\n{Describe()}");
+        await UntilAsync(() => (leader = Leader()) >= 0 && !_calm.IsChallenged(leader), () => $"a node leads\n{Describe()}");
         return leader;
     }
 
@@ -231,7 +249,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <summary>Waits until a node has begun this many more elections, as seen by another node.</summary>
     public Task UntilCampaignedAsync(int candidate, int voter, int elections)
     {
-        int Asked() => Network.CountPreVotes(_options[candidate].ClusterListen.Port, _options[voter].ClusterListen.Port);
+        int Asked() => Network.CountPreVotes(PortOf(candidate), PortOf(voter));
         int before = Asked();
         return UntilAsync(() => Asked() >= before + elections, () => $"node {candidate} begins elections\n{Describe()}");
     }
@@ -270,7 +288,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         for (int left = 2400; !await condition(); left--)
         {
             Assert.True(left > 0, $"within two minutes: {expectation()}");
-            await Task.Delay(PollInterval);
+            await RealTime.DelayAsync(PollInterval);
         }
     }
 
@@ -297,8 +315,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     private WebApplication CreateApp(int node, DataDirectory directory)
     {
-        WebApplication app = NodeApp.Create(
-            _options[node], directory, Kernel, Clock, Network.HooksFor(_options[node].ClusterListen.Port));
+        NetworkHooks hooks = _calm.Wrap(node, Network.HooksFor(PortOf(node)));
+        WebApplication app = NodeApp.Create(_options[node], directory, Kernel, Clock, hooks, _calm.FailureClock);
         app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node));
         app.Lifetime.ApplicationStopping.Register(() =>
         {
@@ -370,7 +388,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
                     : throw new HttpRequestException($"{await response.Content.ReadAsStringAsync(token)}\n{Describe()}");
             }
 
-            await Task.Delay(TimeSpan.FromSeconds(1), token);
+            await RealTime.DelayAsync(TimeSpan.FromSeconds(1), token);
         }
     }
 
@@ -438,7 +456,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             catch (IOException) when (left > 0)
             {
                 // The node locks some files while it writes them.
-                Thread.Sleep(10);
+                RealTime.Sleep(10);
             }
         }
     }

@@ -28,7 +28,7 @@ public sealed class CommandTests
         await ClusterUnderTest.UntilAsync(
             () => (leader = cluster.Running.FirstOrDefault(node => LastEntry(node) > before, -1)) >= 0,
             "the job is in the leader's log");
-        cluster.Network.Cut(cluster.OptionsOf(leader).ClusterListen.Port);
+        cluster.Network.Cut(cluster.PortOf(leader));
 
         using HttpResponseMessage response = await request;
         Assert.Contains("/problems/outcome-unknown", await response.Content.ReadAsStringAsync());
@@ -39,7 +39,7 @@ public sealed class CommandTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        int leader = await cluster.PinLeaderAsync();
+        int leader = await cluster.WaitForLeaderAsync();
         int follower = (leader + 1) % 3;
         await cluster.EnqueueAsync(follower);
 

@@ -4,6 +4,7 @@ using System.Net;
 using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Cluster;
@@ -50,6 +51,9 @@ internal sealed class FaultyNetwork(int seed)
     /// <summary>Sees every HTTP request between nodes.</summary>
     public Action<HttpRequestMessage>? OnRequest { get; set; }
 
+    /// <summary>Each HTTP request between nodes waits for the task that this returns.</summary>
+    public Func<HttpRequestMessage, Task> Hold { get; set; } = _ => Task.CompletedTask;
+
     /// <summary>Called with two cluster ports and a kind of message once it has arrived, before its sender learns of that.
     /// Repeats, such as the heartbeats of an idle leader, are left out.</summary>
     public Action<int, int, string>? OnDelivered { get; set; }
@@ -73,6 +77,8 @@ internal sealed class FaultyNetwork(int seed)
 
     /// <summary>How often one node has asked another for a pre-vote, whether or not the request arrived.</summary>
     public int CountPreVotes(int from, int to) => _preVotes.GetValueOrDefault((from, to));
+
+    public bool IsCut(int from, int to) => _links.GetValueOrDefault((from, to)) is { IsCancellationRequested: true };
 
     public void Cut(int port)
     {
@@ -158,6 +164,7 @@ internal sealed class FaultyNetwork(int seed)
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
             network.OnRequest?.Invoke(request);
+            await network.Hold(request).WaitAsync(cancellationToken);
             CancellationToken link = network._links.GetOrAdd(
                 (from, request.RequestUri!.Port), _ => new CancellationTokenSource()).Token;
 
@@ -203,12 +210,12 @@ internal sealed class FaultyNetwork(int seed)
                     || request.RequestUri.Port == network.UnresponsivePort)
                 {
                     network.HasSentSnapshot |= isSnapshot;
-                    await Task.Delay(Timeout.Infinite, linked.Token);
+                    await RealTime.DelayAsync(Timeout.Infinite, linked.Token);
                 }
 
                 if (isRaft && network.DelayMs > 0)
                 {
-                    await Task.Delay((int)(network.Next() * network.DelayMs), linked.Token);
+                    await RealTime.DelayAsync((int)(network.Next() * network.DelayMs), linked.Token);
                 }
 
                 HttpResponseMessage response = await base.SendAsync(request, linked.Token);
@@ -275,7 +282,7 @@ internal sealed class FaultyNetwork(int seed)
             await stream.WriteAsync(bytes.AsMemory(..^1));
             await stream.FlushAsync();
             _sent.SetResult();
-            await Task.Delay(Timeout.Infinite);
+            await RealTime.DelayAsync(Timeout.Infinite);
         }
 
         protected override bool TryComputeLength(out long length) =>
@@ -380,7 +387,7 @@ internal sealed class FaultyNetwork(int seed)
         public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
         {
             int read = await _inner.ReadAsync(buffer, cancellationToken);
-            await Task.WhenAny(Task.Delay(DelayMs, _cut.Token)).WaitAsync(cancellationToken);
+            await Task.WhenAny(RealTime.DelayAsync(DelayMs, _cut.Token)).WaitAsync(cancellationToken);
             return ThrowIfLost(read);
         }
 

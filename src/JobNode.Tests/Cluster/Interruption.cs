@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Storage;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -56,6 +57,7 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         }
 
         _leader = _cluster.Leader();
+        _cluster.UseRealTimeouts();
         _cluster.OnSync = OnSync;
         _cluster.Network.OnDelivered = OnDelivered;
         Task supervising = Supervisor.RunAsync(_end.Token);
@@ -149,7 +151,7 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
 
     private void Cancel(int node)
     {
-        _cluster.Network.Cut(_cluster.OptionsOf(node).ClusterListen.Port);
+        _cluster.Network.Cut(_cluster.PortOf(node));
         if (_cluster.Leader() is >= 0 and int leader)
         {
             // Not awaited: the leader may be the one that waits for this sync.
@@ -157,7 +159,7 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         }
 
         // Real time: the step lasts until the cancellations have reached the node.
-        Thread.Sleep(RaftSettings.HeartbeatMs);
+        RealTime.Sleep(RaftSettings.HeartbeatMs);
         _cluster.Network.Heal();
     }
 
@@ -178,7 +180,7 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
             }
 
             // Real time: the pace of the client.
-            await Task.Delay(RaftSettings.HeartbeatMs, CancellationToken.None);
+            await RealTime.DelayAsync(RaftSettings.HeartbeatMs, CancellationToken.None);
         }
     }
 }

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Xunit.Abstractions;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -10,9 +10,6 @@ namespace JobNode.Tests.Cluster;
 /// </summary>
 public sealed class InterruptionTests(ITestOutputHelper output)
 {
-    /// <summary>A cluster mostly waits for its timers. With many more at a time, elections would time out.</summary>
-    private static readonly ParallelOptions s_parallel = new() { MaxDegreeOfParallelism = 4 * Environment.ProcessorCount };
-
     public static IEnumerable<object[]> Faults =>
         from change in MembershipChange.All.Keys
         from fault in Enum.GetNames<StepFault>()
@@ -27,7 +24,7 @@ public sealed class InterruptionTests(ITestOutputHelper output)
             : [new("subject syncs voters.new")];
         var failures = new ConcurrentQueue<string>();
         int injected = 0;
-        await Parallel.ForAsync(0, steps.Length, s_parallel, async (i, _) =>
+        await Parallel.ForAsync(0, steps.Length, ManyClusters.Bound, async (i, _) =>
         {
             await using var run = new Interruption(MembershipChange.All[change](), steps[i], Enum.Parse<StepFault>(fault));
             if (await Record.ExceptionAsync(run.RunAsync) is { } error)

@@ -5,7 +5,6 @@ using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
-using Xunit.Abstractions;
 
 namespace JobNode.Tests.Cluster;
 
@@ -68,7 +67,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.UntilVotersAsync(0, 1, 2);
         await cluster.StopAsync(1);
         Move(cluster, 1);
-        int Port(int node) => cluster.OptionsOf(node).ClusterListen.Port;
+        int Port(int node) => cluster.PortOf(node);
         cluster.Network.Cut(Port(2), Port(0));
         cluster.Network.Cut(Port(2), Port(1));
         await cluster.StartAsync(1);
@@ -96,7 +95,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         foreach (int node in (int[])[1, 2])
         {
             cluster.Network.Cut(
-                cluster.OptionsOf(0).ClusterListen.Port, cluster.OptionsOf(node).ClusterListen.Port);
+                cluster.PortOf(0), cluster.PortOf(node));
         }
 
         await Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));

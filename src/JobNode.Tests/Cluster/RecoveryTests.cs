@@ -19,6 +19,7 @@ public sealed class RecoveryTests : IDisposable
         // The leader still accepts messages, but blocks in a callback while it steps down.
         cluster.Get<IRaftCluster>(stuck).LeadershipToken.Register(_unblock.Wait);
         _ = Task.Run(() => cluster.Get<IRaftCluster>(stuck).ResignAsync(default).AsTask());
+        cluster.UseRealTimeouts();
 
         int leader = stuck;
         await ClusterUnderTest.UntilAsync(
@@ -51,6 +52,7 @@ public sealed class RecoveryTests : IDisposable
         await cluster.StartAsync(lagging);
         await ClusterUnderTest.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
 
+        cluster.UseRealTimeouts();
         await cluster.EnqueueAsync(lagging);
     }
 
@@ -59,12 +61,13 @@ public sealed class RecoveryTests : IDisposable
     {
         await using ClusterUnderTest cluster = WithSmallLogs();
         int lagging = await StopVoterAsync(cluster);
-        cluster.Network.HangOnSnapshotPort = cluster.OptionsOf(lagging).ClusterListen.Port;
+        cluster.Network.HangOnSnapshotPort = cluster.PortOf(lagging);
         await cluster.StartAsync(lagging);
         await ClusterUnderTest.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
 
         int leader = await cluster.WaitForLeaderAsync();
         await cluster.StopAsync(3 - lagging - leader);
+        cluster.UseRealTimeouts();
         await ClusterUnderTest.UntilAsync(
             async () => await cluster.StatusAsync(leader) is { Leader: null, Node.Role: "voter" },
             () => "the leader knows that it lost its majority");
@@ -79,7 +82,7 @@ public sealed class RecoveryTests : IDisposable
         await cluster.StartAsync();
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
-        cluster.Network.Cut(cluster.OptionsOf(leader).ClusterListen.Port, cluster.OptionsOf(other).ClusterListen.Port);
+        cluster.Network.Cut(cluster.PortOf(leader), cluster.PortOf(other));
 
         // The others may elect a leader that this node can reach. Either way, the request must not hang.
         using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(other, "/jobs"));

@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Runtime;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -63,12 +64,13 @@ internal sealed class Schedule : IAsyncDisposable
 
     public async Task RunAsync()
     {
+        _cluster.UseRealTimeouts();
         await _cluster.StartAsync();
         await _cluster.WaitForLeaderAsync();
         Task[] clients = [.. Enumerable.Range(0, Clients).Select(EnqueueAsync)];
         for (int left = _random.Next(1, 4); left > 0; left--)
         {
-            await Task.Delay(_random.Next(100, 800));
+            await RealTime.DelayAsync(_random.Next(100, 800));
 
             // Three voters cannot change their number while one is down, so five always do, in their last round.
             Injected.Add(_only ?? (_cluster.Count == 5 && left == 1 ? Fault.Resize : s_faults[_random.Next(s_faults.Length)]));
@@ -104,11 +106,9 @@ internal sealed class Schedule : IAsyncDisposable
 
     private bool IsHeads() => _random.Next(2) == 0;
 
-    private int PortOf(int node) => _cluster.OptionsOf(node).ClusterListen.Port;
-
     private int[] AllOr(int node) => _random.Next(3) == 0 ? [.. _cluster.Running] : [node];
 
-    private Task HoldFaultAsync() => Task.Delay(_random.Next(200, 1500));
+    private Task HoldFaultAsync() => RealTime.DelayAsync(_random.Next(200, 1500));
 
     private async Task InjectAsync(Fault fault)
     {
@@ -140,7 +140,7 @@ internal sealed class Schedule : IAsyncDisposable
     {
         int leader = Math.Max(0, _cluster.Leader());
         Log.Note($"cuts off node {leader}");
-        _cluster.Network.Cut(PortOf(leader));
+        _cluster.Network.Cut(_cluster.PortOf(leader));
         return HoldFaultAsync();
     }
 
@@ -178,7 +178,7 @@ internal sealed class Schedule : IAsyncDisposable
         Log.Note($"limits node {node} to {bytesPerSecond} bytes per second");
         foreach (int other in _cluster.Running.Where(other => other != node))
         {
-            _cluster.Network.Limit(PortOf(node), PortOf(other), bytesPerSecond);
+            _cluster.Network.Limit(_cluster.PortOf(node), _cluster.PortOf(other), bytesPerSecond);
         }
 
         return HoldFaultAsync();
@@ -233,7 +233,7 @@ internal sealed class Schedule : IAsyncDisposable
                 await ClusterUnderTest.UntilAsync(() => !_cluster.Get<VoterSet>(node).IsEmpty, "it is admitted");
             }
 
-            await Task.Delay(_random.Next(1 << _random.Next(10)));
+            await RealTime.DelayAsync(_random.Next(1 << _random.Next(10)));
             await RestartAsync(_random.Next(3) == 0 ? LeaderOrAnyNode : node);
         }
 
@@ -261,7 +261,7 @@ internal sealed class Schedule : IAsyncDisposable
         }
 
         await _cluster.StartAsync(down);
-        await Task.Delay(_random.Next(1 << _random.Next(10)));
+        await RealTime.DelayAsync(_random.Next(1 << _random.Next(10)));
         await RestartAsync(IsHeads() ? down : await _cluster.WaitForLeaderAsync());
         await _cluster.UntilOneConfigurationAsync([.. _cluster.Running]);
         _cluster.Wipe(leaving);
@@ -304,7 +304,7 @@ internal sealed class Schedule : IAsyncDisposable
             catch (Exception error) when (error is HttpRequestException or OperationCanceledException or IOException)
             {
                 // Rejected, or the response was lost and the outcome is unknown. Back off, because a stopped node fails at once.
-                await Task.Delay(10, CancellationToken.None);
+                await RealTime.DelayAsync(10, CancellationToken.None);
             }
         }
     }

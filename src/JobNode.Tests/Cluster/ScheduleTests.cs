@@ -11,10 +11,8 @@ namespace JobNode.Tests.Cluster;
 [Collection(nameof(ManyClusters))]
 public sealed class ScheduleTests
 {
-    private const int Parallelism = 12;
-
     /// <summary>Each group is a separate test, so that none approaches the hang timeout on a slow machine.</summary>
-    private const int GroupSize = 2 * Parallelism;
+    private const int GroupSize = 24;
 
     public static TheoryData<int, int> Groups => int.TryParse(Environment.GetEnvironmentVariable("SEED"), out int seed)
         ? new() { { seed, 1 } }
@@ -27,7 +25,7 @@ public sealed class ScheduleTests
         IEnumerable<int> seeds = Enumerable.Range(firstSeed, count);
         Fault? only = Environment.GetEnvironmentVariable("FAULT") is { } name ? Enum.Parse<Fault>(name, ignoreCase: true) : null;
         var failures = new ConcurrentQueue<string>();
-        await Parallel.ForEachAsync(seeds, new ParallelOptions { MaxDegreeOfParallelism = Parallelism }, async (seed, _) =>
+        await Parallel.ForEachAsync(seeds, ManyClusters.Bound, async (seed, _) =>
         {
             await using var schedule = new Schedule(seed, only);
             try

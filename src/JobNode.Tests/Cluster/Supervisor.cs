@@ -1,6 +1,7 @@
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -34,8 +35,7 @@ internal sealed class Supervisor(ClusterUnderTest cluster)
         {
             await RestartFailedAsync();
 
-            // Real time: polls.
-            await Task.Delay(50, CancellationToken.None);
+            await RealTime.DelayAsync(50, CancellationToken.None);
         }
     }
 

@@ -10,6 +10,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Deploy;
 
 /// <summary>Tests the EC2 scripts against a stubbed AWS CLI. <c>make ec2</c> also runs the user data.</summary>
+[SystemTest("curl", "openssl")]
 public sealed class Ec2Tests : IDisposable
 {
     private static readonly string s_userData = File.ReadAllText(Repository.PathOf("deploy/ec2-userdata.sh"));

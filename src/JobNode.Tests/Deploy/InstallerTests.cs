@@ -1,6 +1,9 @@
+using JobNode.Tests.Support;
+
 namespace JobNode.Tests.Deploy;
 
 /// <summary>Tests per-user installation with <c>install.sh</c>. A small script stands in for the binary.</summary>
+[SystemTest("busybox", "python3")]
 public sealed class InstallerTests
 {
     /// <summary>Sets up a fake release, and a PATH with only BusyBox and the install directory.</summary>

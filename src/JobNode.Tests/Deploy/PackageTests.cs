@@ -4,6 +4,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Deploy;
 
 /// <summary>Tests of the Debian package and the container image.</summary>
+[SystemTest("dpkg", "ip", "python3", "readelf", "systemctl")]
 public sealed class PackageTests
 {
     /// <summary>Compressing the package and unpacking it for each installation would take longer than all the rest.</summary>
@@ -14,7 +15,6 @@ public sealed class PackageTests
     {
         Needs.NativeBinary();
         Needs.Namespaces("--mount", "--net", "--pid", "--fork");
-        Needs.Program("systemctl");
     }
 
     [Fact]

@@ -9,6 +9,7 @@ namespace JobNode.Tests.Deploy;
 public sealed class PrometheusTests
 {
     [Fact]
+    [SystemTest("promtool")]
     public Task Each_alert_fires_for_its_cause_and_no_other() => Shell.RunAsync("make --no-print-directory alerts");
 
     [Fact]
@@ -50,7 +51,7 @@ public sealed class PrometheusTests
             () => "the third voter lacks entries");
         string metrics = await cluster.Http.GetStringAsync(cluster.Api(leader, "/metrics"));
         Assert.Contains("\njobnode_entries_behind{", metrics, StringComparison.Ordinal);
-        Assert.DoesNotMatch($@"\njobnode_entries_behind{{.*:{cluster.OptionsOf(2).ClusterListen.Port}""", metrics);
+        Assert.DoesNotMatch($@"\njobnode_entries_behind{{.*:{cluster.PortOf(2)}""", metrics);
         Assert.DoesNotMatch($@"\njobnode_entries_behind{{.*:{cluster.OptionsOf(2).Listen.Port}""", metrics);
     }
 

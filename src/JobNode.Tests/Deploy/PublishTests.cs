@@ -1,6 +1,9 @@
+using JobNode.Tests.Support;
+
 namespace JobNode.Tests.Deploy;
 
 /// <summary>Tests the build scripts in simulated environments. Nothing is compiled.</summary>
+[SystemTest("make")]
 public sealed class PublishTests
 {
     /// <summary>Creates a directory for stubs at the front of the PATH.</summary>
@@ -84,6 +87,63 @@ public sealed class PublishTests
             """);
         Assert.Equal(0, run.Code);
         Assert.EndsWith("\n  Skipped A: It needs root.\n1 passed, 0 failed, 1 skipped\n", run.Output);
+    }
+
+    [Fact]
+    public async Task A_test_process_that_crashes_counts_as_a_failure()
+    {
+        Shell run = await Shell.TryAsync($"""
+            {Folder}
+            {Checkout}
+            program dotnet 'printf "%s\n" "[xUnit.net 00:00:01.00]     [FATAL ERROR] TestPipelineException" "     Passed: 1"'
+            bash scripts/test.sh
+            """);
+        Assert.Equal(1, run.Code);
+        Assert.Contains("some tests did not run", run.Output);
+    }
+
+    [Fact]
+    public async Task Only_the_system_tests_install_programs_and_they_go_on_without_apt_get()
+    {
+        string output = await Shell.RunAsync($"""
+            {Folder}
+            {Checkout}
+            make -n test | grep -c install-tools || true
+            PATH=$folder $BASH scripts/install-tools.sh --optional zsh
+            PATH=$folder $BASH scripts/install-tools.sh zsh || echo failed
+            """);
+        Assert.Equal(
+            """
+            0
+            install-tools: this system has no apt-get. Continuing without zsh.
+            install-tools: this system has no apt-get. Install zsh, then run this again.
+            failed
+
+            """,
+            output);
+    }
+
+    [Fact]
+    public async Task A_stress_run_counts_the_failures_of_each_test_and_keeps_its_logs()
+    {
+        Shell run = await Shell.TryAsync($"""
+            {Folder}
+            {Checkout}
+            program dotnet 'if [ -d artifacts/stress/3 ]; then echo "     Passed: 1"; exit; fi
+                install -D /dev/null artifacts/test-results/A.B.log
+                printf "%s\n" "  Failed A.B(row: 1) [1 ms]" "  Failed A.B(row: 2) [1 ms]" "     Failed: 2"'
+            ROUNDS=3 LOOPS=1 bash scripts/stress.sh
+            """);
+        Assert.Equal(1, run.Code);
+        Assert.EndsWith(
+            """
+            A.B failed in 2 of 3 rounds
+              the nodes' logs: artifacts/stress/1/A.B.log
+              the nodes' logs: artifacts/stress/2/A.B.log
+            stress: 2 of 3 rounds failed. Their output is in artifacts/stress.
+
+            """,
+            run.Output);
     }
 
     [Fact]

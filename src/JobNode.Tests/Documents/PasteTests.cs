@@ -4,14 +4,13 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Documents;
 
+[SystemTest("dash", "zsh")]
 public sealed partial class PasteTests
 {
     /// <summary>Interactive zsh, for example, does not recognize comments, and rejects an unquoted question mark.</summary>
     [Fact]
     public async Task Commands_mean_the_same_in_every_shell()
     {
-        Needs.Program("dash");
-        Needs.Program("zsh");
         DirectoryInfo directory = Directory.CreateTempSubdirectory();
         try
         {

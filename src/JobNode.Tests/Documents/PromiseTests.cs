@@ -73,7 +73,7 @@ public sealed partial class PromiseTests
             missing = [.. Promised.Except(offered).Except(metrics)];
 
             // Real time: the exporter caches a scrape on the system clock.
-            await Task.Delay(adds || missing.Length > 0 ? 250 : 0);
+            await RealTime.DelayAsync(adds || missing.Length > 0 ? 250 : 0);
         }
 
         if (adds)

@@ -3,6 +3,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Documents;
 
+[SystemTest("dash", "script", "zsh")]
 public sealed class ReadmeTests
 {
     [Fact]

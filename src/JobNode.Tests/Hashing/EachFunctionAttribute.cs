@@ -1,6 +1,7 @@
 using System.Reflection;
 using JobNode.Hashing;
 using Xunit.Sdk;
+using Xunit.v3;
 
 namespace JobNode.Tests.Hashing;
 
@@ -8,6 +9,9 @@ namespace JobNode.Tests.Hashing;
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class EachFunctionAttribute : DataAttribute
 {
-    public override IEnumerable<object[]> GetData(MethodInfo testMethod) =>
-        HashFunction.All.Select(function => new object[] { function.Name });
+    public override bool SupportsDiscoveryEnumeration() => true;
+
+    public override ValueTask<IReadOnlyCollection<ITheoryDataRow>> GetData(
+        MethodInfo testMethod, DisposalTracker disposalTracker) =>
+        new([.. HashFunction.All.Select(function => new TheoryDataRow(function.Name))]);
 }

@@ -20,6 +20,7 @@ public sealed class StallTests
         int hung = await cluster.WaitForLeaderAsync();
         int other = (hung + 1) % 3;
 
+        cluster.UseRealTimeouts();
         cluster.DiskOf(hung).Hang();
         await cluster.EnqueueAsync(other);
         await cluster.EnqueueAsync(hung);
@@ -39,6 +40,7 @@ public sealed class StallTests
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
 
+        cluster.UseRealTimeouts();
         cluster.DiskOf(0).Hang();
         await UntilReadyzAsync(cluster, 0, HttpStatusCode.ServiceUnavailable);
         ClusterStatus status = await cluster.StatusAsync(0);
@@ -59,7 +61,7 @@ public sealed class StallTests
 
         await ClusterUnderTest.UntilAsync(
             () => cluster.Get<ClusterMonitor>((leader + 1) % 3).Report is { } report
-                && Watchdog.LeaderIndexIn(report) >= committed,
+                && CommitProber.LeaderIndexIn(report) >= committed,
             "a follower has seen the commit");
     }
 
@@ -71,6 +73,7 @@ public sealed class StallTests
         await cluster.StartAsync();
         int follower = (await cluster.WaitForLeaderAsync() + 1) % 3;
 
+        cluster.UseRealTimeouts();
         Task<string> sending = cluster.EnqueueAsync(follower);
         await ClusterUnderTest.UntilAsync(
             async () => sending.IsCompleted || (await cluster.StatusAsync(follower)).Node.State == "stalled",

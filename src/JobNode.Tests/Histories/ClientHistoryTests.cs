@@ -3,6 +3,7 @@ using JobNode.Chaos;
 using JobNode.Chaos.Load;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Histories;
 
@@ -10,9 +11,9 @@ namespace JobNode.Tests.Histories;
 /// Runs the clients of <c>make chaos</c> against in-process nodes under partitions and power failures, and checks the history.
 /// SEEDS=1000 runs that many histories; SEED=7 runs a single one.
 /// </summary>
+[Collection(nameof(ManyClusters))]
 public sealed class ClientHistoryTests
 {
-    private const int Parallelism = 4;
     private const int Clients = 8;
 
     [Fact]
@@ -22,7 +23,7 @@ public sealed class ClientHistoryTests
             ? [seed]
             : [.. Enumerable.Range(1, int.TryParse(Environment.GetEnvironmentVariable("SEEDS"), out int count) ? count : 8)];
         var failures = new ConcurrentQueue<string>();
-        await Parallel.ForEachAsync(seeds, new ParallelOptions { MaxDegreeOfParallelism = Parallelism }, async (seed, _) =>
+        await Parallel.ForEachAsync(seeds, ManyClusters.Bound, async (seed, _) =>
         {
             if (await RunAsync(seed) is { } failure)
             {
@@ -39,6 +40,7 @@ public sealed class ClientHistoryTests
         await using var cluster = new ClusterUnderTest(3, seed, (options, _) => seed % 2 == 0
             ? options with { Threads = 1 }
             : options with { Threads = 1, EntriesPerSnapshot = 40, JournalSegmentBytes = 2_000 });
+        cluster.UseRealTimeouts();
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         await cluster.UntilHealthyAsync();
@@ -68,7 +70,7 @@ public sealed class ClientHistoryTests
         for (int fault = random.Next(1, 4); fault > 0; fault--)
         {
             // Real time: how long the clients run before the fault.
-            await Task.Delay(random.Next(500, 2_500));
+            await RealTime.DelayAsync(random.Next(500, 2_500));
             await InjectFaultAsync(cluster, power, random);
             await cluster.UntilHealthyAsync();
         }
@@ -109,10 +111,10 @@ public sealed class ClientHistoryTests
         {
             int leader = Math.Max(0, cluster.Leader());
             cluster.Log.Note($"cuts off node {leader}");
-            cluster.Network.Cut(cluster.OptionsOf(leader).ClusterListen.Port);
+            cluster.Network.Cut(cluster.PortOf(leader));
 
             // Real time: how long the fault lasts.
-            await Task.Delay(random.Next(200, 1_500));
+            await RealTime.DelayAsync(random.Next(200, 1_500));
         }
 
         cluster.Network.Heal();

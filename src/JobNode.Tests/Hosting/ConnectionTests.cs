@@ -135,7 +135,7 @@ public sealed class ConnectionTests
             idle.Add(client);
             try
             {
-                await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(0).ClusterListen.Port);
+                await client.ConnectAsync(IPAddress.Loopback, cluster.PortOf(0));
                 isClosed = idle.Count % 100 == 0
                     && idle.Exists(opened => opened.Client.Poll(TimeSpan.Zero, SelectMode.SelectRead));
             }

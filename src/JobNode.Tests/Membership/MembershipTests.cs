@@ -24,8 +24,9 @@ public sealed class MembershipTests
         await cluster.UntilVotersAsync(0, 1, 2);
         int unreachable = await cluster.WaitForLeaderAsync();
         (int one, int other) = ((unreachable + 1) % 3, (unreachable + 2) % 3);
-        int port = cluster.OptionsOf(unreachable).ClusterListen.Port;
+        int port = cluster.PortOf(unreachable);
 
+        cluster.UseRealTimeouts();
         cluster.Network.UnresponsivePort = port;
         cluster.Network.Cut(port);
         cluster.Network.Loss = 1;

@@ -21,7 +21,7 @@ public sealed class RollingRestartTests
         await cluster.StopAsync(node);
         foreach (int other in cluster.Running)
         {
-            cluster.Network.CutOneWay(cluster.OptionsOf(other).ClusterListen.Port, cluster.OptionsOf(node).ClusterListen.Port);
+            cluster.Network.CutOneWay(cluster.PortOf(other), cluster.PortOf(node));
         }
 
         await cluster.StartAsync(node);

@@ -68,9 +68,10 @@ public sealed class FileSystemTests : IDisposable
     public void A_lock_is_told_from_other_errors()
     {
         using FileStream held = File.Open(Create("lock"), FileMode.Open, FileAccess.ReadWrite, FileShare.None);
-        Exception refusal = Record.Exception(() => File.Open(held.Name, FileMode.Open, FileAccess.ReadWrite, FileShare.None));
+        var refusal = Assert.ThrowsAny<IOException>(
+            () => File.Open(held.Name, FileMode.Open, FileAccess.ReadWrite, FileShare.None));
         Assert.True(Files.IsLocked(refusal));
-        Assert.False(Files.IsLocked(Record.Exception(() => File.OpenRead($"{_root}/none"))));
+        Assert.False(Files.IsLocked(Assert.ThrowsAny<IOException>(() => File.OpenRead($"{_root}/none"))));
     }
 
     [Theory]

@@ -1,10 +1,12 @@
 using System.Text.Json.Nodes;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests the client libraries' enqueue_many and enqueueMany.</summary>
+[SystemTest("python3", "node")]
 public sealed class BulkEnqueueTests
 {
     [Theory]

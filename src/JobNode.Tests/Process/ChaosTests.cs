@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using JobNode.Tests.Support;
-using Xunit.Abstractions;
 
 namespace JobNode.Tests.Processes;
 
 /// <summary>Runs <c>make chaos</c> for half a minute, and tests its simulated disk.</summary>
+[SystemTest("gcc", "git", "ip", "python3")]
 public sealed class ChaosTests(ITestOutputHelper output)
 {
     /// <summary>Faults from every group whose rounds take at most about ten seconds.</summary>

@@ -7,7 +7,8 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>How the client libraries find a secured node: by arguments, or by the CLI's variables.</summary>
-public sealed class ClientConnectionTests : IAsyncLifetime, IDisposable
+[SystemTest("python3", "node")]
+public sealed class ClientConnectionTests : IAsyncLifetime
 {
     private const string Token = "0123456789abcdef0123";
 
@@ -24,11 +25,13 @@ public sealed class ClientConnectionTests : IAsyncLifetime, IDisposable
 
     private string Node => $"{_cluster.OptionsOf(0).Listen}";
 
-    public Task InitializeAsync() => _cluster.StartAsync();
+    public async ValueTask InitializeAsync() => await _cluster.StartAsync();
 
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
-
-    public void Dispose() => _files.Dispose();
+    public async ValueTask DisposeAsync()
+    {
+        await _cluster.DisposeAsync();
+        _files.Dispose();
+    }
 
     [Theory]
     [InlineData("py")]

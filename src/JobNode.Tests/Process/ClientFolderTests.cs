@@ -4,12 +4,14 @@ using System.Text.Json.Nodes;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Processes.ClientProgram;
 
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests the client libraries' runs over many jobs: digests, files, senders and a batch's results.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]
+[SystemTest("python3", "node")]
 public sealed class ClientFolderTests : IAsyncLifetime
 {
     private const string PythonSums = """
@@ -29,9 +31,9 @@ public sealed class ClientFolderTests : IAsyncLifetime
 
     private string Node => $"{_cluster.OptionsOf(0).Listen}";
 
-    public Task InitializeAsync() => _cluster.StartAsync();
+    public async ValueTask InitializeAsync() => await _cluster.StartAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
 

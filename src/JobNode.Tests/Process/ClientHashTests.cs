@@ -1,10 +1,12 @@
 using JobNode.Hashing;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Processes.ClientProgram;
 
 namespace JobNode.Tests.Processes;
 
+[SystemTest("python3", "node")]
 public sealed class ClientHashTests
 {
     /// <summary>FIPS 180-4's example, the SHA-256 of "abc".</summary>

@@ -1,8 +1,10 @@
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
+[SystemTest("python3", "node")]
 public sealed class ClientPullTests
 {
     private const string Python = """

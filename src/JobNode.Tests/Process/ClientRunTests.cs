@@ -12,6 +12,7 @@ namespace JobNode.Tests.Processes;
 
 /// <summary>Tests that in both libraries, a finished run's part of a batch is what that run sent.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]
+[SystemTest("python3", "node")]
 public sealed class ClientRunTests : IAsyncLifetime
 {
     private readonly ClusterUnderTest _cluster = new(1, adapt: (options, _) => options with { Threads = 1 });
@@ -28,7 +29,7 @@ public sealed class ClientRunTests : IAsyncLifetime
 
     private string Proxy => new Uri(_proxy.Urls.Single()).Authority;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Needs.Linux();
         await _cluster.StartAsync();
@@ -36,7 +37,7 @@ public sealed class ClientRunTests : IAsyncLifetime
         _proxy = await LocalServer.StartAsync(app => app.Run(ForwardAsync));
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _proxy.DisposeAsync();
         await _cluster.DisposeAsync();

@@ -3,11 +3,13 @@ using JobNode.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Processes.ClientProgram;
 
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests how the client libraries select jobs: batches, clients and bulk actions. Also their proofs.</summary>
+[SystemTest("python3", "node")]
 public sealed class ClientSelectionTests
 {
     [Theory]

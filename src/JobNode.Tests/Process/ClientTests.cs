@@ -16,6 +16,7 @@ using Microsoft.Extensions.Logging;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests the client libraries in clients/.</summary>
+[SystemTest("python3", "node")]
 public sealed class ClientTests
 {
     private const string Python =
@@ -50,7 +51,6 @@ public sealed class ClientTests
     [InlineData("node examples/many-jobs.mjs")]
     public async Task The_clients_get_every_result_exactly_once_although_nodes_are_killed(string program)
     {
-        Needs.Program(program.Contains("python3", StringComparison.Ordinal) ? "python3" : "node");
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
         using var client = Process.Start(new ProcessStartInfo("bash", ["-c", $"{program} {cluster.Api(0)} 2>&1"])
         {
@@ -120,9 +120,10 @@ public sealed class ClientTests
     }
 
     [Fact]
+    [SystemTest("git", "npm", "pip3")]
     public async Task Every_documented_way_to_install_the_clients_works()
     {
-        Needs.Binary();
+        Needs.Installed((await Shell.TryAsync("/usr/bin/python3 -c 'import hatchling, pip'")).Code == 0, "python3-hatchling");
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         string output = await Shell.RunAsync($$"""
             dir=$(mktemp -d)

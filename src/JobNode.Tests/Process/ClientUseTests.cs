@@ -6,6 +6,7 @@ using System.Text.Json.Nodes;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Security;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 using static JobNode.Tests.Processes.ClientProgram;
@@ -13,6 +14,7 @@ using static JobNode.Tests.Processes.ClientProgram;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests the client libraries beyond sequential requests: addresses, data types, concurrency and forking.</summary>
+[SystemTest("python3", "node")]
 public sealed class ClientUseTests
 {
     private const string PythonAddress = "PYTHONPATH=clients/python python3 -c '"
@@ -296,7 +298,7 @@ public sealed class ClientUseTests
                     $"HTTP/1.1 {line}\r\nContent-Length: {body.Length}\r\nConnection: close\r\n\r\n{body}"));
 
                 // Real time: like a node, linger so that the client can read the response.
-                await Task.Delay(isUpload ? 1000 : 0, _stop.Token);
+                await RealTime.DelayAsync(isUpload ? 1000 : 0, _stop.Token);
             }
         }
     }

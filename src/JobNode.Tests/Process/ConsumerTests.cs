@@ -10,6 +10,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests consumers that lease and acknowledge results through the client libraries in clients/.</summary>
+[SystemTest("python3", "node")]
 public sealed class ConsumerTests
 {
     /// <summary>{0} is the node, {1} the arguments, and {2} the body of the loop.</summary>
@@ -106,7 +107,6 @@ public sealed class ConsumerTests
     [Fact]
     public async Task Every_result_is_acknowledged_exactly_once_although_a_consumer_and_the_leader_are_killed()
     {
-        Needs.Program("python3");
         const int Jobs = 10_000;
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
         using var http = new HttpClient();

@@ -7,6 +7,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests the examples that need no cluster.</summary>
+[SystemTest("python3")]
 public sealed class ExampleTests
 {
     [Theory]

@@ -61,7 +61,7 @@ public sealed class FolderSumsTests : IDisposable
             using (Process sender = Start($"exec {Binary} {enqueue} --node {cluster.Api(node)} >out 2>err"))
             {
                 // Real time: the faults hit the command at random points.
-                await Task.Delay(random.Next(80));
+                await RealTime.DelayAsync(random.Next(80));
                 File.Delete(random.GetItems([.. Directory.GetFiles($"{_root}/in").Order(StringComparer.Ordinal)], 1)[0]);
                 if (round == leaderDies)
                 {
@@ -71,7 +71,7 @@ public sealed class FolderSumsTests : IDisposable
                 node = round == leaderDies ? (leader + 1) % 3 : node;
 
                 // Real time: so does the kill.
-                await Task.Delay(random.Next(80));
+                await RealTime.DelayAsync(random.Next(80));
                 if (round != leaderDies || random.Next(2) == 0)
                 {
                     sender.Kill();

@@ -4,11 +4,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>
-/// Tests the commands that hash locally. Only the native binary can have SCHED_IDLE threads. The commands use every core, so no
-/// other test runs concurrently.
-/// </summary>
-[Collection(nameof(ManyClusters))]
+/// <summary>Tests the commands that hash locally. Only the native binary can have SCHED_IDLE threads.</summary>
 public sealed class ForegroundTests
 {
     /// <summary>

@@ -96,7 +96,6 @@ public sealed class ProcessEnvironmentTests : IDisposable
     [InlineData("exec NODE >LOG", "TERM", "it got a signal")]
     [InlineData("exec NODE >LOG", "QUIT", "it got SIGQUIT")]
     [InlineData("exec NODE >LOG", "XCPU", "it has used up its CPU time")]
-    [InlineData("exec script -qc 'exec NODE >LOG' /dev/null >/dev/null", "KILL", "its terminal was closed")]
     public async Task A_node_logs_why_it_is_stopping(string command, string signal, string reason)
     {
         using Process node = Start(command);
@@ -109,6 +108,11 @@ public sealed class ProcessEnvironmentTests : IDisposable
         // A node whose terminal was killed takes slightly longer to exit.
         await ClusterUnderTest.UntilAsync(IsDataDirUnlocked, "the node has exited");
     }
+
+    [Fact]
+    [SystemTest("script")]
+    public Task A_node_logs_that_its_terminal_was_closed() => A_node_logs_why_it_is_stopping(
+        "exec script -qc 'exec NODE >LOG' /dev/null >/dev/null", "KILL", "its terminal was closed");
 
     [Fact]
     public async Task A_server_without_a_terminal_survives_the_conventional_reload_signals()

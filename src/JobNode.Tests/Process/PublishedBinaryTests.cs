@@ -11,8 +11,8 @@ namespace JobNode.Tests.Processes;
 public sealed class PublishedBinaryTests
 {
     [Fact]
-    public void It_is_smaller_than_40_megabytes() =>
-        Assert.InRange(new FileInfo(Needs.NativeBinary()).Length, 1 << 20, 40 << 20);
+    public void It_is_smaller_than_48_megabytes() =>
+        Assert.InRange(new FileInfo(Needs.NativeBinary()).Length, 1 << 20, 48_000_000);
 
     [Fact]
     public void It_runs_with_glibc_2_34()

@@ -18,6 +18,7 @@ internal sealed class PublishedCluster : IDisposable
     private readonly Dictionary<string, string>? _variables;
     private readonly int _voters;
     private readonly List<Node> _nodes = [];
+    private string[]? _finalOutput;
 
     private PublishedCluster(string binary, string directory, int voters, Dictionary<string, string>? variables)
     {
@@ -49,10 +50,6 @@ internal sealed class PublishedCluster : IDisposable
 
     /// <summary>The total of the voters.</summary>
     public double CpuMicroseconds => Servers.Take(_voters).Sum(server => server.CpuTime.TotalMicroseconds);
-
-    /// <summary>Starts artifacts/jobnode in a temporary directory, and waits until the cluster is ready.</summary>
-    public static Task<PublishedCluster> StartAsync(int voters, Dictionary<string, string>? variables = null) => StartAsync(
-        Needs.Binary(), Directory.CreateTempSubdirectory("jobnode").FullName, voters, variables);
 
     /// <summary>Starts a cluster and waits until it is ready. Disposing of it deletes the directory.</summary>
     public static async Task<PublishedCluster> StartAsync(
@@ -115,9 +112,14 @@ internal sealed class PublishedCluster : IDisposable
     public string[] ReadLog() =>
         [.. Servers.SelectMany(server => File.ReadAllLines(server.LogPath)).Where(line => line is ['2', _, _, _, '-', ..])];
 
+    /// <summary>All that each node has printed. It stays available after <see cref="Dispose"/>.</summary>
+    public string[] ReadOutput() => _finalOutput
+        ?? [.. Servers.SelectMany((server, node) => File.ReadLines(server.LogPath).Select(line => $"node {node} {line}"))];
+
     public void Dispose()
     {
         _nodes.ForEach(node => node.Server.Kill());
+        _finalOutput = ReadOutput();
         Directory.Delete(_directory, recursive: true);
     }
 

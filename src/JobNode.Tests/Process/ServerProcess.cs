@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
@@ -88,7 +89,7 @@ internal sealed partial class ServerProcess
             }
             catch when (!_process.HasExited && Stopwatch.GetElapsedTime(begin) < RetryTimeout)
             {
-                await Task.Delay(20);
+                await RealTime.DelayAsync(20);
             }
             catch (Exception error)
             {

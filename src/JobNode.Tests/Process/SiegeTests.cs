@@ -6,7 +6,6 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Tests.Api;
 using JobNode.Tests.Support;
-using Xunit.Abstractions;
 
 namespace JobNode.Tests.Processes;
 
@@ -14,6 +13,7 @@ namespace JobNode.Tests.Processes;
 /// Loads three nodes with malicious and misbehaving clients, each on its own loopback address, while a well-behaved client runs
 /// jobs. <c>make siege</c> runs this for ten minutes.
 /// </summary>
+[SystemTest]
 public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
 {
     private const int MaxLogLines = 100;
@@ -158,7 +158,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
             }
             catch (Exception error) when (error is IOException or SocketException or OperationCanceledException)
             {
-                await Task.Delay(10);
+                await RealTime.DelayAsync(10);
             }
         }
     }
@@ -213,7 +213,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
                 held.Add(await ConnectAsync(from, to));
             }
 
-            await Task.Delay(5_000, _stop.Token);
+            await RealTime.DelayAsync(5_000, _stop.Token);
         }
         finally
         {
@@ -240,7 +240,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         {
             await using NetworkStream stream = await ConnectAsync(from, to);
             await stream.WriteAsync(garbage[Random.Shared.Next(garbage.Length)], _stop.Token);
-            await Task.Delay(5, _stop.Token);
+            await RealTime.DelayAsync(5, _stop.Token);
         });
     }
 

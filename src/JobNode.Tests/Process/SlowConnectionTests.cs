@@ -6,6 +6,7 @@ using Microsoft.AspNetCore.Http;
 namespace JobNode.Tests.Processes;
 
 /// <summary>The clients' timers are sped up tenfold. They upload the data, because they lack the function.</summary>
+[SystemTest("python3", "node")]
 public sealed class SlowConnectionTests
 {
     [Fact]
@@ -22,7 +23,7 @@ public sealed class SlowConnectionTests
                     await http.Request.Body.ReadExactlyAsync(megabyte);
 
                     // Real time: the speed of the link, which the clients' own processes measure.
-                    await Task.Delay(100);
+                    await RealTime.DelayAsync(100);
                 }
 
                 // Drain the rest, which was already in flight.

@@ -14,7 +14,7 @@ public sealed class TelemetryTests : IAsyncLifetime
     private readonly ConcurrentQueue<string> _metrics = new();
     private WebApplication _collector = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _collector = await LocalServer.StartAsync(collector => collector.MapPost("/v1/{signal}", ReceiveAsync));
         async Task ReceiveAsync(string signal, HttpContext http)
@@ -27,7 +27,7 @@ public sealed class TelemetryTests : IAsyncLifetime
         }
     }
 
-    public async Task DisposeAsync() => await _collector.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _collector.DisposeAsync();
 
     [Fact]
     public async Task A_collector_learns_which_node_served_which_request_and_nothing_about_raft()

@@ -8,9 +8,9 @@ namespace JobNode.Tests.Processes;
 public sealed class TerminalTests(SharedNode node) : IClassFixture<SharedNode>
 {
     [Fact]
+    [SystemTest("script")]
     public async Task A_terminal_gets_wrapped_messages_and_no_control_character_from_a_name()
     {
-        Needs.Program("script");
         string id = await node.UploadAsync("a-batch-with-a-long-name", "a%E2%90%9B1B[2J%E2%80%AEb");
         string screen = await RunAsync("""
             script -qec "stty cols 40; for verb in wait results jobs; do

@@ -1,5 +1,4 @@
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Health;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Tests.Cluster;
@@ -15,7 +14,6 @@ public sealed class AdaptiveElectionTimeoutTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await cluster.Get<Watchdog>(0).StopAsync(default);
         Assert.InRange(ElectionMs(), RaftSettings.MinElectionMs, RaftSettings.MaxElectionMs);
         AdaptTo(TimeSpan.FromMilliseconds(500));
         Assert.InRange(ElectionMs(), 2000, 4000);

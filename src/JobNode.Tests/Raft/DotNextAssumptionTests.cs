@@ -49,6 +49,9 @@ public sealed class DotNextAssumptionTests
         int node = (await cluster.WaitForLeaderAsync() + 1) % 3;
         IRaftClusterMember member = cluster.Get<IRaftCluster>(node).Members.First(member => member.IsRemote);
 
+        // A calm cluster would hold back the pre-vote.
+        cluster.UseRealTimeouts();
+
         // With an empty log, this candidate gets no vote.
         const long Term = 1_000_000;
         await AssertSendsAsync(RaftHeaders.PreVote, () => member.PreVoteAsync(Term, 0, 0, default));

@@ -42,7 +42,7 @@ public sealed class ReplicatorTests : IDisposable
         {
             await UntilStreamsAsync(reachQuorum: true);
             cluster.Network.RejectsFramedConnections = true;
-            cluster.Network.Cut(cluster.OptionsOf(await cluster.WaitForLeaderAsync()).ClusterListen.Port);
+            cluster.Network.Cut(cluster.PortOf(await cluster.WaitForLeaderAsync()));
             cluster.Network.Heal();
             await cluster.EnqueueAsync(0);
             await UntilStreamsAsync(reachQuorum: false);

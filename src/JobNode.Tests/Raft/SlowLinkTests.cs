@@ -22,6 +22,7 @@ public sealed class SlowLinkTests
     public async Task A_voter_behind_a_slow_link_catches_up_and_gets_each_entry_once(bool hasNewLeader)
     {
         await using var cluster = new ClusterUnderTest(3);
+        cluster.UseRealTimeouts();
         await cluster.StartAsync();
         await cluster.UntilVotersAsync(0, 1, 2);
         int slow = (await cluster.WaitForLeaderAsync() + 1) % 3;
@@ -32,10 +33,10 @@ public sealed class SlowLinkTests
             await cluster.Get<LeadershipTransfer>(await cluster.WaitForLeaderAsync()).TransferAsync([]);
         }
 
-        int port = cluster.OptionsOf(slow).ClusterListen.Port;
+        int port = cluster.PortOf(slow);
         foreach (int node in cluster.Running)
         {
-            cluster.Network.Limit(cluster.OptionsOf(node).ClusterListen.Port, port, bytesPerSecond: Entries * EntryBytes / 2);
+            cluster.Network.Limit(cluster.PortOf(node), port, bytesPerSecond: Entries * EntryBytes / 2);
         }
 
         await cluster.StartAsync(slow);

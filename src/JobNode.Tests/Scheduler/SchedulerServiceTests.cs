@@ -85,7 +85,7 @@ public sealed class SchedulerServiceTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
-        int leader = await cluster.PinLeaderAsync();
+        int leader = await cluster.WaitForLeaderAsync();
         string address = cluster.OptionsOf(leader).ClusterListen.ToString();
 
         cluster.Get<NodeLifetime>(leader).IsDraining = true;
@@ -133,7 +133,7 @@ public sealed class SchedulerServiceTests
         await using var cluster = new ClusterUnderTest(3);
         cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
         await cluster.StartAsync();
-        int follower = (await cluster.PinLeaderAsync() + 1) % cluster.Count;
+        int follower = (await cluster.WaitForLeaderAsync() + 1) % cluster.Count;
         string body = "";
         await ClusterUnderTest.UntilAsync(
             async () =>

@@ -218,6 +218,7 @@ public sealed class CertificateTests : IDisposable
     [InlineData("named_curve", "explicit", "", "node.pem: the certificate CN=node")]
     [InlineData("explicit", "named_curve", "", "ca.pem: the certificate CN=authority")]
     [InlineData("explicit", "named_curve", "cat ../ca.pem >>ca.pem", "ca.pem: the certificate CN=authority")]
+    [SystemTest("openssl")]
     public async Task A_certificate_with_explicit_curve_parameters_is_rejected_with_the_remedy(
         string ca, string node, string then, string culprit) => AssertRejected(
             await MakeWithOpenSslAsync(ca, node, then), $"{culprit} has explicit curve parameters", "ec_param_enc:named_curve");
@@ -225,6 +226,7 @@ public sealed class CertificateTests : IDisposable
     [Theory]
     [InlineData("openssl ec -param_enc explicit -in named.pem -out key.pem")]
     [InlineData("openssl ec -param_enc explicit -in named.pem | openssl pkcs8 -topk8 -nocrypt -out key.pem")]
+    [SystemTest("openssl")]
     public async Task A_key_with_explicit_curve_parameters_works_after_the_suggested_conversion(string convert)
     {
         TlsFiles files = await MakeWithOpenSslAsync("named_curve", "named_curve", $"mv key.pem named.pem; {convert}");
@@ -236,6 +238,7 @@ public sealed class CertificateTests : IDisposable
     }
 
     [Fact]
+    [SystemTest("openssl")]
     public async Task Explicit_curve_parameters_in_PKCS12_are_not_mistaken_for_a_password() => AssertRejected(
         await MakeWithOpenSslAsync(
             "named_curve", "explicit", "openssl pkcs12 -export -passout pass: -in node.pem -inkey key.pem -out p; mv p key.pem"),
@@ -270,7 +273,7 @@ public sealed class CertificateTests : IDisposable
         app.MapGet("/endless", async (HttpContext http) =>
         {
             await http.Response.Body.FlushAsync();
-            await Task.Delay(Timeout.Infinite, http.RequestAborted);
+            await RealTime.DelayAsync(Timeout.Infinite, http.RequestAborted);
         });
     }, listen: secure);
 

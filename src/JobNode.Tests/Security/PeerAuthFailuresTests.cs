@@ -5,6 +5,7 @@ using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -100,7 +101,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
     private ClusterNetwork Connect(NodeOptions options)
     {
         (Certificates certificates, JoinToken token) = CredentialsOf(options);
-        var peers = new PeerAuthenticator(token, certificates, TimeProvider.System);
+        var peers = new PeerAuthenticator(token, certificates, TimeProvider.System, new StoppedClock(TimeProvider.System));
         return new ClusterNetwork(
             () => _authFailures.CreateHandler(peers.CreateHandler(handler => handler)),
             new NodeAddress("", "", "", []) { Scheme = options.ClusterTls is null ? "http" : "https" },

@@ -114,7 +114,7 @@ public sealed class PeerAuthenticatorTests : IDisposable
     private HttpClient ClientOf(NodeOptions options, WebApplication other)
     {
         (Certificates certificates, JoinToken token) = CredentialsOf(options);
-        return new(new PeerAuthenticator(token, certificates, _time).CreateHandler(handler => handler))
+        return new(new PeerAuthenticator(token, certificates, _time, _time).CreateHandler(handler => handler))
         {
             BaseAddress = new UriBuilder(other.Urls.Single()) { Scheme = options.ClusterTls is null ? "http" : "https" }.Uri,
             DefaultRequestVersion = HttpVersion.Version20,
@@ -141,7 +141,7 @@ public sealed class PeerAuthenticatorTests : IDisposable
                 app.MapGet("/endless", async http =>
                 {
                     await http.Response.Body.FlushAsync();
-                    await Task.Delay(Timeout.Infinite, http.RequestAborted);
+                    await RealTime.DelayAsync(Timeout.Infinite, http.RequestAborted);
                 });
             },
             listen: port =>

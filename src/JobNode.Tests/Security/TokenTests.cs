@@ -401,7 +401,7 @@ public sealed class TokenTests : IDisposable
         app.MapGet("/endless", async (HttpContext http) =>
         {
             await http.Response.Body.FlushAsync();
-            await Task.Delay(Timeout.Infinite, http.RequestAborted);
+            await RealTime.DelayAsync(Timeout.Infinite, http.RequestAborted);
         });
         app.MapGet("/enqueue", () => Results.Ok()).RequireScope("enqueue");
         app.MapGet("/cancel", () => Results.Ok()).RequireScope("enqueue", needsToken: true);

@@ -12,7 +12,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Settings;
 
 /// <summary>Checks all four clients against name-vectors.txt. Bytes travel to and from them in hex.</summary>
-public sealed class NameVectorTests(Browser browser) : IClassFixture<Browser>
+public sealed class NameVectorTests
 {
     private const string Python = """
         PYTHONPATH=clients/python python3 -c '
@@ -68,15 +68,17 @@ public sealed class NameVectorTests(Browser browser) : IClassFixture<Browser>
     [Theory]
     [InlineData(Python)]
     [InlineData(JavaScript)]
+    [SystemTest("python3", "node")]
     public async Task A_library_gives_these_names_and_lines(string program) => Assert.Equal(
         Expected,
         (await Shell.RunAsync($"{program} {string.Join(' ', s_vectors.Select(each => Hex(each.Path)))}")).Trim().Split('\n'));
 
     /// <summary>A browser hands out no path that is not text, but the page lists the jobs of such files.</summary>
     [Fact]
+    [SystemTest(Browser.Program)]
     public async Task The_dashboard_gives_these_names_and_lines()
     {
-        await using OpenPage open = await browser.OpenAsync("about:blank");
+        await using OpenPage open = await Browser.OpenAsync("about:blank");
         string source = await File.ReadAllTextAsync(Repository.PathOf("src/JobNode/Api/Dashboard/names.js"));
         string[][] vectors =
             [.. s_vectors.Select(each => new[] { Utf8.IsValid(each.Path) ? Encoding.UTF8.GetString(each.Path) : "", each.Name })];

@@ -123,7 +123,7 @@ public sealed partial class DurabilityTests
             }
         }
 
-        Assert.Equal(Syncs.Select(row => (string)row[0]).Distinct().Order(), found.Order());
+        Assert.Equal(Syncs.Select(row => row.Data.Item1).Distinct().Order(), found.Order());
     }
 
     [GeneratedRegex(@"^    (public|internal|private) [^=]*?(?<name>\w+)\(", RegexOptions.ExplicitCapture, 60_000)]

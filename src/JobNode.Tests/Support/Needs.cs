@@ -3,18 +3,12 @@ using System.Diagnostics;
 namespace JobNode.Tests.Support;
 
 /// <summary>
-/// Skips the current test, with a reason, if this machine lacks what it needs. Helpers and fixtures may call this too. A test
-/// must not return early instead, which would count as a pass.
+/// Skips the current test, with a reason, if this machine lacks what it needs. Helpers may call this too. A test must not
+/// return early instead, which would count as a pass.
 /// </summary>
 internal static class Needs
 {
-    public static void That(bool isMet, string what)
-    {
-        if (!isMet)
-        {
-            throw new UnmetNeedException($"This needs {what}.");
-        }
-    }
+    public static void That(bool isMet, string what) => Assert.SkipUnless(isMet, $"This needs {what}.");
 
     /// <summary>For /proc, its system calls and socket options, loopback addresses beyond 127.0.0.1, and the GNU tools.</summary>
     public static void Linux() => That(OperatingSystem.IsLinux(), "Linux");
@@ -41,15 +35,25 @@ internal static class Needs
         return Binary();
     }
 
-    /// <summary>Returns the path of the first of these programs that is on the PATH.</summary>
-    public static string Program(params string[] names)
+    /// <summary>Returns the path of a program on the PATH.</summary>
+    /// <param name="program">A name, or alternatives such as "gcc|clang".</param>
+    public static string Program(string program)
     {
+        string[] names = program.Split('|');
         string[] directories = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
         string suffix = OperatingSystem.IsWindows() ? ".exe" : "";
         string? path = names.SelectMany(name => directories.Select(directory => Path.Combine(directory, name + suffix)))
             .FirstOrDefault(File.Exists);
-        That(path is not null, string.Join(" or ", names));
+        Installed(path is not null, string.Join(" or ", names));
         return path!;
+    }
+
+    /// <summary>With REQUIRE_TOOLS=1, as in CI, a missing tool fails the test, because a skip would go unnoticed there.</summary>
+    public static void Installed(bool isInstalled, string tool)
+    {
+        bool isRequired = Environment.GetEnvironmentVariable("REQUIRE_TOOLS") == "1";
+        Assert.True(isInstalled || !isRequired, $"{tool} is not installed, and REQUIRE_TOOLS forbids skipping this test.");
+        That(isInstalled, tool);
     }
 
     /// <summary>Needs permission to create the namespaces that these flags of unshare(1) name.</summary>
@@ -62,6 +66,3 @@ internal static class Needs
         That(unshare.ExitCode == 0, "root and Linux namespaces");
     }
 }
-
-/// <summary>The test framework reports a test that throws this as skipped.</summary>
-internal sealed class UnmetNeedException(string reason) : Exception(reason);

@@ -73,7 +73,8 @@ public sealed class PeerListenerTests : IDisposable
         int follower = (leader + 1) % 3;
         string first = await cluster.EnqueueAsync(follower);
 
-        cluster.Network.UnresponsivePort = cluster.OptionsOf(leader).ClusterListen.Port;
+        cluster.UseRealTimeouts();
+        cluster.Network.UnresponsivePort = cluster.PortOf(leader);
         using HttpResponseMessage response = await cluster.Http.PutAsync(
             cluster.Api(follower, "/enqueue?iterations=1"), new StringContent("x"));
         string second = response.Read(ApiJson.Default.EnqueuedJob).Id;

@@ -8,7 +8,12 @@ using JobNode.Transport;
 namespace JobNode.Forwarding;
 
 /// <summary>The one way to reach the leader, which may be this node: finds it, and follows it across elections.</summary>
-internal sealed class LeaderClient(LeaderDiscovery discovery, ClusterNetwork network, NodeAddress self, TimeProvider time)
+internal sealed class LeaderClient(
+    LeaderDiscovery discovery,
+    ClusterNetwork network,
+    NodeAddress self,
+    TimeProvider time,
+    [FailureClock] TimeProvider failureClock)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
 
@@ -53,7 +58,7 @@ internal sealed class LeaderClient(LeaderDiscovery discovery, ClusterNetwork net
             return null;
         }
 
-        using var deadline = new TimeoutTokenSource(timeout, time, token);
+        using var deadline = new TimeoutTokenSource(timeout, failureClock, token);
         try
         {
             return await rpc(network.ClientOf(address), deadline.Token);

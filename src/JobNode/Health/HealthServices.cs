@@ -5,5 +5,5 @@ namespace JobNode.Health;
 internal static class HealthServices
 {
     public static IServiceCollection AddHealth(this IServiceCollection services) =>
-        services.AddHostedSingleton<NodeHealth>().AddHostedSingleton<Watchdog>();
+        services.AddHostedSingleton<NodeHealth>().AddHostedSingleton<CommitProber>().AddHostedSingleton<Watchdog>();
 }

@@ -1,8 +1,8 @@
 using JobNode.Forwarding;
 using JobNode.Membership;
-using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Health;
@@ -21,26 +21,20 @@ internal sealed partial class Watchdog(
     VoterSet voters,
     RaftLog log,
     StallTracker stalls,
-    CommandRouter router,
+    CommitProber prober,
     LeaderDiscovery discovery,
     LeadershipTransfer transfer,
     ClusterMonitor monitor,
-    TimeProvider time,
+    [FailureClock] TimeProvider time,
     ILogger<Watchdog> logger) : BackgroundService
 {
     private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
-    private readonly CommitProbe _probe = new();
-    private Task _probing = Task.CompletedTask;
     private Task _syncing = Task.CompletedTask;
     private Task _steppingDown = Task.CompletedTask;
     private TimeSpan _lastWriteLatency = TimeSpan.MaxValue;
     private long _applied;
     private TimeSpan _applyStall;
-
-    /// <summary>The leader's last log index. It stops advancing when commits do, since the leader replicates one entry at a time.
-    /// </summary>
-    internal static long LeaderIndexIn(Report report) => report.Members.FirstOrDefault(member => member.IsLeader)?.LogIndex ?? 0;
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -52,7 +46,7 @@ internal sealed partial class Watchdog(
             {
                 await WatchDiskAsync();
                 AdaptElectionTimeout();
-                await WatchCommandsAsync(stoppingToken);
+                stalls.CommitStall = prober.Stall;
                 await WatchLeadershipAsync();
             }
         }
@@ -80,26 +74,6 @@ internal sealed partial class Watchdog(
         double slowest = monitor.Report?.Members.Where(member => !member.IsUnreachable)
             .Max(member => (double?)member.WriteSeconds) ?? 0;
         raft.AdaptElectionTimeout(TimeSpan.FromSeconds(Math.Max(slowest, stalls.WriteLatency.TotalSeconds)));
-    }
-
-    private async Task WatchCommandsAsync(CancellationToken token)
-    {
-        // A node that has never had a leader is still starting.
-        if (monitor.Report is not { } report)
-        {
-            return;
-        }
-
-        bool isLeader = discovery.IsSelf;
-        long leaderIndex = isLeader ? log.AppliedIndex : LeaderIndexIn(report);
-        int nodes = (int?)report.Totals?.Alive ?? report.Members.Count;
-        bool isDue = _probe.Advance(TickInterval, new(stalls.PendingCommands, stalls.Replies, leaderIndex, isLeader, nodes));
-        stalls.CommitStall = _probe.Stall;
-        if (isDue && _probing.IsCompleted)
-        {
-            await _probing;
-            _probing = ProbeAsync(token);
-        }
     }
 
     /// <summary>A leader that is only waiting for other voters does not step down: one of them may be receiving a snapshot, and
@@ -131,19 +105,6 @@ internal sealed partial class Watchdog(
         catch (LogFailedException)
         {
             // Recorded in RaftLog.Failure.
-        }
-    }
-
-    private async Task ProbeAsync(CancellationToken token)
-    {
-        try
-        {
-            // A no-op that every version understands: no node has this ID.
-            await router.SendAsync(new Command { Release = "probe" }, token);
-        }
-        catch (Exception error) when (error is NoQuorumException or OperationCanceledException)
-        {
-            // The stall continues, so another probe will follow.
         }
     }
 

@@ -35,7 +35,8 @@ internal static class NodeApp
         DataDirectory directory,
         KernelCatalog kernel,
         TimeProvider clock,
-        NetworkHooks? hooks = null)
+        NetworkHooks? hooks = null,
+        TimeProvider? failureClock = null)
     {
         NodeAddress self = NodeAddress.Of(options);
         directory.ResolveVoterName(new Uri($"{self.Scheme}://{self.Cluster}/"));
@@ -87,7 +88,7 @@ internal static class NodeApp
             .AddSingleton(options)
             .AddSingleton<IHostLifetime, NoopLifetime>()
             .AddSingleton<IMemoryPoolFactory<byte>, ReceiveBuffers>()
-            .AddRuntime(clock)
+            .AddRuntime(clock, failureClock ?? clock)
             .AddStorage(directory)
             .AddSecurity()
             .AddTransport(self, hooks ?? NetworkHooks.None)

@@ -101,7 +101,8 @@ internal static partial class NodeHost
                 lifetime.Restart(error?.Message ?? "a service stopped the node", archiveLog: false, error);
             }))
             {
-                await Task.Delay(Timeout.Infinite, lifetime.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(Timeout.InfiniteTimeSpan, time, lifetime.Stopping)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
             if (!lifetime.WillRestart && lifetime.FatalError is null)

@@ -138,7 +138,7 @@ internal sealed partial class ClusterJoiner(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        await Task.Delay(Timeout.Infinite, host.ApplicationStarted).WaitAsync(stoppingToken)
+        await Task.Delay(Timeout.InfiniteTimeSpan, time, host.ApplicationStarted).WaitAsync(stoppingToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         stoppingToken.ThrowIfCancellationRequested();
         if (addresses.MovedFrom is { } previous

@@ -60,7 +60,7 @@ internal sealed partial class ClusterMonitor(
 
     /// <summary>On the leader, all nodes, including unreachable ones; otherwise empty.</summary>
     public IReadOnlyCollection<NodeInfo> Nodes =>
-        [.. _tracker?.Sessions.Select(node => new NodeInfo(node.Member, node.SinceHeartbeat, node.IsConnected)) ?? []];
+        [.. _tracker?.Sessions.Select(node => new NodeInfo(node.Member, node.Downtime, node.IsConnected)) ?? []];
 
     public void ReportOn(IWorkload workload) => _workload = workload;
 

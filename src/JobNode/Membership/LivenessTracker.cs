@@ -91,7 +91,7 @@ internal sealed class LivenessTracker(
             (Member member, bool isVoter, bool isSelf) = (session.Member, voters.Contains(name), name == voters.Self);
 
             // A voter that was removed while it was down can only return as a new node.
-            if (!isVoter && !session.IsConnected && (session.SinceHeartbeat > WorkerTtl || member.Draining || member.IsVoter))
+            if (!isVoter && !session.IsConnected && (session.Downtime > WorkerTtl || member.Draining || member.IsVoter))
             {
                 Forget(name);
                 continue;
@@ -122,7 +122,7 @@ internal sealed class LivenessTracker(
 
     private bool IsUnreachable(NodeSession session, bool isVoter)
     {
-        if (session.IsConnected || session.SinceHeartbeat > VoterGracePeriod)
+        if (session.IsConnected || session.Downtime > VoterGracePeriod)
         {
             return !session.IsConnected;
         }
@@ -130,6 +130,6 @@ internal sealed class LivenessTracker(
         // A node that reports a failure is restarting in process, and gets the full grace period.
         return session.Member.Failure.Length == 0
             && (discovery.IsUnreachable(session.Member.Address)
-                || (isVoter ? raft.IsUnavailable(session.Name) : session.SinceHeartbeat > WorkerGracePeriod));
+                || (isVoter ? raft.IsUnavailable(session.Name) : session.Downtime > WorkerGracePeriod));
     }
 }

@@ -3,12 +3,12 @@ using JobNode.Storage;
 
 namespace JobNode.Membership;
 
-/// <summary>What the leader knows about a node: its last heartbeat, how long ago that was, and whether its session is
-/// open.</summary>
-internal sealed record NodeInfo(Member Member, TimeSpan SinceHeartbeat, bool IsConnected = true)
+/// <summary>What the leader knows about a node: its last heartbeat, its <see cref="NodeSession.Downtime"/>, and whether its
+/// session is open.</summary>
+internal sealed record NodeInfo(Member Member, TimeSpan Downtime, bool IsConnected = true)
 {
     /// <summary>Whether the node has missed several heartbeats.</summary>
-    public bool IsUnreachable => SinceHeartbeat > TimeSpan.FromSeconds(3);
+    public bool IsUnreachable => Downtime > TimeSpan.FromSeconds(3);
 
     /// <summary>Whether the node would slow down or stall the cluster as its leader.</summary>
     public bool HasUnhealthyDisk =>

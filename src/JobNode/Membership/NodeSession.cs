@@ -20,7 +20,9 @@ internal sealed class NodeSession(Member member, AddressBook addresses, TimeProv
 
     public bool IsConnected => !_isClosed;
 
-    public TimeSpan SinceHeartbeat => time.GetElapsedTime(Volatile.Read(ref _heartbeatAt));
+    /// <summary>The time since the last heartbeat of a closed session. An open one has its own timeout, which alone decides
+    /// whether a heartbeat is too late.</summary>
+    public TimeSpan Downtime => IsConnected ? TimeSpan.Zero : time.GetElapsedTime(Volatile.Read(ref _heartbeatAt));
 
     /// <summary>Completes when the session is closed.</summary>
     public ChannelReader<FromLeader> Outbox => _outbox.Reader;

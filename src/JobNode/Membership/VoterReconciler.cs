@@ -110,7 +110,7 @@ internal sealed partial class VoterReconciler(
 
         // Removing dead voters can raise fault tolerance: five voters with two down tolerate no further failure, but three voters
         // tolerate one.
-        int surviving = voters.Count(voter => !(Find(voter)?.SinceHeartbeat > replaceAfter));
+        int surviving = voters.Count(voter => !(Find(voter)?.Downtime > replaceAfter));
         bool isSaferWithoutDead = surviving / 2 < voters.Count / 2;
 
         // The same holds for voters that shut down, as in a scale-down, and then there is no need to wait for them. A rolling
@@ -134,8 +134,8 @@ internal sealed partial class VoterReconciler(
                 : unwanted?.Contains(voter) == true ? "an operator asked for it"
                 : node is { IsUnreachable: false, Member.IsLeaving: true } ? "it is leaving"
                 : node.Member.Draining && isScalingDown ? "it has shut down, and the cluster is safer without it"
-                : node.SinceHeartbeat > replaceAfter && (candidate is not null || isSaferWithoutDead)
-                    ? $"it was unreachable for {HumanFormat.Count((long)node.SinceHeartbeat.TotalSeconds, "second")}"
+                : node.Downtime > replaceAfter && (candidate is not null || isSaferWithoutDead)
+                    ? $"it was unreachable for {HumanFormat.Count((long)node.Downtime.TotalSeconds, "second")}"
                 : null;
             if (reason is not null)
             {

@@ -8,7 +8,8 @@ namespace JobNode.Raft;
 
 /// <summary>Times out a large raft message only when the receiver stops reporting <see cref="TransferProgress"/>. No fixed
 /// timeout fits every link, and socket buffers hide the progress from the sender.</summary>
-internal sealed class MessageProgressTimeout(ClusterNetwork network, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
+internal sealed class MessageProgressTimeout(
+    ClusterNetwork network, AdaptiveElectionTimeout electionTimeout, [FailureClock] TimeProvider time)
 {
     /// <summary>A slow disk can block the receiver for seconds.</summary>
     private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);

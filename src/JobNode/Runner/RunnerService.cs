@@ -210,7 +210,7 @@ internal sealed partial class RunnerService(
             {
                 // The leader closes the stream once it has processed this final report.
                 await toLeader.CompleteAsync();
-                await Task.Delay(Timeout.Infinite, token);
+                await Task.Delay(Timeout.InfiniteTimeSpan, time, token);
             }
 
             await Task.WhenAny(_leaving.Task, Task.Delay(SchedulingPolicy.HeartbeatInterval, time, token));

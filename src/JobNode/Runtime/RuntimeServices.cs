@@ -4,7 +4,9 @@ namespace JobNode.Runtime;
 
 internal static class RuntimeServices
 {
-    public static IServiceCollection AddRuntime(this IServiceCollection services, TimeProvider time) => services
+    public static IServiceCollection AddRuntime(
+        this IServiceCollection services, TimeProvider time, TimeProvider failureClock) => services
+        .AddKeyedSingleton(FailureClockAttribute.ServiceKey, failureClock)
         .AddSingleton(new DebouncedClock(time))
         .AddSingleton<TimeProvider>(provider => provider.GetRequiredService<DebouncedClock>())
         .AddSingleton<NodeLifetime>();

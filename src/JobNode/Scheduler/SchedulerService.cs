@@ -20,6 +20,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     private readonly ClusterMonitor _monitor;
     private readonly TimeSpan _drainTarget;
     private readonly TimeProvider _time;
+    private readonly TimeProvider _failureClock;
     private readonly Func<DispatchLoop> _createLoop;
 
     /// <summary>Null unless this node leads.</summary>
@@ -33,9 +34,11 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         ClusterMonitor monitor,
         NodeOptions options,
         TimeProvider time,
+        [FailureClock] TimeProvider failureClock,
         ILogger<SchedulerService> logger)
     {
         (_raft, _voters, _monitor, _drainTarget, _time) = (raft, voters, monitor, options.DrainTarget, time);
+        _failureClock = failureClock;
         _createLoop = () => new DispatchLoop(new Dispatcher(options.VerifyShare, Random.Shared), jobs, proposer, time, logger);
         monitor.ReportOn(this);
         jobs.Changed += changes =>
@@ -130,7 +133,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
             return;
         }
 
-        using var timeout = new TimeoutTokenSource(Timeout.InfiniteTimeSpan, _time, token);
+        using var timeout = new TimeoutTokenSource(Timeout.InfiniteTimeSpan, _failureClock, token);
         Task writing = WriteAsync(session, toRunner, timeout.Token);
         try
         {

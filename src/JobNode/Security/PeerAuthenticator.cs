@@ -4,6 +4,7 @@ using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Settings;
 
 namespace JobNode.Security;
@@ -13,7 +14,8 @@ namespace JobNode.Security;
 /// token (<see cref="TokenProof"/>), and its connections are closed once that token or its CA is revoked.
 /// </summary>
 /// <remarks>The peer must prove itself first, because a revoked node still answers at its address.</remarks>
-internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certificates, TimeProvider time)
+internal sealed class PeerAuthenticator(
+    JoinToken joinToken, Certificates certificates, TimeProvider time, [FailureClock] TimeProvider failureClock)
 {
     private const string DifferentToken = "it has a different join token. Use the same --join-token-file on all nodes.";
 
@@ -144,7 +146,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
             Headers = { { TokenProof.NonceHeader, nonce } },
         };
-        using var timeout = new CancellationTokenSource(HandshakeTimeout, time);
+        using var timeout = new CancellationTokenSource(HandshakeTimeout, failureClock);
         try
         {
             using HttpResponseMessage response = await client.SendAsync(request, timeout.Token);

@@ -11,7 +11,7 @@ namespace JobNode.Transport;
 
 /// <summary>HTTP/2 connections to the other nodes: for gRPC, raft messages and forwarded API requests.</summary>
 internal sealed class ClusterNetwork(
-    Func<HttpMessageHandler> createHandler, NodeAddress self, AddressBook addresses, TimeProvider time) : IDisposable
+    Func<HttpMessageHandler> createHandler, NodeAddress self, AddressBook addresses, TimeProvider failureClock) : IDisposable
 {
     /// <summary>The largest gRPC message that a node accepts.</summary>
     public const int MaxRequestBytes = 64 << 20;
@@ -29,7 +29,7 @@ internal sealed class ClusterNetwork(
             or AuthenticationException;
 
     /// <summary>The timeout of a short RPC: one second. gRPC's deadlines use the wall clock, which may jump.</summary>
-    public TimeoutTokenSource CreateCallTimeout(CancellationToken token) => new(TimeSpan.FromSeconds(1), time, token);
+    public TimeoutTokenSource CreateCallTimeout(CancellationToken token) => new(TimeSpan.FromSeconds(1), failureClock, token);
 
     public Uri UriOf(string address) => new($"{self.Scheme}://{(address == self.Cluster ? self.Listening : address)}/");
 

@@ -1,3 +1,4 @@
+using JobNode.Runtime;
 using JobNode.Security;
 using Microsoft.AspNetCore.Connections;
 
@@ -33,7 +34,7 @@ internal static class TransportServices
             () => authFailures.CreateHandler(identity.CreateHandler(authenticator.CreateHandler(hooks.Http))),
             services.GetRequiredService<NodeAddress>(),
             services.GetRequiredService<AddressBook>(),
-            services.GetRequiredService<TimeProvider>());
+            services.GetRequiredKeyedService<TimeProvider>(FailureClockAttribute.ServiceKey));
         services.GetRequiredService<JoinToken>().Rotated += network.Reconnect;
         return network;
     }

@@ -88,7 +88,7 @@ internal sealed class PullExec(
         if (isExiting)
         {
             // Returning from Main would replace the pending exit code with 0.
-            await Task.Delay(Timeout.Infinite, CancellationToken.None);
+            await Task.Delay(Timeout.InfiniteTimeSpan, TimeProvider.System, CancellationToken.None);
         }
 
         return command.ExitCode;

@@ -18,7 +18,7 @@ internal sealed class RaftHttpTransport(
     VoterStorage storage,
     MessageProgressTimeout progressTimeout,
     AdaptiveElectionTimeout electionTimeout,
-    TimeProvider time) : IHttpMessageHandlerFactory
+    [FailureClock] TimeProvider time) : IHttpMessageHandlerFactory
 {
     /// <summary>A reply counts as recent for this many election timeouts. A heartbeat may take up to two.</summary>
     private const int QuorumTimeoutElections = 4;

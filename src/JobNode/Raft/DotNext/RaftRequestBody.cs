@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using JobNode.Runtime;
 using JobNode.Storage;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -57,7 +58,8 @@ internal sealed class RaftRequestBody(HttpContext http) : PipeReader, IRequestBo
 
     private async ValueTask<ReadResult> AbortIfIdleAsync(ValueTask<ReadResult> reading)
     {
-        await using ITimer idleTimer = http.RequestServices.GetRequiredService<TimeProvider>().CreateTimer(
+        var failureClock = http.RequestServices.GetRequiredKeyedService<TimeProvider>(FailureClockAttribute.ServiceKey);
+        await using ITimer idleTimer = failureClock.CreateTimer(
             static http => ((HttpContext)http!).Abort(), http, IdleTimeout, Timeout.InfiniteTimeSpan);
         return await reading;
     }

@@ -1,0 +1,62 @@
+using System.Security.Cryptography;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Processes;
+
+/// <summary>What jobnode is for, from end to end: the published binary, default settings, and plain curl.</summary>
+public sealed class MainJobTests : IDisposable
+{
+    private const int Nodes = 3;
+
+    private readonly string _file = Path.GetTempFileName();
+    private readonly Dictionary<string, string> _expected = [];
+
+    [Fact]
+    public async Task Three_nodes_return_every_result_once_although_their_leader_is_killed()
+    {
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(Nodes);
+        foreach (int iterations in (int[])[1, 3, 1_000, 20_000])
+        {
+            await EnqueueAtEachAsync(cluster.Urls, iterations);
+        }
+
+        // The binary has real timeouts, so leadership may have moved since the start.
+        await cluster.WaitUntilReadyAsync();
+        cluster.Kill(cluster.Leader);
+        Uri[] survivors = [.. cluster.Urls.Where((_, node) => node != cluster.Leader)];
+        await EnqueueAtEachAsync(survivors, iterations: 500);
+
+        List<PulledJob> pulled = [];
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                foreach (Uri node in survivors)
+                {
+                    string json = await OneNode.CurlAsync("-X", "POST", $"{node}pullCompleted?top=5");
+                    pulled.AddRange(JsonSerializer.Deserialize(json, ApiJson.Default.ListPulledJob)!);
+                }
+
+                return pulled.Count >= _expected.Count;
+            },
+            () => $"{_expected.Count} results arrive, not {pulled.Count}");
+        Assert.Equal(_expected, pulled.ToDictionary(job => job.Id, job => job.Result));
+    }
+
+    public void Dispose() => File.Delete(_file);
+
+    private async Task EnqueueAtEachAsync(IEnumerable<Uri> nodes, int iterations)
+    {
+        foreach (Uri node in nodes)
+        {
+            byte[] data = new byte[100_000];
+            new Random(_expected.Count).NextBytes(data);
+            await File.WriteAllBytesAsync(_file, data);
+            string json = await OneNode.CurlAsync($"{node}enqueue?iterations={iterations}", "-F", $"data=@{_file}", "-X", "PUT");
+            byte[] digest = Enumerable.Range(0, iterations).Aggregate(data, (previous, _) => SHA512.HashData(previous));
+            _expected.Add(JsonSerializer.Deserialize(json, ApiJson.Default.EnqueuedJob)!.Id, Convert.ToHexStringLower(digest));
+        }
+    }
+}
