@@ -23,8 +23,37 @@ jobs:
   test:
     needs: version
     uses: ./.github/workflows/test.yml
+  upgrade:
+    needs: version
+    runs-on: ubuntu-latest
+    # The nodes run in network namespaces, which requires a privileged container.
+    container: {image: "debian:12", options: --privileged}
+    steps:
+      - run: apt-get update && apt-get install -y ca-certificates curl git gcc make libicu72 zlib1g-dev
+      - uses: actions/checkout@v7
+        with: {fetch-depth: 0}
+      - uses: actions/setup-dotnet@v6
+        with: {global-json-file: global.json}
+      - run: git config --global --add safe.directory "$PWD"
+      - name: Upgrade a loaded cluster from the previous release
+        run: |
+          # Without an earlier tag, take the last commit that had another version.
+          previous=$(git describe --tags --abbrev=0 --match 'v*' HEAD^) ||
+            previous=$(git log -1 --format=%H -G '<VersionPrefix>' -- Directory.Build.props)^
+          make upgrade FROM="$previous"
+  interruptions:
+    needs: version
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
+        with: {global-json-file: global.json}
+      - run: make interruptions
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with: {name: interruption-logs, path: "artifacts/test*", if-no-files-found: ignore}
   release:
-    needs: test
+    needs: [test, upgrade, interruptions]
     permissions:
       contents: write
       packages: write

@@ -22,7 +22,18 @@ jobs:
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v6
-        with: {name: test-logs, path: "artifacts/test*", if-no-files-found: ignore}
+        with: {name: test-logs, path: artifacts/ci, if-no-files-found: ignore}
+  # The job above has every tool. This one fails if a test of 'make test' needs more than the README names, or needs root.
+  newcomer:
+    runs-on: ubuntu-latest
+    container: debian:12
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl gcc libc6-dev libicu72 make
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
+        with: {global-json-file: global.json}
+      - run: useradd --create-home newcomer && chown -R newcomer .
+      - run: runuser -u newcomer -- env PATH="$PATH" REQUIRE_TOOLS=1 make test
   # As in a release, the builds for Windows and macOS are made on Linux.
   portable:
     runs-on: ubuntu-latest
@@ -65,7 +76,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {runner: windows-latest, test: dotnet test -c Release src/JobNode.Tests}
+          - {runner: windows-latest, test: dotnet test -c Release src/JobNode.Tests --filter Suite!=System}
           - {runner: macos-latest, test: make test}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 40
