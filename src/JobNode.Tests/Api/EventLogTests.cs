@@ -1,6 +1,5 @@
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hosting;
-using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Api;

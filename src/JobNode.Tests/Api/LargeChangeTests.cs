@@ -7,7 +7,6 @@ using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Support;
 using Microsoft.Extensions.Hosting;
 
 namespace JobNode.Tests.Api;

@@ -3,7 +3,6 @@ using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 

@@ -3,7 +3,6 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api.Endpoints;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
-using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 

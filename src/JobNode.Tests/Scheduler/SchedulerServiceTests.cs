@@ -14,7 +14,6 @@ using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hosting;
 using JobNode.Tests.Jobs;
-using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Scheduler;
