@@ -57,6 +57,21 @@ public sealed class DispatcherTests
     }
 
     [Fact]
+    public void Jobs_that_are_paused_before_they_start_are_unloaded_and_run_once_resumed()
+    {
+        Enqueue(100, Long);
+        Assign();
+        Change(ChangeKind.Pause, first: 1, count: 100);
+        Assign();
+        Assert.Empty(_dispatcher.Jobs.All);
+
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
+        Change(ChangeKind.Resume, first: 7, count: 1);
+        Assign();
+        Assert.Equal(RandomCommands.Number(7), Assert.Single(runner.Jobs).Id.ToBytes());
+    }
+
+    [Fact]
     public void A_paused_job_is_checkpointed_frees_its_lane_and_resumes_from_the_checkpoint()
     {
         RunnerState runner = Join("a", threads: 1, lanes: 1);

@@ -369,9 +369,13 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             return;
         }
 
-        if (job.Runner is null)
+        if (job is { Runner: null, IsPaused: true, IsUnstarted: true })
         {
-            job.Withdraw();
+            // Another job is loaded in its place, so a large pause would otherwise load the whole queue.
+            Evict(job);
+        }
+        else if (job.Runner is null)
+        {
             job.MakeReady();
         }
         else if (job is { IsPaused: true, IsShort: false })
