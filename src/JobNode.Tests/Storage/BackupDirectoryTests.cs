@@ -30,6 +30,19 @@ public sealed class BackupDirectoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_backup_deletes_what_a_killed_one_has_left_but_not_the_file_of_a_running_one()
+    {
+        string killed = BackupDirectory.PartialPathOf(PathOf(Old));
+        await File.WriteAllTextAsync(killed, "half");
+        await using FileStream running = DurableFile.Create(BackupDirectory.PartialPathOf(PathOf(Newer)));
+        await using FakeNode node = await FakeNode.StartAsync(_ => "new");
+
+        Assert.Equal(0, (await node.RunAsync($"backup {_directory} --keep 1")).Code);
+
+        Assert.Equal((false, true), (File.Exists(killed), File.Exists(running.Name)));
+    }
+
+    [Fact]
     public async Task A_failed_backup_deletes_nothing()
     {
         await File.WriteAllTextAsync(PathOf(Old), "old");

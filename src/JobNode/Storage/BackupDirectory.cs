@@ -1,4 +1,5 @@
 using System.Globalization;
+using JobNode.Platform;
 
 namespace JobNode.Storage;
 
@@ -9,6 +10,27 @@ namespace JobNode.Storage;
 internal static class BackupDirectory
 {
     private const string NameFormat = "'jobnode-'yyyyMMdd'T'HHmmss'Z.backup'";
+
+    private const string PartialSuffix = ".partial";
+
+    /// <summary>Where a backup is written until it is complete. It is unique, so concurrent backups cannot interleave.</summary>
+    public static string PartialPathOf(string path) => $"{path}.{Guid.NewGuid():N}{PartialSuffix}";
+
+    /// <summary>Deletes what killed backups have left behind. A backup that is still running has its file locked.</summary>
+    public static void DeletePartial(string directory)
+    {
+        foreach (string path in Directory.GetFiles(directory, $"jobnode-*Z.backup.*{PartialSuffix}"))
+        {
+            try
+            {
+                File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.None, FileOptions.DeleteOnClose).Dispose();
+            }
+            catch (IOException error) when (error is FileNotFoundException || FileSystem.Current.IsLocked(error))
+            {
+                // Its backup is running, or has just finished.
+            }
+        }
+    }
 
     public static string NameOf(DateTimeOffset time) => time.UtcDateTime.ToString(NameFormat, CultureInfo.InvariantCulture);
 

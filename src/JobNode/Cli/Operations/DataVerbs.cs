@@ -83,6 +83,9 @@ internal static class DataVerbs
             file = Directory.Exists(file)
                 ? Path.Combine(file, BackupDirectory.NameOf(client.Time.GetUtcNow()))
                 : throw new CliException(ExitCode.Usage, $"--keep needs an existing directory, and {file} is none.");
+
+            // First, because they may hold the space that this backup needs.
+            BackupDirectory.DeletePartial(Path.GetDirectoryName(file)!);
         }
 
         if (file is "-" or "/dev/stdout" or "/dev/fd/1" or "/proc/self/fd/1")
@@ -137,10 +140,10 @@ internal static class DataVerbs
         }
     }
 
-    /// <summary>Downloads to a unique temporary file and renames it, so concurrent backups cannot interleave.</summary>
+    /// <summary>Downloads to a temporary file and renames it, so that no partial backup has the final name.</summary>
     private static async Task<SavedBackup> SaveAsync(string path, ApiClient client, CancellationToken cancellation)
     {
-        string tempPath = $"{path}.{Path.GetRandomFileName()}";
+        string tempPath = BackupDirectory.PartialPathOf(path);
         try
         {
             HttpResponseHeaders headers;
