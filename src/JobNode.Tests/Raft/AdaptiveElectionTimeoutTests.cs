@@ -1,4 +1,5 @@
 using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.Net.Cluster.Consensus.Raft.Extensions;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Tests.Cluster;
@@ -30,5 +31,29 @@ public sealed class AdaptiveElectionTimeoutTests
                 cluster.Get<RaftNode>(0).AdaptElectionTimeout(writeLatency);
             }
         }
+    }
+
+    [Fact]
+    public async Task A_follower_gets_a_new_election_timer_once_the_disks_are_fast_again()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        await cluster.AssertConvergedAsync();
+        int follower = (await cluster.WaitForLeaderAsync() + 1) % 3;
+        var raft = cluster.Get<RaftNode>(follower);
+
+        // This token is canceled together with the timer.
+        CancellationToken following = default;
+        await ClusterUnderTest.UntilAsync(
+            () => !(following = cluster.Get<IRaftCluster>(follower).ConsensusToken).IsCancellationRequested, "it follows");
+        raft.AdaptElectionTimeout(TimeSpan.FromMilliseconds(100));
+        await raft.RenewElectionTimerAsync(default);
+        Assert.False(following.IsCancellationRequested);
+
+        raft.AdaptElectionTimeout(TimeSpan.Zero);
+        await raft.RenewElectionTimerAsync(default);
+        Assert.True(following.IsCancellationRequested);
+        Assert.False(cluster.Get<IStandbyModeSupport>(follower).Standby);
     }
 }

@@ -30,6 +30,7 @@ internal sealed partial class Watchdog(
 {
     private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
+    private Task _renewing = Task.CompletedTask;
     private Task _syncing = Task.CompletedTask;
     private Task _steppingDown = Task.CompletedTask;
     private TimeSpan _lastWriteLatency = TimeSpan.MaxValue;
@@ -45,7 +46,7 @@ internal sealed partial class Watchdog(
             if (log is { IsOpen: true, Failure: null })
             {
                 await WatchDiskAsync();
-                AdaptElectionTimeout();
+                await AdaptElectionTimeoutAsync(stoppingToken);
                 stalls.CommitStall = prober.Stall;
                 await WatchLeadershipAsync();
             }
@@ -69,11 +70,18 @@ internal sealed partial class Watchdog(
 
     /// <summary>Scales the election timeout to the slowest voter's disk. On an idle cluster, the probes keep the latencies
     /// current.</summary>
-    private void AdaptElectionTimeout()
+    private async Task AdaptElectionTimeoutAsync(CancellationToken token)
     {
         double slowest = monitor.Report?.Members.Where(member => !member.IsUnreachable)
             .Max(member => (double?)member.WriteSeconds) ?? 0;
         raft.AdaptElectionTimeout(TimeSpan.FromSeconds(Math.Max(slowest, stalls.WriteLatency.TotalSeconds)));
+
+        // Not awaited at once, because DotNext holds its lock while it installs a snapshot.
+        if (_renewing.IsCompleted)
+        {
+            await _renewing;
+            _renewing = raft.RenewElectionTimerAsync(token);
+        }
     }
 
     /// <summary>A leader that is only waiting for other voters does not step down: one of them may be receiving a snapshot, and

@@ -8,23 +8,29 @@ namespace JobNode.Raft.DotNext;
 /// <remarks>Works around: DotNext reads its timeouts only at construction, so this writes three of its private fields.</remarks>
 internal sealed class AdaptiveElectionTimeout
 {
-    public const int MaxLowerBoundMs = 10_000;
+    private const int MaxLowerBoundMs = 10_000;
 
     /// <summary>An election must leave time for this many writes.</summary>
     private const int WritesPerElection = 4;
 
-    /// <summary>The lower bound on a fast disk. Only tests raise it.</summary>
-    public int FloorMs { get; set; } = RaftSettings.MinElectionMs;
+    /// <summary>The highest <see cref="MaxMs"/> since the election timer was renewed.</summary>
+    private volatile int _peakMs;
 
     /// <summary>The current upper bound of the randomized election timeout.</summary>
     public int MaxMs { get; private set; } = RaftSettings.MaxElectionMs;
+
+    /// <summary>Whether the running election timer may be longer than it should be, by more than a quarter.</summary>
+    public bool HasFallen => _peakMs > MaxMs * 5 / 4;
+
+    public void OnTimerRenewed() => _peakMs = MaxMs;
 
     /// <summary>Moves the timeout one step toward the range for this write latency. The heartbeat interval stays the same.
     /// </summary>
     public void Adapt(IRaftCluster raft, TimeSpan writeLatency)
     {
         ref ElectionTimeout range = ref PrivateFields.Range(raft);
-        int min = (int)Math.Clamp(WritesPerElection * writeLatency.TotalMilliseconds, FloorMs, MaxLowerBoundMs);
+        int min = (int)Math.Clamp(
+            WritesPerElection * writeLatency.TotalMilliseconds, RaftSettings.MinElectionMs, MaxLowerBoundMs);
         int max = min * RaftSettings.MaxElectionMs / RaftSettings.MinElectionMs;
 
         // DotNext may read the two bounds during this write, so the new range must overlap the old one.
@@ -33,6 +39,7 @@ internal sealed class AdaptiveElectionTimeout
         range = new ElectionTimeout { LowerValue = min, UpperValue = max };
         PrivateFields.HeartbeatFraction(raft) = RaftSettings.HeartbeatMs / (double)min;
         MaxMs = max;
+        _peakMs = Math.Max(_peakMs, max);
         ref int current = ref PrivateFields.Current(raft);
         if (current < min || current > max)
         {

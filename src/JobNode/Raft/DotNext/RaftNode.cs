@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Extensions;
 using DotNext.Net.Cluster.Consensus.Raft.Http;
 using JobNode.Storage;
+using AsyncLock = DotNext.Threading.AsyncLock;
 
 namespace JobNode.Raft.DotNext;
 
@@ -22,6 +23,9 @@ internal sealed class RaftNode
     private readonly RaftHttpTransport _transport;
     private readonly AdaptiveElectionTimeout _electionTimeout;
     private readonly ReplicationRounds _rounds;
+
+    /// <summary>Held while standby is entered or left.</summary>
+    private readonly AsyncLock _changingStandby = AsyncLock.Semaphore(1, 1);
 
     /// <summary>Guards the three fields below.</summary>
     private readonly Lock _lock = new();
@@ -169,6 +173,7 @@ internal sealed class RaftNode
     /// <summary>A node on standby follows and votes, but does not stand for election.</summary>
     public async Task EnterStandbyAsync(CancellationToken token)
     {
+        using AsyncLock.Scope changing = await _changingStandby.AcquireAsync(token);
         if (Leader == _voters.Self)
         {
             // Otherwise, DotNext reports this node as the leader until there is another one.
@@ -178,5 +183,24 @@ internal sealed class RaftNode
         await _standby.EnableStandbyModeAsync(token);
     }
 
-    public async Task LeaveStandbyAsync(CancellationToken token) => await _standby.RevertToNormalModeAsync(token);
+    public async Task LeaveStandbyAsync(CancellationToken token)
+    {
+        using AsyncLock.Scope changing = await _changingStandby.AcquireAsync(token);
+        await _standby.RevertToNormalModeAsync(token);
+    }
+
+    /// <summary>
+    /// Restarts a follower's election timer once the timeout has fallen. DotNext keeps the timeout with which a node became a
+    /// follower, so disks that were slow days ago would delay the next failover. A pass through standby makes a new follower.
+    /// </summary>
+    public async Task RenewElectionTimerAsync(CancellationToken token)
+    {
+        using AsyncLock.Scope changing = await _changingStandby.AcquireAsync(token);
+        bool isFollower = _voters.IsVoter && Leader is { } leader && leader != _voters.Self && !_standby.Standby;
+        if (isFollower && _electionTimeout.HasFallen && await _standby.EnableStandbyModeAsync(token))
+        {
+            _electionTimeout.OnTimerRenewed();
+            await _standby.RevertToNormalModeAsync(token);
+        }
+    }
 }
