@@ -183,7 +183,9 @@ internal sealed class RaftLog : IDisposable
             if (known is not null && known.Term != term && index <= _commit.CommitIndex)
             {
                 throw Fail(new IntegrityException(
-                    $"a leader sent entry {index} of term {term}, but the one of term {known.Term} is committed here"));
+                    $"a leader sent entry {index} of term {term}, but the one of term {known.Term} is committed here. This "
+                    + "voter's log has forked from the cluster's. Stop jobnode there, move its data directory away, and start it "
+                    + "again: it will resync from the other voters."));
             }
 
             return known?.Term == term || index <= _commit.CommitIndex;
@@ -275,12 +277,15 @@ internal sealed class RaftLog : IDisposable
     public bool CommitByQuorum(long term, Func<long, string, long> matchIndexOf)
     {
         using Lock.Scope scope = _lock.EnterScope();
-        if (term != _term)
+
+        // A node that has just stopped leading may have taken a newer configuration, which its match indexes predate.
+        VoterConfiguration configuration = _voters.Configuration;
+        if (term != _term || configuration.Version > _commit.CommitIndex)
         {
             return false;
         }
 
-        _commit.CountQuorum(term, _voters.Names, _voters.Self, matchIndexOf);
+        _commit.CountQuorum(term, configuration.Names, _voters.Self, matchIndexOf);
         return TryCommit();
     }
 

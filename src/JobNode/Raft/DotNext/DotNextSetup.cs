@@ -55,6 +55,7 @@ internal static class DotNextSetup
         var log = app.Services.GetRequiredService<RaftLog>();
         var voters = app.Services.GetRequiredService<VoterSet>();
         var storage = app.Services.GetRequiredService<VoterStorage>();
+        var node = app.Services.GetRequiredService<RaftNode>();
         app.UseWhen(http => http.Request.Path.StartsWithSegments(Path, StringComparison.Ordinal), raft =>
         {
             raft.Use((http, next) =>
@@ -76,7 +77,14 @@ internal static class DotNextSetup
             });
             raft.Use(async (http, next) =>
             {
-                await storage.RepairAsync(Convert.FromBase64String(http.Request.Headers[ClusterHeaders.Voters].ToString()));
+                byte[] configuration = Convert.FromBase64String(http.Request.Headers[ClusterHeaders.Voters].ToString());
+                await storage.RepairAsync(configuration);
+                if (http.Request.Headers[RaftHeaders.Type] == RaftHeaders.PreVote)
+                {
+                    // Not the leadership token, which a leader gets only with its first commit.
+                    await storage.LearnFromCandidateAsync(configuration, isLeader: node.Leader == voters.Self);
+                }
+
                 http.Response.Headers[ClusterHeaders.Voters] = Convert.ToBase64String(voters.Configuration.Bytes.Span);
                 await next(http);
             });

@@ -93,6 +93,27 @@ internal sealed partial class VoterStorage(
         return true;
     }
 
+    /// <summary>
+    /// Takes a candidate's configuration if it is newer. DotNext votes only for the nodes in its own, so a voter that was down
+    /// during a promotion could otherwise never help the new voters to a majority.
+    /// </summary>
+    /// <param name="encoded">As for <see cref="RepairAsync"/>.</param>
+    /// <param name="isLeader">A leader must keep its configuration. It may have been deposed without knowing, and would count
+    /// acknowledgements from before that as a majority of the new voters.</param>
+    public async Task LearnFromCandidateAsync(ReadOnlyMemory<byte> encoded, bool isLeader)
+    {
+        if (encoded.IsEmpty || isLeader)
+        {
+            return;
+        }
+
+        VoterConfiguration other = VoterConfiguration.Parse(encoded);
+        if (other.Version > voters.Configuration.Version && other.Names.Contains(voters.Self))
+        {
+            await SaveAsync(other);
+        }
+    }
+
     /// <summary>Waits for a save in progress: once the node has stopped, its directory may become that of a new one.</summary>
     public void Dispose()
     {
