@@ -104,6 +104,7 @@ Conditions:
   HasSecrets: !Not [!Equals [!Ref SsmPath, ""]]
   HasBalancer: !Equals [!Ref LoadBalancer, "yes"]
   HasPinnedImage: !Not [!Equals [!Ref PinnedImageId, ""]]
+  HasWorkers: !Not [!Equals [!Ref WorkersMax, 0]]
   HasWorkerTypes: !Not [!Equals [!Ref WorkerInstanceTypes, ""]]
   # Templates have no loops, and Select fails past the end of a list, hence the padding.
   HasWorkerType2: !Not [!Equals [!Select [1, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]], ""]]
@@ -344,14 +345,18 @@ Resources:
         - {Key: Name, Value: !Sub "${AWS::StackName}-core", PropagateAtLaunch: true}
 
   # The leader sets the desired capacity (deploy/ec2.sh). An AWS scaling policy reacts minutes later and cannot scale from zero.
-  # Its update waits for no signals: workers store nothing, and a lack of spot capacity must not roll back the core nodes.
+  # Its update waits for no instance: workers store nothing, and a lack of spot capacity must not roll back the core nodes.
   WorkerGroup:
     Type: AWS::AutoScaling::AutoScalingGroup
     DependsOn: [CoreGroup]
     UpdatePolicy:
-      AutoScalingRollingUpdate:
-        MaxBatchSize: 2
-        SuspendProcesses: [AZRebalance, ScheduledActions, AlarmNotification]
+      # A rolling update needs MinInstancesInService < MaxSize, which a group of size 0 cannot have.
+      AutoScalingRollingUpdate: !If
+        - HasWorkers
+        - MaxBatchSize: 2
+          MinActiveInstancesPercent: 0
+          SuspendProcesses: [AZRebalance, ScheduledActions, AlarmNotification]
+        - !Ref AWS::NoValue
     Properties:
       AutoScalingGroupName: !Sub "${AWS::StackName}-workers"
       VPCZoneIdentifier: !Ref SubnetIds

@@ -37,7 +37,10 @@ core_nodes() {
 check_version() {
     local id outdated="'^jobnode 0[.]([0-9]|1[0-3])[.]'"
     for id in $(core_nodes); do
-        ! run_command "jobnode version | grep -Ev $outdated" --instance-ids "$id" || return 0
+        if run_command "jobnode version | grep -Ev $outdated" --instance-ids "$id"; then
+            check_package_age "$id"
+            return
+        fi
         ! run_command "jobnode version | grep -E $outdated" --instance-ids "$id" ||
             fail "the cluster runs a version before 0.14, which a rolling update cannot replace. Nothing was changed. Stop all" \
                 "nodes and start them with this version, or upgrade the cluster to 0.16 first.
@@ -46,6 +49,16 @@ check_version() {
 See 'Updating' in docs/ec2.md."
     done
     fail "no node reported its version, see above, so the stack is unchanged. If it runs 0.14 or later, set CHECKS=no."
+}
+
+# check_package_age INSTANCE: a node that is too old to vote fails /readyz/voter, so its update rolls back in time. Packages before
+# 0.20 pass that check, and voters would be terminated without successors. Their man pages name no version.
+check_package_age() {
+    local title
+    title=$({ tar -xzOf "$package" usr/share/man/man1/jobnode.1.gz | gzip -dc; } 2>/dev/null | sed -n 1p) || true
+    [ "$title" != ".TH JOBNODE 1" ] || run_command "jobnode version | grep -E '^jobnode 0[.]1[0-9][.]'" --instance-ids "$1" ||
+        fail "$package is older than the cluster, so its nodes could never vote. Nothing was changed. To keep the cluster's" \
+            "package, set PACKAGE=deployed. To go back, see 'Downgrading' in docs/upgrading.md."
 }
 
 # save_backup URL: has a core node upload a backup to S3. The nodes may write only that object, and only meanwhile. The template

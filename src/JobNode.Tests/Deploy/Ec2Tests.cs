@@ -288,6 +288,21 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Fact]
+    public async Task A_package_that_is_too_old_to_vote_and_to_say_so_changes_nothing()
+    {
+        Shell run = await RunAsync($"""
+            mkdir -p ~/usr/share/man/man1
+            echo .TH JOBNODE 1 | gzip >~/usr/share/man/man1/jobnode.1.gz
+            tar -C ~ -czf ~/old.tar.gz usr
+            export {Deployed}; VERSION=0.20.0 PACKAGE=~/old.tar.gz deploy/deploy.sh
+            """);
+
+        Assert.Equal(1, run.Code);
+        Assert.Contains("is older than the cluster", run.Output);
+        Assert.All(File.ReadAllLines(Calls), call => Assert.Matches(@"^aws \S+ (describe|get|list)-|jobnode version", call));
+    }
+
+    [Fact]
     public async Task A_new_node_checks_the_voters_again_once_its_predecessor_has_terminated()
     {
         CreateStub("curl", "[[ $* != */readyz/voter ]] || echo probe >>$CALLS; echo ready 200");

@@ -3,6 +3,7 @@ using System.CommandLine.Help;
 using System.Reflection;
 using System.Text;
 using JobNode.Cli.Output;
+using JobNode.Runtime;
 
 namespace JobNode.Cli;
 
@@ -87,7 +88,8 @@ internal static class ShellVerbs
     /// <summary>Renders the help of every command as roff with man macros.</summary>
     private static string ManPage(Command root)
     {
-        var page = new StringBuilder(".TH JOBNODE 1\n.SH NAME\njobnode \\- iterated SHA\\-512 on a cluster\n");
+        var page = new StringBuilder(
+            $".TH JOBNODE 1 \"\" \"jobnode {BuildInfo.Version}\"\n.SH NAME\njobnode \\- iterated SHA\\-512 on a cluster\n");
         ((Help)root.Options.OfType<HelpOption>().Single().Action!).Width = 72;
         Append(root);
         return page.ToString();
