@@ -62,6 +62,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
                     ClusterListen = peers[i],
                     Peers = nodes > 1 ? peers : [],
                     Threads = 0,
+                    OwnsProcess = false,
                 };
                 return adapt?.Invoke(options, i) ?? options;
             }),

@@ -63,6 +63,7 @@ public sealed class JoinTests
             new Member { Id = id, Address = id, VoterName = $"{VoterName.Of(id)}" }, TimeSpan.Zero))];
         var failures = new Dictionary<string, int> { ["b"] = failuresOfB, ["c"] = failuresOfC };
 
-        Assert.Equal(next, VoterReconciler.Plan(["node-a"], [], nodes, "node-a", TimeSpan.FromMinutes(5), failures)?.Node.Id);
+        var planner = new VoterPlanner(["node-a"], nodes, "node-a", TimeSpan.FromMinutes(5)) { Failures = failures };
+        Assert.Equal(next, planner.Plan()?.Node.Id);
     }
 }

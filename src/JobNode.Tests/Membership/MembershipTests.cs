@@ -153,8 +153,11 @@ public sealed class MembershipTests
     {
         Member member = NodeAt("b");
         member.AwaitsAdmission = true;
-        VoterReconciler.Change? PlanWith(params string[] bootstrapIds) => VoterReconciler.Plan(
-            ["node-a", "node-b"], bootstrapIds, [new(member, TimeSpan.Zero)], "node-a", TimeSpan.FromMinutes(5));
+        VoterChange? PlanWith(params string[] bootstrapIds) =>
+            new VoterPlanner(["node-a", "node-b"], [new(member, TimeSpan.Zero)], "node-a", TimeSpan.FromMinutes(5))
+            {
+                BootstrapIds = bootstrapIds,
+            }.Plan();
         Assert.Null(PlanWith("a", "b"));
         Assert.NotNull(PlanWith("a", "c")!.RemovalReason);
     }
@@ -194,7 +197,7 @@ public sealed class MembershipTests
         NodeInfo[] known = [.. names[..nodes].Select((name, i) => new NodeInfo(
             NodeAt(name), i >= voters - unreachable && i < voters ? TimeSpan.FromHours(1) : TimeSpan.Zero))];
         string[] voterNames = [.. names[..voters].Select(name => $"node-{name}")];
-        Assert.Equal(changed, VoterReconciler.Plan(voterNames, [], known, "node-a", TimeSpan.FromMinutes(5))?.Node.Address);
+        Assert.Equal(changed, new VoterPlanner(voterNames, known, "node-a", TimeSpan.FromMinutes(5)).Plan()?.Node.Address);
     }
 
     [Theory]
@@ -210,7 +213,7 @@ public sealed class MembershipTests
             new(NodeAt("c"), TimeSpan.FromSeconds(2), isConnected), new(wiped, TimeSpan.Zero),
         ];
 
-        Assert.Null(VoterReconciler.Plan(["node-a", "node-b", "node-c"], [], nodes, "node-a", TimeSpan.FromMinutes(5)));
+        Assert.Null(new VoterPlanner(["node-a", "node-b", "node-c"], nodes, "node-a", TimeSpan.FromMinutes(5)).Plan());
     }
 
     [Fact]

@@ -73,7 +73,7 @@ public sealed class RollingRestartTests
         NodeInfo[] nodes = [.. Enumerable.Range(0, voters).Select(i => new NodeInfo(
             new Member { VoterName = VoterName.Of($"{i}").ToString(), Draining = i >= voters - stopping }, TimeSpan.Zero))];
         string[] names = [.. nodes.Select(node => VoterName.Of(node.Member))];
-        Assert.Equal(isRemoved, VoterReconciler.Plan(names, [], nodes, names[0], TimeSpan.FromMinutes(2)) is not null);
+        Assert.Equal(isRemoved, new VoterPlanner(names, nodes, names[0], TimeSpan.FromMinutes(2)).Plan() is not null);
     }
 
     private static Task UntilOkAsync(ClusterUnderTest cluster, int node, string path) =>

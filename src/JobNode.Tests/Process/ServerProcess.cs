@@ -69,6 +69,8 @@ internal sealed partial class ServerProcess
         }
     }
 
+    public Task WaitForExitAsync() => _process.WaitForExitAsync().WaitAsync(RetryTimeout);
+
     /// <summary>Kills the server's entire process tree.</summary>
     public void Kill()
     {

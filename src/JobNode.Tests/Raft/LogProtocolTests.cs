@@ -205,7 +205,7 @@ public sealed class LogProtocolTests
             await ClusterUnderTest.UntilAsync(
                 async () => (response = await SendAsync(method, path)).StatusCode != HttpStatusCode.ServiceUnavailable,
                 () => "the leader knows the others");
-            await OneNode.AssertProblemAsync(response, 501, "node-outdated", "which has not reported its version yet");
+            await OneNode.AssertProblemAsync(response, 501, "node-outdated", "version yet. Nothing was changed. Upgrade that");
         }
 
         cluster.Network.BrokenPath = null;

@@ -1,8 +1,10 @@
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Transport;
 
 namespace JobNode.Api;
 
@@ -12,6 +14,9 @@ internal sealed class Backpressure(
     NodeLifetime lifetime,
     ClusterJoiner joiner,
     NodeHealth health,
+    MemoryBudget memory,
+    VoterSet voterSet,
+    NodeAddress self,
     ClusterMonitor monitor,
     TimeProvider time)
 {
@@ -52,16 +57,15 @@ internal sealed class Backpressure(
 
         Report? cluster = monitor.Report;
         (int voters, int withLowDisk) = (0, 0);
-        bool isMemoryLow = health.IsMemoryLow;
+        Member? fullVoter = null;
         for (int i = 0; i < cluster?.Members.Count; i++)
         {
-            if (cluster.Members[i] is { IsVoter: true } voter)
+            Member node = cluster.Members[i];
+            voters += node.IsVoter ? 1 : 0;
+            if (QueueMemory.IsLiveVoter(node))
             {
-                voters++;
-                withLowDisk += voter.DiskLow ? 1 : 0;
-
-                // Every voter holds every job in memory, so the smallest machine sets the limit.
-                isMemoryLow |= voter.MemoryLow;
+                withLowDisk += node.DiskLow ? 1 : 0;
+                fullVoter ??= node.MemoryLow ? node : null;
             }
         }
 
@@ -70,9 +74,18 @@ internal sealed class Backpressure(
             return Problems.DiskLow();
         }
 
-        if (isMemoryLow)
+        if (fullVoter is not null)
         {
-            return Problems.MemoryLow();
+            return Problems.MemoryLow(fullVoter.ApiAddress, QueueMemory.Explain(cluster!, fullVoter.MemoryLimit));
+        }
+
+        // This node knows of its own shortage a second or two before the report does.
+        if (memory.IsLow)
+        {
+            string advice = voterSet.IsVoter && cluster is not null
+                ? QueueMemory.Explain(cluster, memory.Limit)
+                : "Send them to another node, or give this one more memory.";
+            return Problems.MemoryLow(self.Api, advice);
         }
 
         return cluster is not null && cluster.Pending + cluster.Running + cluster.Completed >= (ulong)options.MaxJobs

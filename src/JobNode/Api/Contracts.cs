@@ -251,6 +251,9 @@ internal sealed record NodeStatus(
 /// neither.</param>
 /// <param name="Paused">How many of the pending jobs are paused.</param>
 /// <param name="PausedWork">The clients and batches whose future jobs will also be paused; null if none.</param>
+/// <param name="HistorySeconds">How far back the retained pulls and cancellations reach; 0 if there are none.</param>
+/// <param name="MemoryBytes">The memory that the queue takes on each voter; 0 if unknown.</param>
+/// <param name="RoomBytes">The memory that the smallest live voter has for it; null if unknown.</param>
 internal sealed record QueueStatus(
     long Pending,
     long Running,
@@ -259,7 +262,10 @@ internal sealed record QueueStatus(
     long Cancelled,
     bool LastKnown = false,
     long Paused = 0,
-    string? PausedWork = null)
+    string? PausedWork = null,
+    double HistorySeconds = 0,
+    long MemoryBytes = 0,
+    long? RoomBytes = null)
 {
     public static QueueStatus Unknown { get; } = new(-1, -1, -1, -1, -1, LastKnown: true);
 }
@@ -289,6 +295,7 @@ internal sealed record QueueStatus(
 /// <param name="Differs">Set if this voter's state has diverged, which must never happen: fromMost, or fromOthers if no majority
 /// agrees; voters if its list of voters has; otherwise null.</param>
 /// <param name="Stalled">True if its commands do not commit or its disk writes hang.</param>
+/// <param name="CannotVote">Why this worker cannot become a voter although it is meant to, or null.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -312,7 +319,8 @@ internal sealed record MemberStatus(
     IReadOnlyList<string> Warnings,
     string? Refusal = null,
     string? Differs = null,
-    bool Stalled = false);
+    bool Stalled = false,
+    string? CannotVote = null);
 
 /// <summary>The response to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>

@@ -197,7 +197,8 @@ internal static class Problems
 
     /// <param name="node">The outdated node and its version.</param>
     public static Problem NodeOutdated(string node) => new("node-outdated", 501, "Node outdated",
-        $"A voter may not support this request: {node}. Nothing was changed. {Upgrades.Advice}");
+        $"A voter may not support this request: {node}. Nothing was changed. Upgrade that voter, or start it if it is down, "
+        + "and then try again.");
 
     public static Problem NotReady(string detail) => new("not-ready", 503, "Node not ready", detail, 1);
 
@@ -238,8 +239,8 @@ internal static class Problems
         + "in all. Resume some with 'jobnode resume --batch NAME', or add state=pending to pause only existing jobs.",
         30);
 
-    public static Problem MemoryLow() => new("memory-low", 507, "Memory low",
-        "A voter is short of memory, so the cluster accepts no new jobs: pull results, or try again later.",
+    public static Problem MemoryLow(string node, string explanation) => new("memory-low", 507, "Memory low",
+        $"{node} has reached its memory limit (--max-memory), so new jobs are refused. {explanation}",
         30);
 
     public static Problem DiskLow() => new("disk-low", 507, "Disk space low",

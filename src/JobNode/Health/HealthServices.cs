@@ -4,6 +4,9 @@ namespace JobNode.Health;
 
 internal static class HealthServices
 {
-    public static IServiceCollection AddHealth(this IServiceCollection services) =>
-        services.AddHostedSingleton<NodeHealth>().AddHostedSingleton<CommitProber>().AddHostedSingleton<Watchdog>();
+    public static IServiceCollection AddHealth(this IServiceCollection services) => services
+        .AddSingleton<MemoryBudget>()
+        .AddHostedSingleton<NodeHealth>()
+        .AddHostedSingleton<CommitProber>()
+        .AddHostedSingleton<Watchdog>();
 }

@@ -26,6 +26,7 @@ internal sealed partial class NodeHealth(
     NodeOptions options,
     NodeLifetime lifetime,
     StallTracker stalls,
+    MemoryBudget memory,
     LeaderDiscovery discovery,
     TimeProvider time,
     ILogger<NodeHealth> logger) : BackgroundService
@@ -45,9 +46,6 @@ internal sealed partial class NodeHealth(
 
     private readonly string? _legacyDataWarning = LegacyDirectory.FindWarning(directory.Root);
 
-    private readonly long _maxMemory =
-        options.MaxMemoryBytes ?? GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 5 * 4;
-
     public int Threads { get; } = options.Threads ?? Environment.ProcessorCount;
 
     /// <summary>Whether the disk has less free space than <c>--min-free-disk</c>.</summary>
@@ -58,9 +56,6 @@ internal sealed partial class NodeHealth(
 
     /// <summary>Whether write latency has been high for several seconds.</summary>
     public bool IsDiskSlow { get; private set; }
-
-    /// <summary>Whether this process uses more memory than <c>--max-memory</c>.</summary>
-    public bool IsMemoryLow { get; private set; }
 
     /// <summary>The current hash rate as a fraction of the rate measured at startup.</summary>
     public double RelativeHashRate { get; set; } = 1;
@@ -87,10 +82,9 @@ internal sealed partial class NodeHealth(
             !IsDiskSlow ? null
                 : $"The disk of {directory.Root} needs more than {RoundedWriteLatencyMs} ms for a write, and new jobs "
                     + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.",
-            !IsMemoryLow ? null
-                : $"jobnode is using more than {_maxMemory >> 20} MiB of memory, so "
-                    + (voters.IsVoter ? "new jobs are refused. Pull results, or use a larger machine."
-                        : "this node refuses new jobs. Send them to another one, or use a larger machine."),
+            !memory.IsLow ? null
+                : $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so "
+                    + (voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one."),
             !IsCpuLow ? null
                 : "Other processes are starving jobnode of CPU time, so jobs run slowly here or move to other nodes. Stop "
                     + "those processes, or give jobnode dedicated cores.",
@@ -98,12 +92,6 @@ internal sealed partial class NodeHealth(
         }.OfType<string>(),
         .. certificates.Warnings,
     ];
-
-    /// <summary>The working set minus the memory that new jobs reuse first: free space in the GC heap that has not been returned
-    /// to the OS, and free slots in the job tables.</summary>
-    private long MemoryInUse =>
-        Environment.WorkingSet - GC.GetGCMemoryInfo().TotalCommittedBytes + GC.GetTotalMemory(forceFullCollection: false)
-        - jobs.Read(tables => tables.FreeBytes);
 
     private double RoundedWriteLatencyMs =>
         Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds;
@@ -115,6 +103,7 @@ internal sealed partial class NodeHealth(
         ApiAddress = self.Api,
         Zone = options.Zone,
         Version = BuildInfo.Version,
+        Protocol = LogProtocol.Current,
         Threads = (uint)Threads,
         ComputeOnly = options.ComputeOnly,
         IsVoter = voters.IsVoter,
@@ -122,7 +111,9 @@ internal sealed partial class NodeHealth(
         Draining = lifetime.IsDraining,
         IsLeaving = lifetime.IsLeaving,
         DiskLow = IsDiskLow,
-        MemoryLow = IsMemoryLow,
+        MemoryLow = memory.IsLow,
+        MemoryLimit = memory.Limit,
+        QueueRoom = memory.Room,
         IsStalled = stalls.CannotCommit || stalls.IsDiskHung,
         LogIndex = log.LastIndex,
         WriteSeconds = stalls.WriteLatency.TotalSeconds,
@@ -148,8 +139,11 @@ internal sealed partial class NodeHealth(
         Task measuring = Task.CompletedTask;
         for (; ; await Task.Delay(SampleInterval, time, stoppingToken))
         {
-            trimmer.Tick(jobs.Read(tables => tables.Jobs.Count), isMemoryLow: Environment.WorkingSet > _maxMemory);
-            IsMemoryLow = MemoryInUse > _maxMemory;
+            memory.Sample();
+            if (options.OwnsProcess)
+            {
+                trimmer.Tick(jobs.Read(tables => tables.Jobs.Count), isMemoryLow: Environment.WorkingSet > memory.Limit);
+            }
 
             if (time.GetElapsedTime(started) > FailureDisplayTime && !lifetime.WillRestart)
             {

@@ -7,13 +7,13 @@ namespace JobNode.Jobs;
 /// <summary>
 /// The replicated state machine: applies log entries and returns outcomes and events. It uses no clock, randomness, I/O or locks,
 /// so the same log yields the same outcomes and the same <see cref="JobTables.Digest"/> on every node. Rejections are ordinary
-/// outcomes; an invariant violation stops the process.
+/// outcomes; an invariant violation fails the log, which restarts the node.
 /// </summary>
 /// <param name="maxJobs">Capacity, including finished jobs that are still retained. Must be the same on all nodes.</param>
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 10;
+    public const uint Protocol = 11;
 
     /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
@@ -74,6 +74,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(command.Pause)),
             Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(command.Resume)),
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
+            Command.KindOneofCase.EvictCancelled => Tables.EvictCancelled(command.EvictCancelled),
             Command.KindOneofCase.Quarantine => OnQuarantine(Tables.Quarantines.Add(command.Quarantine, Tables.LastTimeMs)),
             Command.KindOneofCase.Release => OnQuarantine(Tables.Quarantines.Release(command.Release)),
             Command.KindOneofCase.RewindClock => Tables.RewindClock(timeMs),

@@ -32,6 +32,8 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
 
     public UInt128 Digest => records.Digest + Keys.Digest + Proofs.Points.Digest;
 
+    public long Bytes => records.Bytes + Keys.Bytes + Proofs.Points.Bytes;
+
     public long FreeBytes => records.FreeBytes + Keys.FreeBytes + Proofs.Points.FreeBytes;
 
     public ref readonly JobRecord this[int slot] => ref records[slot];

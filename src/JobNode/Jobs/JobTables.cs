@@ -58,6 +58,22 @@ internal sealed class JobTables
     public UInt128 Digest => Jobs.Digest + Labels.Digest + Deliveries.Digest + Clients.Digest + Senders.Digest
         + HashScalars() + Queues.Pending.UpdateDigest() + HashQueues(UsedSharedQueues);
 
+    /// <summary>The memory that the state takes. It is computed from counts, so it is the same on every voter.</summary>
+    public long Bytes => Jobs.Bytes + Labels.Bytes + Deliveries.Bytes;
+
+    /// <summary>The time since the oldest pull or cancellation that is still retained; 0 if there is none.</summary>
+    public long HistoryMs
+    {
+        get
+        {
+            int pull = Deliveries.Pulls.FindExpired(long.MaxValue);
+            int cancelled = Queues.FindExpired(JobState.Cancelled, long.MaxValue);
+            long pulledMs = pull >= 0 ? Deliveries.Pulls.Records[pull].TimeMs : LastTimeMs;
+            long cancelledMs = cancelled >= 0 ? Jobs[cancelled].FinishedMs : LastTimeMs;
+            return LastTimeMs - Math.Min(pulledMs, cancelledMs);
+        }
+    }
+
     /// <summary>Memory freed by evicted jobs, which is reused before the tables allocate.</summary>
     public long FreeBytes => Jobs.FreeBytes + Labels.FreeBytes + Deliveries.FreeBytes;
 
@@ -107,6 +123,18 @@ internal sealed class JobTables
         }
 
         Deliveries.ExpireUnpulled(command.UnpulledBeforeMs, budget);
+        return new Outcome();
+    }
+
+    /// <summary>Evicts the oldest cancelled jobs. Unlike <see cref="Expire"/>, it spares pulled jobs of the same age.</summary>
+    public Outcome EvictCancelled(uint max)
+    {
+        Invariant.That(max is >= 1 and <= Limits.MaxJobsPerCommand, "an eviction is within its limit");
+        for (uint left = max; left > 0 && Queues.Cancelled.TryNext(0, out _, out int slot); left--)
+        {
+            Jobs.Evict(slot);
+        }
+
         return new Outcome();
     }
 

@@ -14,6 +14,6 @@ internal sealed record NodeInfo(Member Member, TimeSpan Downtime, bool IsConnect
     public bool HasUnhealthyDisk =>
         Member.DiskLow || Member.IsStalled || Member.WriteSeconds > Journal.SlowWriteLatency.TotalSeconds;
 
-    public bool IsEligibleVoter =>
-        IsConnected && !IsUnreachable && Member is { ComputeOnly: false, IsLeaving: false, Draining: false, DiskLow: false };
+    public bool IsWillingToVote =>
+        IsConnected && !IsUnreachable && Member is { ComputeOnly: false, IsLeaving: false, Draining: false };
 }

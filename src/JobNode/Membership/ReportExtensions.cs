@@ -25,6 +25,8 @@ internal static class ReportExtensions
             Paused = report.Paused,
             PausedWork = report.PausedWork,
             Refusals = { report.Refusals },
+            QueueBytes = report.QueueBytes,
+            HistoryMs = report.HistoryMs,
         };
         summary.Members.Add(report.Members.Where(member => member.IsVoter));
         return summary;
@@ -47,6 +49,8 @@ internal static class ReportExtensions
         report.Pulled = (ulong)tables.Queues.Pulled.Count;
         report.Cancelled = (ulong)tables.Queues.Cancelled.Count;
         report.Paused = (ulong)tables.Queues.Pending.PausedCount;
+        report.QueueBytes = tables.Bytes;
+        report.HistoryMs = tables.HistoryMs;
         report.Refusals.Clear();
         report.Refusals.Add(Refusals.Of(tables, quota));
         report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name))

@@ -12,19 +12,15 @@ using JobNode.Transport;
 namespace JobNode.Membership;
 
 /// <summary>
-/// Runs on the leader and maintains three voters, or five if there are enough nodes. It removes voters that are leaving, have
-/// lost their log or have been unreachable for too long, and promotes workers. Membership changes one node at a time: each change
-/// commits before the next one starts. No other code changes the voters: DotNext rejects concurrent changes, and after an
-/// abandoned one, it would derive the next from an outdated configuration.
+/// Runs on the leader, and carries out the changes that <see cref="VoterPlanner"/> chooses. Membership changes one node at a
+/// time: each change commits before the next one starts. No other code changes the voters: DotNext rejects concurrent changes,
+/// and after an abandoned one, it would derive the next from an outdated configuration.
 /// </summary>
-/// <remarks>
-/// An orchestrator does not say whether it is restarting a voter or scaling down. So voters that shut down are removed at once
-/// only if the rest then tolerate more failures.
-/// </remarks>
 internal sealed partial class VoterReconciler(
     RaftNode raft,
     VoterSet voters,
     RaftLog log,
+    ReplicatedJobs jobs,
     ClusterNetwork network,
     LeaderDiscovery discovery,
     ClusterMonitor monitor,
@@ -34,9 +30,6 @@ internal sealed partial class VoterReconciler(
     TimeProvider time,
     ILogger<VoterReconciler> logger) : ILeaderService
 {
-    /// <summary>After this many failed promotions, a candidate yields to the others.</summary>
-    private const int AttemptsPerTurn = 3;
-
     private static readonly TimeSpan ReconcileInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan AdmissionTimeout = TimeSpan.FromSeconds(20);
 
@@ -82,72 +75,14 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    /// <summary>Returns the next membership change, or null if none is needed. The members in <paramref name="bootstrapIds"/> may
-    /// report an empty log without having lost one.</summary>
-    internal static Change? Plan(
-        IReadOnlyCollection<string> voters,
-        IReadOnlyCollection<string> bootstrapIds,
-        IReadOnlyCollection<NodeInfo> nodes,
-        string self,
-        TimeSpan replaceAfter,
-        IReadOnlyDictionary<string, int>? failures = null,
-        IReadOnlyCollection<string>? unwanted = null)
+    private VoterChange? Plan() => new VoterPlanner(voters.Names, monitor.Nodes, voters.Self, options.ReplaceAfter)
     {
-        NodeInfo? Find(string name) => nodes.FirstOrDefault(node => VoterName.Of(node.Member) == name);
-
-        Member[] known = [.. voters.Select(Find).OfType<NodeInfo>().Select(voter => voter.Member)];
-        NodeInfo[] eligible = [.. nodes.Where(node => node.IsEligibleVoter && LogProtocol.MayJoin(node.Member, known))];
-
-        // A machine that returns without its disk is a new node, and for a few seconds the old one still looks alive.
-        int target = Math.Max(
-            RaftSettings.BootstrapVoters, RaftSettings.VotersFor(eligible.DistinctBy(node => node.Member.Address).Count()));
-        NodeInfo? candidate = eligible
-            .Where(node => !voters.Contains(VoterName.Of(node.Member)))
-            .OrderBy(node => (failures?.GetValueOrDefault(node.Member.Id) ?? 0) / AttemptsPerTurn)
-            .ThenBy(node => voters.Count(voter => Find(voter)?.Member.Zone == node.Member.Zone))
-            .ThenBy(node => node.Member.Address, StringComparer.Ordinal)
-            .FirstOrDefault();
-
-        // Removing dead voters can raise fault tolerance: five voters with two down tolerate no further failure, but three voters
-        // tolerate one.
-        int surviving = voters.Count(voter => !(Find(voter)?.Downtime > replaceAfter));
-        bool isSaferWithoutDead = surviving / 2 < voters.Count / 2;
-
-        // The same holds for voters that shut down, as in a scale-down, and then there is no need to wait for them. A rolling
-        // restart stops only one of five at a time, and a shutdown of the whole cluster leaves fewer than three.
-        int staying = voters.Count(voter => Find(voter) is { IsUnreachable: false, Member.Draining: false });
-        bool isScalingDown = staying >= RaftSettings.BootstrapVoters && staying / 2 < voters.Count / 2;
-        foreach (string voter in voters.Where(voter => voter != self))
-        {
-            if (Find(voter) is not { } node)
-            {
-                continue;
-            }
-
-            // A voter may crash before it has persisted its membership. If another node has taken over its address since, a new
-            // leader knows the voter only by name.
-            bool isReplaced = node.IsUnreachable
-                ? nodes.Any(other => !other.IsUnreachable && other.Member.AwaitsAdmission
-                    && (other.Member.Address == node.Member.Address || node.Member.Address == voter))
-                : node.Member.AwaitsAdmission && !bootstrapIds.Contains(node.Member.Id);
-            string? reason = isReplaced ? "it came back without its log"
-                : unwanted?.Contains(voter) == true ? "an operator asked for it"
-                : node is { IsUnreachable: false, Member.IsLeaving: true } ? "it is leaving"
-                : node.Member.Draining && isScalingDown ? "it has shut down, and the cluster is safer without it"
-                : node.Downtime > replaceAfter && (candidate is not null || isSaferWithoutDead)
-                    ? $"it was unreachable for {HumanFormat.Count((long)node.Downtime.TotalSeconds, "second")}"
-                : null;
-            if (reason is not null)
-            {
-                return new Change(node.Member, reason);
-            }
-        }
-
-        return voters.Count < target && candidate is not null ? new Change(candidate.Member, RemovalReason: null) : null;
-    }
-
-    private Change? Plan() => Plan(
-        voters.Names, [.. directory.BootstrapIds], monitor.Nodes, voters.Self, options.ReplaceAfter, _failures, _unwanted);
+        BootstrapIds = [.. directory.BootstrapIds],
+        Failures = _failures,
+        Unwanted = _unwanted,
+        Unresponsive = [.. voters.Names.Where(raft.IsUnavailable)],
+        QueueBytes = jobs.Read(tables => tables.Bytes),
+    }.Plan();
 
     /// <summary>Waits until the last configuration entry is applied, and DotNext has adopted it.</summary>
     private async Task WaitForPreviousChangeAsync(CancellationToken leading)
@@ -291,7 +226,4 @@ internal sealed partial class VoterReconciler(
         "The last membership change is not committed yet, so no other can start. 'jobnode status' shows which voters are behind",
         EventName = "LogNotCommitted")]
     private static partial void LogNotCommitted(ILogger logger);
-
-    /// <summary>A removal if it has a reason; otherwise a promotion.</summary>
-    internal sealed record Change(Member Node, string? RemovalReason);
 }

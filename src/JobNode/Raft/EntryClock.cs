@@ -21,6 +21,7 @@ internal sealed class EntryClock(DebouncedClock clock)
     /// <summary>Guards all fields.</summary>
     private readonly Lock _lock = new();
     private readonly long _start = clock.GetTimestamp();
+    private readonly long _startTimeMs = clock.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Forward jumps within the grace period, merged into at most one per second.</summary>
     private readonly List<(long UptimeMs, long Ms)> _jumps = [];
@@ -91,10 +92,14 @@ internal sealed class EntryClock(DebouncedClock clock)
             if (appliedMs != _appliedMs)
             {
                 // Adding 1 ms gives a new leader's first entry a distinct timestamp, which the followers resynchronize to.
-                long offsetMs = appliedMs == _stamp.TimeMs ? _stamp.OffsetMs : appliedMs + 1 - uptimeMs;
-                if (_appliedMs > 0 && offsetMs - _offsetMs >= MinJumpMs)
+                bool isOwnStamp = appliedMs == _stamp.TimeMs;
+                long offsetMs = isOwnStamp ? _stamp.OffsetMs : appliedMs + 1 - uptimeMs;
+
+                // A node that replays its log or catches up passes hours in seconds. Up to its own time, that is no jump.
+                long jumpMs = offsetMs - (isOwnStamp ? _offsetMs : Math.Max(_offsetMs, _startTimeMs));
+                if (_appliedMs > 0 && jumpMs >= MinJumpMs)
                 {
-                    AddJump(uptimeMs, offsetMs - _offsetMs);
+                    AddJump(uptimeMs, jumpMs);
                 }
 
                 (_appliedMs, _offsetMs, _stamp) = (appliedMs, offsetMs, default);

@@ -51,6 +51,9 @@ internal static class LogProtocol
     /// <summary>Command.enqueue_files.</summary>
     public const uint FileRows = 10;
 
+    /// <summary>Command.evict_cancelled.</summary>
+    public const uint EarlyEviction = 11;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
@@ -94,6 +97,7 @@ internal static class LogProtocol
         Kind.EnqueueFiles => Math.Max(FileRows, RequiredBy(command.EnqueueFiles.Settings)),
         Kind.AddSender or Kind.RemoveSender => Files,
         Kind.BeginRun or Kind.FinishRun or Kind.Supersede => Runs,
+        Kind.EvictCancelled => EarlyEviction,
         Kind.UseFairLimits => FairLimits,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
     };

@@ -19,6 +19,9 @@ internal static class RaftSettings
     /// three.</summary>
     public const int MaxVoters = 5;
 
+    /// <summary>How many more voters may fail. Negative if the live ones are no majority.</summary>
+    public static int ToleranceOf(int voters, int live) => live - ((voters / 2) + 1);
+
     /// <summary>The number of voters that a cluster should have if this many nodes are eligible.</summary>
     public static int VotersFor(int eligible) => eligible >= MaxVoters ? MaxVoters : Math.Min(eligible, BootstrapVoters);
 }

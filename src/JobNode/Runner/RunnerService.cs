@@ -237,7 +237,6 @@ internal sealed partial class RunnerService(
     private Member Describe()
     {
         Member me = health.Describe();
-        me.Protocol = LogProtocol.Current;
         me.Isa = kernel.Baseline.Name;
         me.Lanes = (uint)(kernel.Baseline.Lanes * health.Threads);
         me.LanesBusy = (uint)pool.LanesBusy;

@@ -67,6 +67,9 @@ internal sealed record NodeOptions
     public int EntriesPerSnapshot { get; init; } = 200_000;
 
     public long JournalSegmentBytes { get; init; } = 64 << 20;
+
+    /// <summary>False if the node shares its process, whose memory then says nothing about it.</summary>
+    public bool OwnsProcess { get; init; } = true;
 }
 
 /// <summary>The paths of the CA, certificate and key files.</summary>

@@ -2,8 +2,10 @@ using JobNode.Api.Changes;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
+using JobNode.Health;
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
+using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
@@ -78,7 +80,7 @@ internal static class ClusterEndpoints
     private static JsonResponse Ok(string detail) => new(new Done(detail));
 
     private static JsonResponse Drain(
-        HttpContext http, string? leave, NodeAddress self, NodeLifetime lifetime)
+        HttpContext http, string? leave, NodeAddress self, NodeLifetime lifetime, StatusView status)
     {
         bool isLeaving = false;
         if (leave is not null && !InputParser.TryParseBool(leave, out isLeaving))
@@ -86,9 +88,29 @@ internal static class ClusterEndpoints
             throw new ProblemException(Problems.LeaveInvalid($"\"leave\" is '{leave}', but it must be true or false."));
         }
 
+        if (isLeaving && FindLeaveBlocker(status.Describe()) is { } reason)
+        {
+            throw new ProblemException(Problems.MembershipRefused(reason));
+        }
+
         lifetime.IsLeaving = isLeaving;
         lifetime.Stop($"{Caller.Of(http).Name} drained this node{(isLeaving ? " permanently" : "")}");
         return Ok($"{self.Api} is handing over its work and will then stop.");
+    }
+
+    /// <summary>Returns why the voters cannot do without this node, or null if they can.</summary>
+    private static string? FindLeaveBlocker(ClusterStatus status)
+    {
+        MemberStatus[] others = [.. status.Nodes.Where(node => node.Role != "worker" && node.Address != status.Node.Address)];
+        MemberStatus[] down = [.. others.Where(node => !node.Alive || node.Stalled)];
+        bool keepsMajority = RaftSettings.ToleranceOf(others.Length, others.Length - down.Length) >= 0;
+        if (status.Node.Role == "worker" || down.Length == 0 || keepsMajority)
+        {
+            return null;
+        }
+
+        return $"{status.Node.ApiAddress} keeps running, because the other voters would have no majority without it. First bring "
+            + $"back {Verdict.NameOf(down[0])}, or run 'jobnode members remove {down[0].Address}' if that is gone for good.";
     }
 
     private static async Task<IResult> ReleaseAsync(
@@ -196,7 +218,7 @@ internal static class ClusterEndpoints
             : $"No other node can lead: {string.Join(", ", nodes.Select(node => $"{node.Name} {node.Reason}"))}.";
     }
 
-    private static IResult BackUp(HttpContext http, ReplicatedJobs jobs, EventLog log)
+    private static IResult BackUp(HttpContext http, ReplicatedJobs jobs, NodeHealth health, NodeOptions options, EventLog log)
     {
         log.Add(http, "started a backup");
         (JobSnapshot state, long index) = jobs.Freeze();
@@ -210,6 +232,30 @@ internal static class ClusterEndpoints
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
 
-        Task WriteAsync(Stream stream) => DedicatedThread.RunAsync(() => state.Write(stream));
+        // While the state is frozen, each job that changes takes twice its memory. A spool ends that at the speed of the disk,
+        // however slow the client is. But a full or failing disk must not prevent a backup.
+        async Task WriteAsync(Stream stream)
+        {
+            long space = Math.Min(health.FreeBytes - options.MinFreeDiskBytes, ResourceLimits.FileBytes);
+            bool fits = 2 * jobs.Read(tables => tables.Bytes) < space;
+            await using FileStream? spool =
+                fits ? await DedicatedThread.RunAsync(() => Spool.TryCreate(options.DataDirectory)) : null;
+            if (spool is null)
+            {
+                await DedicatedThread.RunAsync(() => WriteAndThaw(stream));
+            }
+            else
+            {
+                await Spool.CopyAsync(WriteAndThaw, spool, http.Response.BodyWriter, http.Time, http.RequestAborted);
+            }
+        }
+
+        void WriteAndThaw(Stream stream)
+        {
+            using (state)
+            {
+                state.Write(stream);
+            }
+        }
     }
 }

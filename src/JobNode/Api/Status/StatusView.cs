@@ -62,7 +62,8 @@ internal sealed class StatusView(
             report is not null && leader is not null && !discovery.IsUnreachable(leader) && runner.NotReadyReason is null;
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
         (long index, UInt128 digest) = jobs.Fingerprint();
-        List<MemberStatus> nodes = [.. cluster.Members.OrderBy(member => member.Address).Select(View)];
+        List<MemberStatus> nodes =
+            [.. cluster.Members.OrderBy(member => member.Address).Select(member => View(member, cluster))];
         if (leader is null
             || discovery.IsUnreachable(leader)
             || (nodes.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader)))
@@ -77,7 +78,7 @@ internal sealed class StatusView(
                 });
             nodes =
             [
-                .. nodes.Concat(unreported.Select(View)).Select(node => node with
+                .. nodes.Concat(unreported.Select(member => View(member, cluster))).Select(node => node with
                 {
                     Role = node.Address == leader ? "leader" : node.Role == "worker" ? "worker" : "voter",
                     Alive = !discovery.IsUnreachable(node.Address) && !joiner.IsReplaced(node.Address),
@@ -100,6 +101,7 @@ internal sealed class StatusView(
                 LanesBusy = 0,
                 JobsHeld = 0,
                 IterationsPerSecondNow = 0,
+                Stalled = false,
                 Refusal = joiner.IsReplaced(node.Address) && !authFailures[node.Address].Contains(ClusterIdentity.ForeignReason)
                     ? "a node without its data now runs there, and will be resynced once there is a leader."
                     : FindRejection(node.Address, authFailures),
@@ -152,7 +154,10 @@ internal sealed class StatusView(
                 (long)report.Cancelled,
                 LastKnown: !isCurrent,
                 (long)report.Paused,
-                report.PausedWork.Length > 0 ? report.PausedWork : null),
+                report.PausedWork.Length > 0 ? report.PausedWork : null,
+                report.HistoryMs / 1e3,
+                report.QueueBytes,
+                QueueMemory.RoomOf(report)),
             report.IterationsLeft);
 
     private static string? FindRejection(string address, ILookup<string, string> authFailures) =>
@@ -184,7 +189,7 @@ internal sealed class StatusView(
         : me.MemoryLow ? "memoryLow"
         : "ready";
 
-    private static MemberStatus View(Member member) => new(
+    private static MemberStatus View(Member member, Report cluster) => new(
         member.Id,
         member.Address,
         member.ApiAddress.Length == 0 ? null : member.ApiAddress,
@@ -206,5 +211,6 @@ internal sealed class StatusView(
         member.Failure.Length == 0 ? null : member.Failure,
         [.. member.Warnings],
         Differs: member.Divergence.Length == 0 ? null : member.Divergence,
-        Stalled: member.IsStalled);
+        Stalled: member.IsStalled,
+        CannotVote: member.IsVoter || member.ComputeOnly ? null : Candidates.FindDisqualification(member, cluster));
 }

@@ -153,9 +153,19 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             yield return divergence;
         }
 
-        if (DescribeMissingVoters(status.Nodes) is { } missing)
+        string? missing = DescribeMissingVoters(status.Nodes);
+        if (missing is not null)
         {
             yield return missing;
+        }
+
+        // Only while a voter is needed: during a rolling upgrade, old workers are no cause for concern.
+        if (missing is not null || status.Nodes.Any(node => node is { Alive: false, Draining: false, Role: not "worker" }))
+        {
+            foreach (MemberStatus node in status.Nodes.Where(node => node is { Alive: true, CannotVote: not null }))
+            {
+                yield return $"{NameOf(node)} cannot become a voter: {node.CannotVote}";
+            }
         }
 
         foreach (IGrouping<string, string> nodes in status.Nodes

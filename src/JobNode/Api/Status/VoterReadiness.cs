@@ -1,8 +1,8 @@
+using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
-using JobNode.Settings;
 using JobNode.Storage;
 
 namespace JobNode.Api.Status;
@@ -12,7 +12,7 @@ namespace JobNode.Api.Status;
 /// leader. If the opposite direction fails, as it does with stale DNS, this node adds nothing to the quorum.
 /// </summary>
 internal sealed class VoterReadiness(
-    StatusView status, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeOptions options)
+    StatusView status, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeHealth health)
 {
     /// <summary>Latched, because under load a healthy follower is often a few entries behind.</summary>
     private volatile bool _hasCaughtUp;
@@ -33,9 +33,7 @@ internal sealed class VoterReadiness(
 
         if (!voters.IsVoter || members.FirstOrDefault(member => VoterName.Of(member) == voters.Self) is not { } self)
         {
-            bool isNeeded = members.Length < RaftSettings.BootstrapVoters
-                || members.Any(member => member.IsUnreachable || member.Draining);
-            return isNeeded && !options.ComputeOnly ? "A voter is missing, and this node has not been promoted yet." : null;
+            return FindReasonOfWorker(members);
         }
 
         // Raft learns the leader only from a message that the leader has sent.
@@ -46,5 +44,24 @@ internal sealed class VoterReadiness(
 
         _hasCaughtUp |= log.LastIndex >= leader.LogIndex;
         return _hasCaughtUp && self.Lag == 0 ? null : "This voter is still catching up with the leader's log.";
+    }
+
+    /// <summary>A rolling update terminates a voter once its extra node passes, so that one must be able to take over.</summary>
+    private string? FindReasonOfWorker(Member[] reportedVoters)
+    {
+        Member self = health.Describe();
+        if (self.ComputeOnly)
+        {
+            return null;
+        }
+
+        if (Candidates.FindDisqualification(self, monitor.Report!) is { } reason)
+        {
+            return $"This node cannot become a voter: {reason}";
+        }
+
+        bool isNeeded = reportedVoters.Length < RaftSettings.BootstrapVoters
+            || reportedVoters.Any(voter => voter.IsUnreachable || voter.Draining);
+        return isNeeded ? "A voter is missing, and this node has not been promoted yet." : null;
     }
 }

@@ -151,7 +151,8 @@ internal static class MemberVerbs
                     return;
                 }
 
-                problem = $"it is still a voter: run 'jobnode members remove {node.Id} --node {client.Node}'.";
+                problem = $"it is still a voter: run 'jobnode members remove {node.Id} --node {client.Node}'. If the "
+                    + "others have no majority, start it again instead.";
                 client.FailOver();
             }
             catch (CliException failure) when (failure.Code == ExitCode.Unreachable)

@@ -80,6 +80,11 @@ internal static class StatusText
             yield return $"Jobs{(queue.LastKnown ? ", as last known" : "")}: {counts}.";
         }
 
+        if (queue.HistorySeconds > 0 && queue.MemoryBytes > queue.RoomBytes / 2)
+        {
+            yield return $"Memory: {DescribeMemory(queue)}.";
+        }
+
         if (queue.PausedWork is not null)
         {
             yield return $"New jobs {queue.PausedWork} will be paused.";
@@ -183,6 +188,17 @@ internal static class StatusText
 
         yield return $"work    {remaining}, {HumanFormat.Compact(status.IterationsPerSecondNow)}/s now, "
             + $"{HumanFormat.Compact(status.IterationsPerSecond)}/s at full load";
+        if (queue.MemoryBytes > 0)
+        {
+            yield return $"memory  {DescribeMemory(queue)}";
+        }
+    }
+
+    private static string DescribeMemory(QueueStatus queue)
+    {
+        string used = HumanFormat.Percent(queue.MemoryBytes / (double)Math.Max(1, queue.RoomBytes ?? long.MaxValue));
+        string history = queue.HistorySeconds > 0 ? $"; history reaches back {HumanFormat.Duration(queue.HistorySeconds)}" : "";
+        return $"the queue takes {queue.MemoryBytes >> 20} MiB, {used} of its room{history}";
     }
 
     private static ResponsiveTable NodeTable(ClusterStatus status)

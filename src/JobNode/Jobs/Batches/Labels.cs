@@ -31,6 +31,9 @@ internal sealed class Labels(Clients clients)
 
     public UInt128 Digest => Records.Digest + LongNames.Digest + Batches.Digest + Runs.Records.Digest;
 
+    public long Bytes =>
+        Records.Bytes + LongNames.Bytes + Runs.Records.Bytes + (PartCount * Table<JobRecord>.ItemBytes * Limits.BatchWeight);
+
     public long FreeBytes => Records.FreeBytes + LongNames.FreeBytes;
 
     public UInt128 RecomputeDigest() =>

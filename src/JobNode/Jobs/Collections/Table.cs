@@ -56,6 +56,11 @@ internal sealed class Table<T>
 
     public static int ChunkSlots => 1 << _shift;
 
+    /// <summary>The memory of an item, with about two buckets of the index and a place in a queue.</summary>
+    public static long ItemBytes => Unsafe.SizeOf<T>() + (3 * sizeof(int));
+
+    public long Bytes => Count * ItemBytes;
+
     public int Count { get; private set; }
 
     /// <summary>High-water mark: every slot ever used is below this number. Free slots hold the default value.</summary>
@@ -223,6 +228,26 @@ internal sealed class FrozenChunks<T>(T[][] chunks, int slotCount, Action onDisp
 
     public ref readonly T this[int slot] =>
         ref Table<T>.At(_chunks ?? throw new ObjectDisposedException(nameof(FrozenChunks<>)), slot);
+
+    /// <summary>
+    /// Enumerates the items once, and lets go of each chunk that it has passed. Otherwise, a table whose items all change
+    /// meanwhile would be in memory twice.
+    /// </summary>
+    public IEnumerable<T> Consume()
+    {
+        for (int slot = 0; slot < slotCount; slot++)
+        {
+            if (this[slot].Key != UInt128.Zero)
+            {
+                yield return this[slot];
+            }
+
+            if ((slot + 1) % Table<T>.ChunkSlots == 0)
+            {
+                _chunks![slot / Table<T>.ChunkSlots] = [];
+            }
+        }
+    }
 
     public void Dispose()
     {

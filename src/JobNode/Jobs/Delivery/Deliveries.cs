@@ -20,6 +20,8 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, Labels labels)
 
     public UInt128 Digest => Pulls.Records.Digest + Leases.Records.Digest;
 
+    public long Bytes => Pulls.Records.Bytes + Leases.Records.Bytes;
+
     public long FreeBytes => Pulls.Records.FreeBytes + Leases.Records.FreeBytes;
 
     public UInt128 RecomputeDigest() => Pulls.Records.RecomputeDigest() + Leases.Records.RecomputeDigest();

@@ -83,7 +83,7 @@ internal sealed class JobSnapshot : IDisposable
                 Client = pull.Client <= maxConsumers ? pull.Client : 0U,
             }),
             ToMessages(Freeze(tables.Labels.Batches), Freeze(tables.Labels.Saved)),
-            ToMessages(runs, run => run.ToState()),
+            ToMessages(Freeze(tables.Labels.Runs.Records), run => run.ToState()),
             ToMessages(Freeze(tables.Labels.Records), label => new SnapshotLabel
             {
                 Job = label.Job.ToBytes(),
@@ -112,6 +112,7 @@ internal sealed class JobSnapshot : IDisposable
     /// <summary>The job count and the state digest.</summary>
     public (int Jobs, UInt128 Digest) Summary => ((int)_header.Jobs, _header.Digest.ToUInt128());
 
+    /// <summary>Can be called only once, because it releases the items as it writes them.</summary>
     public void Write(Stream destination)
     {
         using var output = new CodedOutputStream(destination, bufferSize: 1 << 16, leaveOpen: true);
@@ -146,16 +147,7 @@ internal sealed class JobSnapshot : IDisposable
     }
 
     private static IEnumerable<IMessage> ToMessages<T>(FrozenChunks<T> items, Func<T, IMessage> toMessage)
-        where T : struct, ITableItem
-    {
-        for (int slot = 0; slot < items.SlotCount; slot++)
-        {
-            if (items[slot].Key != UInt128.Zero)
-            {
-                yield return toMessage(items[slot]);
-            }
-        }
-    }
+        where T : struct, ITableItem => items.Consume().Select(toMessage);
 
     private static IEnumerable<IMessage> ToMessages(FrozenChunks<BatchRecord> batches, FrozenChunks<SavedTotals> saved)
     {
