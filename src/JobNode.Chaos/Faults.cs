@@ -116,6 +116,8 @@ internal static class Faults
         new("join", FaultGroup.Exclusive, JoinFaults.RejoinAsync),
         new("join-second", FaultGroup.Exclusive, JoinFaults.ShrinkAndRegrowAsync),
         new("resize", FaultGroup.Exclusive, ResizeFault.RunAsync, MinNodes: 5),
+        new("restart-beside-dead", FaultGroup.Exclusive, MaintenanceFaults.RestartBesideDeadAsync),
+        new("leave-beside-dead", FaultGroup.Exclusive, MaintenanceFaults.LeaveBesideDeadAsync),
         new("foreign", FaultGroup.Exclusive, ForeignFault.RunAsync),
         new("clock-restart", FaultGroup.Exclusive, ClockFaults.JumpAndRestartAsync),
     ];

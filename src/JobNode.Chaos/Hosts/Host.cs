@@ -118,34 +118,7 @@ internal sealed class Host
 
     /// <summary>Stops the node with a signal, and keeps it down until <see cref="AllowStart"/>.</summary>
     /// <returns>False if it did not exit within 30 seconds and had to be killed.</returns>
-    public async Task<bool> StopAsync(int signal = Posix.Kill)
-    {
-        Process? process;
-        lock (_lock)
-        {
-            _stopCount++;
-            _stopping = _process ?? _stopping;
-            _process = null;
-            process = _stopping;
-        }
-
-        if (process is null)
-        {
-            return true;
-        }
-
-        Posix.Signal(process, signal);
-        using var timeout = new CancellationTokenSource(ExitTimeoutMs);
-        await process.WaitForExitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        bool hasExited = process.HasExited;
-        if (!hasExited)
-        {
-            Posix.Signal(process, Posix.Kill);
-            await process.WaitForExitAsync();
-        }
-
-        return hasExited;
-    }
+    public Task<bool> StopAsync(int signal = Posix.Kill) => EndAsync(Hold(), signal);
 
     public async Task RestartAsync(int signal, TimeSpan downtime = default)
     {
@@ -155,7 +128,25 @@ internal sealed class Host
     }
 
     /// <summary>Asks the node to leave the voter set and stop, and keeps it down until <see cref="AllowStart"/>.</summary>
-    public Task LeaveAsync() => Task.WhenAll(StopAsync(Posix.NoSignal), RunCliAsync("drain --leave"));
+    /// <returns>The command's output. If the node refuses to leave, it keeps running.</returns>
+    public async Task<string> LeaveAsync()
+    {
+        Process? process = Hold();
+        string output = await RunCliAsync("drain --leave");
+        if (output.Contains("keeps running", StringComparison.Ordinal))
+        {
+            lock (_lock)
+            {
+                (_process, _stopping) = (process, null);
+            }
+        }
+        else
+        {
+            await EndAsync(process, Posix.NoSignal);
+        }
+
+        return output;
+    }
 
     public void AllowStart()
     {
@@ -234,6 +225,38 @@ internal sealed class Host
         string output = await command.StandardOutput.ReadToEndAsync();
         await command.WaitForExitAsync();
         return output.Trim().ReplaceLineEndings(" ");
+    }
+
+    /// <summary>Keeps the node from being restarted, and returns its process, whose exit is now expected.</summary>
+    private Process? Hold()
+    {
+        lock (_lock)
+        {
+            _stopCount++;
+            _stopping = _process ?? _stopping;
+            _process = null;
+            return _stopping;
+        }
+    }
+
+    private static async Task<bool> EndAsync(Process? process, int signal)
+    {
+        if (process is null)
+        {
+            return true;
+        }
+
+        Posix.Signal(process, signal);
+        using var timeout = new CancellationTokenSource(ExitTimeoutMs);
+        await process.WaitForExitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        bool hasExited = process.HasExited;
+        if (!hasExited)
+        {
+            Posix.Signal(process, Posix.Kill);
+            await process.WaitForExitAsync();
+        }
+
+        return hasExited;
     }
 
     private string ReadLogTail()
