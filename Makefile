@@ -26,7 +26,7 @@ SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 docs/http.md *.props g
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
-	kernels deb dist ec2 kubernetes alerts lint clean install uninstall windows linux native
+	soak kernels deb dist ec2 kubernetes alerts lint clean install uninstall windows linux native
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -78,6 +78,9 @@ upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM
 
 siege: linux publish ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
 	@HANG_AFTER=2h SIEGE_SECONDS="$(or $(TIME),600)" bash scripts/test.sh SiegeTests "console;verbosity=detailed"
+
+soak: linux publish ## keep three small voters under load, with pauses, backups and restarts (TIME=1h)
+	@dotnet run --project bench -c Release -p:RunAnalyzers=false -- soak --time "$(or $(TIME),1h)"
 
 journeys: ## test scaling out, scaling in and moving to new addresses and machines, with jobs queued
 	@bash scripts/test.sh JourneyTests "console;verbosity=detailed"

@@ -4,15 +4,17 @@ using System.Runtime.InteropServices;
 using BenchmarkDotNet.Running;
 using JobNode.Bench;
 using JobNode.Bench.Micro;
+using JobNode.Bench.Soak;
+using JobNode.Settings;
 
-if (args is not ["run" or "load", ..])
+if (args is not ["run" or "load" or "soak", ..])
 {
     // Everything else is BenchmarkDotNet's command line: --list flat, --filter '*Kernel*', --exporters json.
     BenchmarkSwitcher.FromAssembly(typeof(MicroBenchmarks).Assembly).Run([.. args, "--inProcess"]);
     return 0;
 }
 
-var root = new RootCommand("Benchmarks for jobnode.") { CreateRunCommand(), CreateLoadCommand() };
+var root = new RootCommand("Benchmarks for jobnode.") { CreateRunCommand(), CreateLoadCommand(), CreateSoakCommand() };
 
 // Environment.Exit raises ProcessExit, whose handler kills the servers.
 using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => Environment.Exit(130));
@@ -78,6 +80,25 @@ static Command CreateLoadCommand()
         Console.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"{report.Rate:N0} per second, median {report.MedianMs:0.00} ms, p99 {report.P99Ms:0.00} ms"));
+    });
+    return command;
+}
+
+static Command CreateSoakCommand()
+{
+    var binary = Option("--binary", "artifacts/jobnode", "The binary to test.");
+    var time = Option("--time", "1h", "How long to run, such as 10m or 2h.");
+    var command = new Command("soak", "Keep three small voters under load and maintenance.") { binary, time };
+    command.SetAction(async parsed =>
+    {
+        if (!InputParser.TryParseDuration(parsed.GetRequiredValue(time), needsUnit: true, out TimeSpan duration, out _)
+            || duration.TotalMinutes < 1)
+        {
+            await Console.Error.WriteLineAsync("soak: the time must be at least a minute, such as 10m or 2h.");
+            return 2;
+        }
+
+        return await SoakRun.RunAsync(Path.GetFullPath(parsed.GetRequiredValue(binary)), (int)duration.TotalMinutes);
     });
     return command;
 }
