@@ -26,6 +26,10 @@ public sealed class MaintenanceTests
         await OneNode.AssertProblemAsync(await LeaveAsync(), 409, "membership-refused", $"'jobnode members remove {dead}'");
         Assert.False(cluster.Get<NodeLifetime>(1).Stopping.IsCancellationRequested);
 
+        // A plain drain can be undone, so it only warns. Nothing stops a node that runs in this process.
+        using HttpResponseMessage drained = await cluster.Http.PostAsync(cluster.Api(1, "/drain"), null);
+        Assert.Contains("is down too, so the cluster is unavailable", await drained.Content.ReadAsStringAsync());
+
         (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{dead}"))).EnsureSuccessStatusCode();
         await UntilReportedAsync(report => report.Members is [{ IsUnreachable: false }, { IsUnreachable: false }]);
         (await LeaveAsync()).EnsureSuccessStatusCode();

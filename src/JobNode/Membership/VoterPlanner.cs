@@ -120,7 +120,7 @@ internal sealed class VoterPlanner(
     private int CountPromotions(int size)
     {
         // A machine that returns without its disk is a new node, and for a few seconds the old one still looks alive.
-        int machines = ByState[State.Live].SelectMany(voter => ByName[voter]).Concat(Spares)
+        int machines = voters.SelectMany(voter => ByName[voter]).Where(voter => voter.IsWillingToVote).Concat(Spares)
             .DistinctBy(node => node.Member.Address).Count();
         bool isLarge = size > RaftSettings.BootstrapVoters || machines >= RaftSettings.MaxVoters;
         int target = isLarge ? RaftSettings.MaxVoters : RaftSettings.BootstrapVoters;

@@ -88,29 +88,30 @@ internal static class ClusterEndpoints
             throw new ProblemException(Problems.LeaveInvalid($"\"leave\" is '{leave}', but it must be true or false."));
         }
 
-        if (isLeaving && FindLeaveBlocker(status.Describe()) is { } reason)
+        MemberStatus? missing = FindMissingVoter(status.Describe(), isLeaving);
+        if (isLeaving && missing is not null)
         {
-            throw new ProblemException(Problems.MembershipRefused(reason));
+            throw new ProblemException(Problems.MembershipRefused(
+                $"{self.Api} keeps running, because the other voters would have no majority without it. First bring back "
+                + $"{Verdict.NameOf(missing)}, or run 'jobnode members remove {missing.Address}' if that is gone for good."));
         }
 
         lifetime.IsLeaving = isLeaving;
         lifetime.Stop($"{Caller.Of(http).Name} drained this node{(isLeaving ? " permanently" : "")}");
-        return Ok($"{self.Api} is handing over its work and will then stop.");
+        string warning = missing is null
+            ? ""
+            : $" {Verdict.NameOf(missing)} is down too, so the cluster is unavailable until a majority of its voters is back.";
+        return Ok($"{self.Api} is handing over its work and will then stop.{warning}");
     }
 
-    /// <summary>Returns why the voters cannot do without this node, or null if they can.</summary>
-    private static string? FindLeaveBlocker(ClusterStatus status)
+    /// <summary>Returns a voter that is down, if the others therefore have no majority without this node.</summary>
+    private static MemberStatus? FindMissingVoter(ClusterStatus status, bool isLeaving)
     {
         MemberStatus[] others = [.. status.Nodes.Where(node => node.Role != "worker" && node.Address != status.Node.Address)];
         MemberStatus[] down = [.. others.Where(node => !node.Alive || node.Stalled)];
-        bool keepsMajority = RaftSettings.ToleranceOf(others.Length, others.Length - down.Length) >= 0;
-        if (status.Node.Role == "worker" || down.Length == 0 || keepsMajority)
-        {
-            return null;
-        }
-
-        return $"{status.Node.ApiAddress} keeps running, because the other voters would have no majority without it. First bring "
-            + $"back {Verdict.NameOf(down[0])}, or run 'jobnode members remove {down[0].Address}' if that is gone for good.";
+        int voters = isLeaving ? others.Length : others.Length + 1;
+        bool keepsMajority = RaftSettings.ToleranceOf(voters, live: others.Length - down.Length) >= 0;
+        return status.Node.Role == "worker" || keepsMajority ? null : down.FirstOrDefault();
     }
 
     private static async Task<IResult> ReleaseAsync(
