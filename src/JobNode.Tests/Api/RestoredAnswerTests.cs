@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
@@ -80,7 +81,9 @@ public sealed partial class RestoredAnswerTests : IDisposable
         string[] clients = ["", .. Enumerable.Range(0, 5).Select(number => $"client=client{number}")];
         Assert.InRange(ids.Length, 10, 100);
 
-        var answers = new List<string> { $"{(await cluster.StatusAsync(0)).Queue}" };
+        // The room belongs to the machine, and the history grows older.
+        QueueStatus queue = (await cluster.StatusAsync(0)).Queue with { RoomBytes = null, HistorySeconds = 0 };
+        var answers = new List<string> { $"{queue}" };
         foreach (string route in description["paths"]!.AsObject().Where(path => path.Value!["get"] is not null)
             .Select(path => path.Key).Except([.. Unrelated, "/status"]))
         {

@@ -17,7 +17,8 @@ public sealed class StatusViewTests
         await cluster.EnqueueAsync(0, iterations: 1000);
         await cluster.EnqueueAsync(0, iterations: 1000);
         await ClusterUnderTest.UntilAsync(
-            async () => (await cluster.StatusAsync(1)).Queue == new QueueStatus(2, 0, 0, 0, 0), () => "the leader reports both");
+            async () => (await cluster.StatusAsync(1)).Queue is { Pending: 2, LastKnown: false },
+            () => "the leader reports both");
 
         // The commit index is persisted once a second.
         long committed = cluster.Running.Max(node => cluster.JobsOf(node).AppliedIndex);

@@ -36,6 +36,7 @@ internal sealed class RandomCommands(int seed)
         {
             0 => NameClients(),
             1 => new Command { UseFairLimits = true },
+            2 => new Command { EvictCancelled = 2 },
             < 20 when HasRuns => NextOfRun(),
             _ => NextKind(),
         };

@@ -75,6 +75,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.NameClients => NameClients(),
             Command.KindOneofCase.UseFairLimits => UseFairLimits(),
             Command.KindOneofCase.Expire => Expire(command.Expire),
+            Command.KindOneofCase.EvictCancelled => EvictCancelled((int)command.EvictCancelled),
             Command.KindOneofCase.Quarantine => new Outcome { Code = Quarantine(command.Quarantine) },
             Command.KindOneofCase.Release => new Outcome
             {
@@ -482,6 +483,12 @@ internal sealed class ReferenceModel(int maxJobs)
             _endedLeases.Add(key);
             _lastEmptyPullId++;
         }
+    }
+
+    private Outcome EvictCancelled(int max)
+    {
+        _cancelled.Take(max).ToList().ForEach(job => Evict(_cancelled, job));
+        return new Outcome();
     }
 
     private Outcome Expire(Expire expire)

@@ -32,6 +32,10 @@ internal sealed class MemoryBudget(ReplicatedJobs jobs, NodeOptions options, Tim
     /// <summary>Whether the queue exceeded <see cref="Room"/> at the last sample.</summary>
     public bool IsLow { get; private set; }
 
+    /// <summary>Whether the process holds so much free memory that returning it is worth a long pause. A queue that is full of
+    /// history stays near the limit for good, so merely reaching it is no reason.</summary>
+    public bool IsFarExceeded => Environment.WorkingSet > 1.1 * Limit;
+
     /// <param name="heapBytes">What .NET allows the heap: the machine's memory, or three quarters of a container's.</param>
     public static long DefaultLimitOf(long heapBytes) => heapBytes / 5 * 4;
 

@@ -142,7 +142,7 @@ internal sealed partial class NodeHealth(
             memory.Sample();
             if (options.OwnsProcess)
             {
-                trimmer.Tick(jobs.Read(tables => tables.Jobs.Count), isMemoryLow: Environment.WorkingSet > memory.Limit);
+                trimmer.Tick(jobs.Read(tables => tables.Jobs.Count), isMemoryLow: memory.IsFarExceeded);
             }
 
             if (time.GetElapsedTime(started) > FailureDisplayTime && !lifetime.WillRestart)

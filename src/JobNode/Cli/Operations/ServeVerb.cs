@@ -85,7 +85,7 @@ internal static class ServeVerb
             "--max-connections", "Maximum concurrent API connections (default: 4096, or a third of the open file "
             + "limit if that is lower).", 8, 1_000_000));
         Option<long?> maxMemory = verb.Define(Flags.Size(
-            "--max-memory", "Stay within this much memory: evict history early, and then reject new jobs; 0: no limit "
+            "--max-memory", "Near this much memory, evict history early, and then reject new jobs; 0: no limit "
             + "(default: 80% of the machine's, or 60% of a container's limit)."));
         Option<long?> maxBody = verb.Define(
             Flags.Size("--max-body", "Maximum size of a job's body; 0: no limit (default 1TiB)."));
