@@ -294,8 +294,8 @@ public sealed class JobStateMachineTests
 
             UInt128 digest = machine.Tables.Digest;
             Assert.True(digest == machine.Tables.RecomputeDigest(), where);
-            bool isIncremental = command.KindCase
-                is Command.KindOneofCase.Expire or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
+            bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.EvictCancelled
+                or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
             if (random.Next(3) == 0 && !isIncremental && outcome.Code != Code.DifferentResult)
             {
                 machine.Apply(command, timeMs);
