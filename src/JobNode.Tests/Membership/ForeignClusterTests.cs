@@ -1,4 +1,6 @@
+using System.Net;
 using Grpc.Core;
+using JobNode.Api.Endpoints;
 using JobNode.Forwarding;
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
@@ -14,6 +16,30 @@ namespace JobNode.Tests.Membership;
 /// <summary>Two clusters never merge, even if one knows the other's addresses.</summary>
 public sealed class ForeignClusterTests
 {
+    [Fact]
+    public async Task A_request_from_another_cluster_is_not_served_although_it_arrived_before_this_one_had_an_ID()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Greet";
+        await cluster.StartAsync();
+        using var foreign = new HttpClient
+        {
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            DefaultRequestHeaders = { { ClusterHeaders.ClusterId, "0123456789abcdef" } },
+        };
+        Task<HttpResponseMessage[]> waiting = ForwardToAllAsync("/jobs");
+
+        // These need no leader, and follow the others on the same connections.
+        await ForwardToAllAsync("/livez");
+        cluster.Network.BrokenPath = null;
+
+        Assert.DoesNotContain(await waiting, response => response.IsSuccessStatusCode);
+
+        Task<HttpResponseMessage[]> ForwardToAllAsync(string path) => Task.WhenAll(cluster.Running.Select(
+            node => foreign.GetAsync($"http://{cluster.OptionsOf(node).ClusterListen}{LeaderProxy.Prefix}{path}")));
+    }
+
     [Fact]
     public async Task A_restored_node_keeps_its_data_beside_the_cluster_of_its_backup()
     {

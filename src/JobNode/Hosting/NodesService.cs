@@ -8,6 +8,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Scheduler;
+using JobNode.Transport;
 
 namespace JobNode.Hosting;
 
@@ -23,6 +24,7 @@ internal sealed class NodesService(
     LeadershipTransfer transfer,
     EventHistory history,
     ResultWaiters results,
+    ClusterIdentity identity,
     IHostApplicationLifetime lifetime)
     : Nodes.NodesBase
 {
@@ -83,7 +85,7 @@ internal sealed class NodesService(
     private CancellationTokenSource LinkToLeadership(ServerCallContext context)
     {
         CancellationToken leading = raft.LeadershipToken;
-        if (leading.IsCancellationRequested)
+        if (leading.IsCancellationRequested || identity.IsForeign(context.GetHttpContext().Request))
         {
             throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
         }

@@ -28,6 +28,10 @@ internal sealed class ClusterIdentity
 
     public bool IsForeign(GreetReply node) => IsForeign(IdOf(node));
 
+    /// <summary>A request may pass <see cref="CheckAsync"/> before this node has an ID, and be served once it leads a new
+    /// cluster. So whatever serves a peer as the leader must ask again.</summary>
+    public bool IsForeign(HttpRequest request) => IsForeign(request.Headers[ClusterHeaders.ClusterId].ToString());
+
     /// <summary>Sets the ID that the journal holds, if any. It overrides an adopted one.</summary>
     public void SetPersisted(string id)
     {
@@ -44,7 +48,7 @@ internal sealed class ClusterIdentity
     /// can find out why.</summary>
     public Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        if (http.Request.Path == GreetPath || !IsForeign(http.Request.Headers[ClusterHeaders.ClusterId].ToString()))
+        if (http.Request.Path == GreetPath || !IsForeign(http.Request))
         {
             return next(http);
         }

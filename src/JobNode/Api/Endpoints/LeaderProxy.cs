@@ -5,6 +5,7 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Transport;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api.Endpoints;
@@ -14,7 +15,8 @@ namespace JobNode.Api.Endpoints;
 /// forward them unchanged, with the caller's token, to the leader's cluster port. A request starts again if its leader is lost,
 /// so a write carries its <see cref="WriteProgress"/> from attempt to attempt.
 /// </summary>
-internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHostApplicationLifetime node, TimeProvider time)
+internal sealed class LeaderProxy(
+    RaftNode raft, LeaderClient leaderClient, ClusterIdentity identity, IHostApplicationLifetime node, TimeProvider time)
 {
     /// <summary>Path prefix of the API on the cluster port.</summary>
     public const string Prefix = "/api";
@@ -113,16 +115,16 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
 
         async ValueTask<object?> AttemptAsync(Leader leader, CancellationToken token)
         {
+            if (Caller.Of(http).IsForwarded && (!leader.IsSelf || identity.IsForeign(http.Request)))
+            {
+                return Results.StatusCode(NotLeader);
+            }
+
             if (leader.IsSelf)
             {
                 return await raft.ReadBarrierAsync(token)
                     ? await next(context)
                     : throw new LeaderLostException(mayBeLogged: false);
-            }
-
-            if (Caller.Of(http).IsForwarded)
-            {
-                return Results.StatusCode(NotLeader);
             }
 
             // The request may take minutes, so suspend the timeout. A broken connection is detected within seconds.
