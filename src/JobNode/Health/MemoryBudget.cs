@@ -9,9 +9,9 @@ namespace JobNode.Health;
 /// </summary>
 /// <remarks>
 /// A reading of the process's memory includes garbage, which must neither evict history nor refuse a job. So a reading may lower
-/// the overhead at any time, but raise it only right after a collection.
+/// the overhead at any time, but raise it only by what has lasted from one collection to the next.
 /// </remarks>
-internal sealed class MemoryBudget(ReplicatedJobs jobs, NodeOptions options, TimeProvider time)
+internal sealed class MemoryBudget(RaftLog log, ReplicatedJobs jobs, NodeOptions options, TimeProvider time)
 {
     private const long BaseOverheadBytes = 64 << 20;
 
@@ -22,6 +22,9 @@ internal sealed class MemoryBudget(ReplicatedJobs jobs, NodeOptions options, Tim
     private const int PausesBetweenCollections = 100;
 
     private long _measuredOverhead;
+
+    /// <summary>The lowest overhead that was read since the last collection.</summary>
+    private long _lowestReading;
     private long _nextCollectionAt = long.MinValue;
 
     public long Limit { get; } = options.MaxMemoryBytes ?? DefaultLimitOf(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
@@ -45,7 +48,8 @@ internal sealed class MemoryBudget(ReplicatedJobs jobs, NodeOptions options, Tim
     /// <summary>Call this about once a second.</summary>
     public void Sample()
     {
-        if (options.OwnsProcess)
+        // Jobs that are being loaded are not in the queue yet, and would count as overhead.
+        if (options.OwnsProcess && !log.IsLoading)
         {
             Volatile.Write(ref _measuredOverhead, MeasureOverhead());
         }
@@ -56,6 +60,7 @@ internal sealed class MemoryBudget(ReplicatedJobs jobs, NodeOptions options, Tim
     private long MeasureOverhead()
     {
         (long queue, long overhead) = Read();
+        _lowestReading = Math.Min(_lowestReading, overhead);
         long startedAt = time.GetTimestamp();
         if (queue + overhead <= CollectAbove * Limit || startedAt < _nextCollectionAt)
         {
@@ -64,7 +69,9 @@ internal sealed class MemoryBudget(ReplicatedJobs jobs, NodeOptions options, Tim
 
         GC.Collect();
         _nextCollectionAt = startedAt + (PausesBetweenCollections * (time.GetTimestamp() - startedAt));
-        return Read().Overhead;
+        long lowestBefore = _lowestReading;
+        _lowestReading = Read().Overhead;
+        return Math.Min(lowestBefore, _lowestReading);
     }
 
     /// <summary>Leaves out what new jobs reuse first: free space in the heap, and free slots in the tables.</summary>

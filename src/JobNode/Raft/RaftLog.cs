@@ -58,6 +58,9 @@ internal sealed class RaftLog : IDisposable
     public bool IsChangingVoters => Locked(
         static log => log._entries.FindConfiguration(log._entries.LastIndex)?.Index > log._commit.AppliedIndex);
 
+    /// <summary>Whether the state is being read from the disk or from the leader's snapshot.</summary>
+    public bool IsLoading => !IsOpen || Locked(static log => log._isInstalling);
+
     public long Term => Volatile.Read(ref _term);
 
     public long LastIndex => Locked(static log => log._entries.LastIndex);
