@@ -45,7 +45,14 @@ public sealed class ScheduleTests
         var groups = new TheoryData<int, int>();
         foreach (int[] group in Enumerable.Range(1, count).Chunk(GroupSize))
         {
-            groups.Add(group[0], group.Length);
+            // One group is enough for the five minutes of 'make test'.
+            var row = new TheoryDataRow<int, int>(group[0], group.Length);
+            if (groups.Count > 0)
+            {
+                row.WithTrait("Suite", "System");
+            }
+
+            groups.Add(row);
         }
 
         return groups;

@@ -9,6 +9,7 @@ using Microsoft.CodeAnalysis.CSharp;
 namespace JobNode.Tests.Hashing;
 
 /// <summary>Tests AVX-512 and NEON kernels on CPUs that lack them, by emulating the intrinsics in C#.</summary>
+[SystemTest]
 public sealed unsafe class EmulatedAvx512Tests
 {
     /// <summary>These classes are in the kernels' own namespace, so they shadow the real intrinsics.</summary>
