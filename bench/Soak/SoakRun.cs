@@ -13,7 +13,7 @@ internal sealed class SoakRun(string binary, PublishedCluster cluster, SoakClien
     private const string Root = "artifacts/soak";
     private const int Voters = 3;
 
-    /// <summary>The queue is full after ten minutes, and the log has been compacted after about twenty.</summary>
+    /// <summary>The first third of the run must fill the queue, which takes ten minutes, and compact the log.</summary>
     private const int MinMinutesToLevelOff = 45;
 
     private const double MaxGrowth = 1.25;
