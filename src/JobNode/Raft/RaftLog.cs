@@ -375,7 +375,14 @@ internal sealed class RaftLog : IDisposable
     }
 
     /// <summary>Evicts the content of all written entries from memory.</summary>
-    public void EvictContent() => Locked(_ => _entries.Evict(maxBytes: 0));
+    public void EvictContent()
+    {
+        // While the journal is replayed, the entries change without the lock.
+        if (IsOpen)
+        {
+            Locked(_ => _entries.Evict(maxBytes: 0));
+        }
+    }
 
     /// <summary>Compacts the log. A snapshot must cover all entries before this index.</summary>
     public void DeleteBefore(long index)
