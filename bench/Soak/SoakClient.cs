@@ -95,7 +95,7 @@ internal sealed class SoakClient(IReadOnlyList<Uri> nodes, int jobs, double jobs
                 // A bulk enqueue reports a refusal in a line of its response.
                 bool isRefused = response.StatusCode is not (HttpStatusCode.OK or HttpStatusCode.ServiceUnavailable)
                     || answer.Contains("/problems/memory-low", StringComparison.Ordinal);
-                SoakException.ThrowIf(isRefused, $"{path} was refused: {answer}");
+                SoakException.ThrowIf(isRefused, $"{path} was refused with {(int)response.StatusCode}: {answer}");
                 if (response.IsSuccessStatusCode && isComplete(answer))
                 {
                     return answer;
