@@ -22,28 +22,20 @@ public sealed class SlowLinkTests
     public async Task A_voter_behind_a_slow_link_catches_up_and_gets_each_entry_once(bool hasNewLeader)
     {
         await using var cluster = new ClusterUnderTest(3);
+        int slow = await CatchUpSlowlyAsync(cluster, hasNewLeader);
+
+        Assert.InRange(cluster.Network.BytesTo(cluster.PortOf(slow)), Entries * EntryBytes, Entries * EntryBytes * 3 / 2);
+    }
+
+    /// <summary>This counts no bytes: a busy machine can cause an election, and the new leader repeats the message.</summary>
+    [Fact]
+    public async Task A_voter_catches_up_although_the_transfer_outlasts_the_election_timeout()
+    {
+        await using var cluster = new ClusterUnderTest(3);
         cluster.UseRealTimeouts();
-        await cluster.StartAsync();
-        await cluster.UntilVotersAsync(0, 1, 2);
-        int slow = (await cluster.WaitForLeaderAsync() + 1) % 3;
-        await cluster.StopAsync(slow);
-        await FillAsync(cluster);
-        if (hasNewLeader)
-        {
-            await cluster.Get<LeadershipTransfer>(await cluster.WaitForLeaderAsync()).TransferAsync([]);
-        }
-
-        int port = cluster.PortOf(slow);
-        foreach (int node in cluster.Running)
-        {
-            cluster.Network.Limit(cluster.PortOf(node), port, bytesPerSecond: Entries * EntryBytes / 2);
-        }
-
-        await cluster.StartAsync(slow);
-        await cluster.AssertConvergedAsync();
+        int slow = await CatchUpSlowlyAsync(cluster, hasNewLeader: false);
 
         Assert.InRange(cluster.Get<RaftLog>(slow).Progress.Steps, 1, long.MaxValue);
-        Assert.InRange(cluster.Network.BytesTo(port), Entries * EntryBytes, Entries * EntryBytes * 3 / 2);
     }
 
     [Fact]
@@ -86,6 +78,30 @@ public sealed class SlowLinkTests
         });
 
         Assert.InRange((time.GetUtcNow() - stall).TotalSeconds, 5, 15);
+    }
+
+    /// <returns>The voter behind the slow link.</returns>
+    private static async Task<int> CatchUpSlowlyAsync(ClusterUnderTest cluster, bool hasNewLeader)
+    {
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        int slow = (await cluster.WaitForLeaderAsync() + 1) % 3;
+        await cluster.StopAsync(slow);
+        await FillAsync(cluster);
+        if (hasNewLeader)
+        {
+            await cluster.Get<LeadershipTransfer>(await cluster.WaitForLeaderAsync()).TransferAsync([]);
+        }
+
+        int port = cluster.PortOf(slow);
+        foreach (int node in cluster.Running)
+        {
+            cluster.Network.Limit(cluster.PortOf(node), port, bytesPerSecond: Entries * EntryBytes / 2);
+        }
+
+        await cluster.StartAsync(slow);
+        await cluster.AssertConvergedAsync();
+        return slow;
     }
 
     private static async Task FillAsync(ClusterUnderTest cluster)
