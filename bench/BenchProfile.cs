@@ -8,7 +8,6 @@ namespace JobNode.Bench;
 /// <param name="SlowDiskTime">How long to count elections on slow disks, excluding the warm-up.</param>
 /// <param name="SettleTime">Delay before measuring an idle cluster.</param>
 /// <param name="SpreadTime">Size of the rebalancing workload, as the time that a single node would need.</param>
-/// <param name="WorkerCounts">Numbers of simulated workers.</param>
 internal sealed record BenchProfile(
     bool IsQuick,
     TimeSpan LoadTime,
@@ -16,8 +15,7 @@ internal sealed record BenchProfile(
     int Kills,
     TimeSpan SlowDiskTime,
     TimeSpan SettleTime,
-    TimeSpan SpreadTime,
-    IReadOnlyList<int> WorkerCounts)
+    TimeSpan SpreadTime)
 {
     public static readonly BenchProfile Full = new(
         IsQuick: false,
@@ -26,8 +24,7 @@ internal sealed record BenchProfile(
         Kills: 5,
         SlowDiskTime: TimeSpan.FromSeconds(48),
         SettleTime: TimeSpan.FromSeconds(5),
-        SpreadTime: TimeSpan.FromMinutes(2),
-        WorkerCounts: [100, 1000]);
+        SpreadTime: TimeSpan.FromMinutes(2));
 
     public static readonly BenchProfile Quick = new(
         IsQuick: true,
@@ -36,6 +33,5 @@ internal sealed record BenchProfile(
         Kills: 1,
         SlowDiskTime: TimeSpan.FromSeconds(4),
         SettleTime: TimeSpan.FromSeconds(0.5),
-        SpreadTime: TimeSpan.FromMinutes(1),
-        WorkerCounts: [20]);
+        SpreadTime: TimeSpan.FromMinutes(1));
 }

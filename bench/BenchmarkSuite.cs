@@ -1,3 +1,4 @@
+using JobNode.Bench.Fleet;
 using JobNode.Bench.Growth;
 using JobNode.Bench.Micro;
 using JobNode.Bench.Peers;
@@ -24,7 +25,7 @@ internal static class BenchmarkSuite
         new("failover", "Failover time", 5, run => new ClusterBenchmarks(run).KillLeadersAsync()),
         new("slowdisk", "Leader stability on slow disks", 1, run => new ClusterBenchmarks(run).CountElectionsAsync()),
         new("spread", "Rebalancing as nodes join", 1, run => new ScalingBenchmarks(run).AddNodesAsync()),
-        new("workers", "Overhead of many workers", 1, run => new ScalingBenchmarks(run).ConnectWorkersAsync()),
+        new("fleet", "Thousands of simulated cores on one leader", 1, run => new FleetBenchmark(run).RunAsync()),
         new("estimates", "ETA accuracy", 1, run => EtaAccuracy.RunAsync(run.IsQuick)),
         new("micro", "Microbenchmarks", 1, run => Task.Run(() => MicroBenchmarks.Run(run.IsQuick, run.Directory))),
 

@@ -6,9 +6,14 @@ using JobNode.Api;
 namespace JobNode.Bench;
 
 /// <summary>Enqueues jobs and pulls results. Concurrent clients are assigned to the nodes round-robin.</summary>
-internal sealed class JobClient(params IReadOnlyList<Uri> nodes) : IDisposable
+internal sealed class JobClient(HttpMessageHandler handler, params IReadOnlyList<Uri> nodes) : IDisposable
 {
-    private readonly HttpClient _http = new() { Timeout = TimeSpan.FromSeconds(20) };
+    private readonly HttpClient _http = new(handler) { Timeout = TimeSpan.FromSeconds(20) };
+
+    public JobClient(params IReadOnlyList<Uri> nodes)
+        : this(new SocketsHttpHandler(), nodes)
+    {
+    }
 
     /// <summary>Encodes jobs as NDJSON for <c>POST /jobs</c>. The texts are not escaped.</summary>
     public static byte[] EncodeBatch(IEnumerable<(string Text, ulong Iterations)> jobs) => Encoding.UTF8.GetBytes(

@@ -35,7 +35,7 @@ public class JobsBenchmark
             Commands =
             {
                 jobs.Select(job => new Command { Enqueue = job }),
-                jobs.Select(job => new Command { Complete = job }),
+                jobs.Select(job => new Command { Complete = new ChainState { Id = job.Id, Digest = job.Digest } }),
                 new Command { Pull = new Pull { Key = IdOf(1), Top = JobsPerEntry } },
                 new Command { Expire = new Expire { FinishedBeforeMs = 2, Max = JobsPerEntry + 1 } },
             },

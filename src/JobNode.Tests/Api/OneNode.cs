@@ -65,7 +65,7 @@ public sealed class OneNode : IAsyncLifetime
     {
         Assert.True(JobId.TryParse(id, out JobId job));
         await Cluster.Get<CommandRouter>(0).SendAsync(
-            new Command { Complete = new Job { Id = job.ToBytes(), Digest = ByteString.CopyFrom(new byte[64]) } }, default);
+            new Command { Complete = new() { Id = job.ToBytes(), Digest = ByteString.CopyFrom(new byte[64]) } }, default);
     }
 
     internal static async Task AssertProblemAsync(HttpResponseMessage response, int status, string type, string hint = "")

@@ -117,7 +117,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
             (job.Batch, job.BatchKey) = ($"{batch}", RandomCommands.Number(batch));
         }
 
-        Apply(new Command { Enqueue = job }, new Command { Complete = job });
+        Apply(new Command { Enqueue = job }, new Command { Complete = new() { Id = job.Id, Digest = job.Digest } });
     }
 
     private void Apply(params Command[] commands) => _jobs.Apply(new JournalEntry(

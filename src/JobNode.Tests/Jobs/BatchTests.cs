@@ -75,7 +75,7 @@ public sealed class BatchTests
         Enqueue(3, "", batch: 1);
         Enqueue(4, "", batch: 1);
         Complete(1);
-        _machine.Apply(new Command { Checkpoint = new Job { Id = Number(2), Digest = Digest(2), Done = 4 } }, 3);
+        _machine.Apply(new Command { Checkpoint = new() { Id = Number(2), Digest = Digest(2), Done = 4 } }, 3);
         _machine.Apply(new Command { Cancel = Number(4) }, 4);
         // Each job's first iteration is computed at enqueue.
         Assert.Equal(15 / 30.0, Progress());
@@ -205,7 +205,7 @@ public sealed class BatchTests
         1);
 
     private void Complete(int id) =>
-        _machine.Apply(new Command { Complete = new Job { Id = Number(id), Digest = Digest(id) } }, 2);
+        _machine.Apply(new Command { Complete = new() { Id = Number(id), Digest = Digest(id) } }, 2);
 
     private Job[] Pull(int key, int batch = 0, bool isNewest = false) =>
         [.. _machine.Apply(

@@ -40,7 +40,7 @@ public sealed class JobStateMachineTests
     public void A_repeated_key_returns_the_original_job_until_it_is_evicted()
     {
         Assert.Equal(new Outcome(), Enqueue(1, key: 7));
-        _machine.Apply(new Command { Checkpoint = new Job { Id = Number(1), Digest = Digest(9), Done = 5 } }, 100);
+        _machine.Apply(new Command { Checkpoint = new() { Id = Number(1), Digest = Digest(9), Done = 5 } }, 100);
         Assert.Equal(new Outcome { Code = Code.Duplicate, Id = Number(1) }, Enqueue(2, key: 7));
         Assert.Equal(Code.KeyReused, Enqueue(2, key: 7, iterations: 11).Code);
 
@@ -404,7 +404,7 @@ public sealed class JobStateMachineTests
         100);
 
     private Outcome Complete(int id) =>
-        _machine.Apply(new Command { Complete = new Job { Id = Number(id), Digest = Digest(id) } }, 100);
+        _machine.Apply(new Command { Complete = new() { Id = Number(id), Digest = Digest(id) } }, 100);
 
     private Outcome Pull(int key, long timeMs = 100, ulong fence = 0) =>
         _machine.Apply(new Command { Pull = new Pull { Key = Number(key), Top = 10, Fence = fence } }, timeMs);

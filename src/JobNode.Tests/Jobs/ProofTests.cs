@@ -18,7 +18,7 @@ public sealed class ProofTests
         SetProgress(Iterations / 4);
         SetProgress(Iterations / 2);
         Assert.Equal([1UL, Iterations / 4, Iterations / 2], Positions());
-        _machine.Apply(new Command { Complete = new Job { Id = Number(1), Digest = Digest(5) } }, 9);
+        _machine.Apply(new Command { Complete = new() { Id = Number(1), Digest = Digest(5) } }, 9);
         Assert.Equal([1UL, Iterations / 4, Iterations / 2, Iterations], Positions());
         Assert.Equal(
             [Digest(1), DigestAt(Iterations / 4), DigestAt(Iterations / 2), Digest(5)],
@@ -32,7 +32,7 @@ public sealed class ProofTests
         SetProgress(10);
         SetProgress(20);
         SetProgress(30);
-        _machine.Apply(new Command { Recall = new Job { Id = Number(1), Digest = Digest(77), Done = 20 } }, 9);
+        _machine.Apply(new Command { Recall = new() { Id = Number(1), Digest = Digest(77), Done = 20 } }, 9);
         Assert.Equal([1UL, 10, 20], Positions());
         Assert.Equal(Digest(77), Points()[^1].Digest.ToBytes());
     }
@@ -93,7 +93,7 @@ public sealed class ProofTests
     private void Enqueue() => Assert.Equal(Code.Ok, _machine.Apply(CommandFor(1), 9).Code);
 
     private void SetProgress(ulong done) => Assert.Equal(Code.Ok, _machine.Apply(
-        new Command { Checkpoint = new Job { Id = Number(1), Digest = DigestAt(done), Done = done } }, 9).Code);
+        new Command { Checkpoint = new() { Id = Number(1), Digest = DigestAt(done), Done = done } }, 9).Code);
 
     private List<ProofPoint> Points() => _machine.Tables.Jobs.Proofs.Read(_machine.Tables.Jobs.Find(new JobId(1))!.Value);
 

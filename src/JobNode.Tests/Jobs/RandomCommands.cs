@@ -122,7 +122,7 @@ internal sealed class RandomCommands(int seed)
         < 32 => new Command { Change = AnyChange() },
         < 33 => _random.Next(2) == 0 ? new Command { Pause = AnyPause() } : new Command { Resume = AnyPause() },
         < 35 => new Command { EnqueueWithProof = AnyJob() },
-        < 53 => new Command { Complete = new Job { Id = AnyId(), Digest = AnyDigest() } },
+        < 53 => new Command { Complete = new() { Id = AnyId(), Digest = AnyDigest() } },
         < 65 => new Command { Checkpoint = AnyProgress() },
         < 71 => new Command { Recall = AnyProgress() },
         < 78 => new Command { Pull = AnyPull() },
@@ -229,7 +229,7 @@ internal sealed class RandomCommands(int seed)
         return pause;
     }
 
-    private Job AnyProgress() => new() { Id = AnyId(), Digest = AnyDigest(), Done = (ulong)_random.Next(1, 12) };
+    private ChainState AnyProgress() => new() { Id = AnyId(), Digest = AnyDigest(), Done = (ulong)_random.Next(1, 12) };
 
     private ByteString AnyId() => Number(1 + _random.Next(_ids));
 

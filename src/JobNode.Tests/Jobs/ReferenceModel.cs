@@ -233,7 +233,7 @@ internal sealed class ReferenceModel(int maxJobs)
         return new Outcome();
     }
 
-    private Code Complete(Job job, Job command)
+    private Code Complete(Job job, ChainState command)
     {
         if (job.State == JobState.Pending)
         {
@@ -251,7 +251,7 @@ internal sealed class ReferenceModel(int maxJobs)
         return job.Digest == command.Digest ? Code.Duplicate : Code.DifferentResult;
     }
 
-    private static Code Move(Job job, Job command, bool isValidDirection)
+    private static Code Move(Job job, ChainState command, bool isValidDirection)
     {
         if (job.State != JobState.Pending)
         {

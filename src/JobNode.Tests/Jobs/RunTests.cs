@@ -122,7 +122,7 @@ public sealed class RunTests
         }
 
         Assert.Equal(("z", 300, 256), (List(), Evicted, Tables.Labels.Runs.Records.Count));
-        Apply(new Command { Complete = new Job { Id = Number(1), Digest = Digest(0) } });
+        Apply(new Command { Complete = new() { Id = Number(1), Digest = Digest(0) } });
         ExpireResults();
         Assert.Equal(0, Tables.Capacity.Load);
     }

@@ -55,7 +55,7 @@ public sealed class SnapshotTests
         Task<byte[]> writing = Task.Run(() => Write(frozen));
         for (int id = 1; id <= Jobs; id++)
         {
-            machine.Apply(new Command { Complete = new Job { Id = Number(id), Digest = Digest(0) } }, 6);
+            machine.Apply(new Command { Complete = new() { Id = Number(id), Digest = Digest(0) } }, 6);
         }
 
         Assert.Equal(digest, JobSnapshot.Read(new MemoryStream(await writing)).Digest);
@@ -182,11 +182,11 @@ public sealed class SnapshotTests
                     BatchKey = Number(5),
                 },
             },
-            new() { Checkpoint = new Job { Id = Number(9), Digest = Digest(3), Done = 3 } },
+            new() { Checkpoint = new() { Id = Number(9), Digest = Digest(3), Done = 3 } },
             new() { Cancel = Number(1) },
-            new() { Complete = new Job { Id = Number(2), Digest = Digest(0) } },
+            new() { Complete = new() { Id = Number(2), Digest = Digest(0) } },
             new() { Pull = new Pull { Key = Number(3), Top = 1 } },
-            new() { Complete = new Job { Id = Number(3), Digest = Digest(0) } },
+            new() { Complete = new() { Id = Number(3), Digest = Digest(0) } },
             new() { Lease = new Lease { Pull = new Pull { Key = Number(4), Top = 1 }, DurationMs = 9 } },
             new() { EnqueueWithProof = new Job { Id = Number(8), Digest = Digest(8), Iterations = 8 } },
             new() { Quarantine = new Quarantine { Node = "a", Reason = "why" } },
@@ -221,7 +221,7 @@ public sealed class SnapshotTests
                     },
                 });
             case 4 or 5:
-                return some.Select(id => new Command { Complete = new Job { Id = Number(id), Digest = Digest(0) } });
+                return some.Select(id => new Command { Complete = new() { Id = Number(id), Digest = Digest(0) } });
             case 6:
                 return some.Take(50).Select(id => new Command { Cancel = Number(id) })
                     .Append(new Command { CancelBatch = new CancelBatch { BatchKey = Number(1), Max = 20 } })

@@ -29,7 +29,7 @@ public sealed class LocalRunQueueTests
             var random = new Random(seed);
             TestQueue queue = Create(threads: 1 + (seed % 3));
             var wanted = new Dictionary<int, ulong>();
-            var results = new Dictionary<int, Job>();
+            var results = new Dictionary<int, ChainState>();
             for (int turn = 0; turn < 300 || results.Count < wanted.Count; turn++)
             {
                 if (turn < 300 && random.Next(3) == 0)
@@ -49,13 +49,13 @@ public sealed class LocalRunQueueTests
                     {
                         queue.Drop([RandomCommands.Number(victim)]);
                         wanted[victim] = 0;
-                        results.Add(victim, new Job());
+                        results.Add(victim, new ChainState());
                     }
                 }
 
                 Turn(queue);
                 // A job may finish just as it is dropped.
-                foreach (Job job in (await TakeFinishedAsync(queue)).Finished.Where(job => wanted[Number(job)] > 0))
+                foreach (ChainState job in (await TakeFinishedAsync(queue)).Finished.Where(job => wanted[Number(job)] > 0))
                 {
                     results.Add(Number(job), job);
                 }
@@ -103,7 +103,7 @@ public sealed class LocalRunQueueTests
         TestQueue queue = Create(threads: 1);
         queue.Add(Enumerable.Range(1, 2 * Kernel.Baseline.Lanes).Select(id => NewJob(id, Endless)));
         RunTurns(queue, 4 * SliceTurns);
-        Dictionary<int, ulong> before = queue.CreateHello().Assigned.ToDictionary(Number, job => job.Done);
+        Dictionary<int, ulong> before = queue.CreateHello(new()).Assigned.ToDictionary(Number, job => job.Done);
         for (int turn = 0; turn < 10 * SliceTurns; turn++)
         {
             // More jobs than there are lanes.
@@ -112,7 +112,7 @@ public sealed class LocalRunQueueTests
         }
 
         Assert.All(
-            queue.CreateHello().Assigned.Where(job => before.ContainsKey(Number(job))),
+            queue.CreateHello(new()).Assigned.Where(job => before.ContainsKey(Number(job))),
             job => Assert.True(job.Done > before[Number(job)], $"job {Number(job)} made no progress"));
     }
 
@@ -127,7 +127,7 @@ public sealed class LocalRunQueueTests
             RunTurns(queue, turns);
             JobId[] running = [.. _threads[0].Lanes.Chains.ToArray().Select(chain => chain.Id)];
             IEnumerable<JobId> waiting =
-                queue.CreateHello().Assigned.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
+                queue.CreateHello(new()).Assigned.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
             JobId[] dropped = [.. running, .. waiting];
             queue.Drop(dropped.Select(id => id.ToBytes()));
             RunTurns(queue, 2);
@@ -144,7 +144,7 @@ public sealed class LocalRunQueueTests
     public async Task A_job_that_is_dropped_while_it_finishes_still_reports_its_result()
     {
         TestQueue queue = Create(threads: 1);
-        Job job = NewJob(1, 2);
+        ChainState job = NewJob(1, 2);
         queue.Add([job]);
         Turn(queue);
         queue.Drop([job.Id]);
@@ -158,15 +158,15 @@ public sealed class LocalRunQueueTests
     public async Task A_result_is_resent_until_it_is_acknowledged()
     {
         TestQueue queue = Create(threads: 1);
-        Job job = NewJob(1, 2);
+        ChainState job = NewJob(1, 2);
         queue.Add([job]);
         RunTurns(queue, 2);
-        Job result = Assert.Single((await TakeFinishedAsync(queue)).Finished);
-        Assert.Equal([result], queue.CreateHello().Finished);
+        ChainState result = Assert.Single((await TakeFinishedAsync(queue)).Finished);
+        Assert.Equal([result], queue.CreateHello(new()).Finished);
         queue.Add([job]);
         Assert.Equal([result], (await TakeFinishedAsync(queue)).Finished);
         queue.Acknowledge([job.Id]);
-        Assert.Empty(queue.CreateHello().Finished);
+        Assert.Empty(queue.CreateHello(new()).Finished);
     }
 
     [Fact]
@@ -185,7 +185,7 @@ public sealed class LocalRunQueueTests
     {
         const int Jobs = 3_000;
         using var pool = new HashPool(3, Kernel, NullLogger<HashPool>.Instance);
-        var results = new Dictionary<int, Job>();
+        var results = new Dictionary<int, ChainState>();
         using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         for (int first = 1; first <= Jobs; first += 500)
         {
@@ -194,7 +194,7 @@ public sealed class LocalRunQueueTests
 
         while (results.Count < Jobs)
         {
-            foreach (Job job in (await pool.TakeFinishedAsync(timeout.Token)).Finished)
+            foreach (ChainState job in (await pool.TakeFinishedAsync(timeout.Token)).Finished)
             {
                 results.Add(Number(job), job);
             }
@@ -219,9 +219,40 @@ public sealed class LocalRunQueueTests
         Assert.True(queue.Work.ExpectedSeconds > 0);
     }
 
-    private static int Number(Job job) => (int)JobId.From(job.Id).Value;
+    [Fact]
+    public async Task A_job_that_was_sent_ahead_stands_by_until_a_long_one_leaves()
+    {
+        TestQueue queue = Create(threads: 1);
+        ChainState[] ahead = [.. Enumerable.Range(101, 3).Select(id => new ChainState(NewJob(id, Endless)) { IsStandby = true })];
+        queue.Add([.. Enumerable.Range(1, Kernel.Baseline.Lanes).Select(id => NewJob(id, Endless)), .. ahead, NewJob(99, 20)]);
+        RunTurns(queue, 3 * SliceTurns);
+        Assert.DoesNotContain(queue.TakeProgress(), job => Number(job) > 100);
 
-    private static Job NewJob(int id, ulong iterations) => new()
+        queue.Drop([ahead[0].Id, RandomCommands.Number(1)]);
+        RunTurns(queue, 3 * SliceTurns);
+
+        Assert.Equal([102], queue.TakeProgress().Select(Number).Where(id => id > 100));
+        Assert.Equal([101, 1], (await TakeFinishedAsync(queue)).Progress.Select(Number));
+    }
+
+    [Fact]
+    public void At_a_slow_pace_jobs_take_turns_to_report_unless_they_have_a_proof()
+    {
+        TestQueue queue = Create(threads: 3);
+        queue.Add([NewJob(1, Endless), NewJob(2, Endless), new ChainState(NewJob(3, Endless)) { HasProof = true }]);
+        var heartbeats = new List<string>();
+        for (int i = 0; i < 4; i++)
+        {
+            RunTurns(queue, 2);
+            heartbeats.Add(string.Join(' ', queue.TakeProgress(heartbeatsPerReport: 3).Select(Number)));
+        }
+
+        Assert.Equal(["1 3", "2 3", "3", "1 3"], heartbeats);
+    }
+
+    private static int Number(ChainState job) => (int)JobId.From(job.Id).Value;
+
+    private static ChainState NewJob(int id, ulong iterations) => new()
     {
         Id = RandomCommands.Number(id),
         Digest = Chain(id, 1).ToBytes(),
@@ -293,7 +324,7 @@ public sealed class LocalRunQueueTests
         }
     }
 
-    private sealed class TestQueue(int threads) : LocalRunQueue(threads)
+    private sealed class TestQueue(int threads) : LocalRunQueue(threads, lanesOf: _ => threads * Kernel.Baseline.Lanes)
     {
         public new bool HasWaiting => base.HasWaiting;
     }

@@ -21,7 +21,7 @@ public sealed class MixedFunctionsTests
     [InlineData(2, 0.9)]
     public void With_a_backlog_of_both_the_lanes_stay_full_and_the_time_follows_the_shares(int threads, double share)
     {
-        var queue = new LocalRunQueue(threads);
+        var queue = new LocalRunQueue(threads, lanesOf: _ => int.MaxValue);
         queue.SetShares([share, 1 - share]);
         foreach (HashFunction function in HashFunction.All)
         {
@@ -36,7 +36,7 @@ public sealed class MixedFunctionsTests
     [Fact]
     public void A_lone_chain_of_each_function_has_a_thread_to_itself()
     {
-        var queue = new LocalRunQueue(threads: 2);
+        var queue = new LocalRunQueue(threads: 2, lanesOf: _ => int.MaxValue);
         Add(queue, HashFunction.Sha512, 1);
         Add(queue, HashFunction.Sha256, 1);
         Assert.Equal([Turns, Turns], Run(queue, threads: 2).CountBy(call => call.Function).Select(count => count.Value));
@@ -65,5 +65,5 @@ public sealed class MixedFunctionsTests
 
     private void Add(LocalRunQueue queue, HashFunction function, int jobs) =>
         queue.Add(Enumerable.Range(0, jobs)
-            .Select(_ => new ChainPiece(default, 1, 1UL << 50, function.Kind).ToJob(new((UInt128)(++_lastId)))));
+            .Select(_ => new ChainPiece(default, 1, 1UL << 50, function.Kind).ToMessage(new((UInt128)(++_lastId)))));
 }

@@ -82,7 +82,7 @@ public sealed class DispatcherTests
         ConfirmRevoked(runner, done: 5_000);
         Assign();
         Assert.Equal(RandomCommands.Number(2), Assert.Single(runner.Jobs).Id.ToBytes());
-        Job saved = Assert.Single(_decisions.Commands).Checkpoint;
+        ChainState saved = Assert.Single(_decisions.Commands).Checkpoint;
         Assert.Equal((RandomCommands.Number(1), 5_000UL), (saved.Id, saved.Done));
 
         runner.TakeOutbox();
@@ -257,7 +257,7 @@ public sealed class DispatcherTests
         for (int turn = 0; turn < 8; turn++)
         {
             DispatchedJob job = runner.Jobs.MinBy(job => job.Id)!;
-            _dispatcher.Finish(runner, [new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(0) }]);
+            _dispatcher.Finish(runner, [new ChainState { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(0) }]);
             Assign();
         }
 
@@ -336,7 +336,7 @@ public sealed class DispatcherTests
         leaving.TakeOutbox();
         Rebalance();
         Assert.Null(leaving.TakeOutbox());
-        Assert.Equal(2_000_000UL, Assert.Single(Dispatcher.TakeCheckpoints(leaving, 0)).Checkpoint.Done);
+        Assert.Equal(2_000_000UL, Assert.Single(Checkpoints.TakeAll(leaving)).Checkpoint.Done);
 
         _dispatcher.Leave(leaving);
         RunnerState other = Join("b", threads: 3, lanes: 3);
@@ -386,7 +386,7 @@ public sealed class DispatcherTests
         RunnerState faulty = Join("a", threads: 1, lanes: 1);
         faulty.IsQuarantined = true;
         Enqueue(1, Long);
-        _dispatcher.Finish(faulty, [new Job { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(0) }]);
+        _dispatcher.Finish(faulty, [new ChainState { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(0) }]);
         Assign();
         Assert.Empty(_decisions.Results);
         FromLeader message = faulty.TakeOutbox()!;
@@ -493,13 +493,13 @@ public sealed class DispatcherTests
 
     private void Advance(RunnerState runner, int id, ulong done) => _dispatcher.Advance(
         runner,
-        [new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
+        [new ChainState { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
         isFinal: false);
 
     /// <summary>Reports the final progress of all jobs that were revoked from the runner.</summary>
     private void ConfirmRevoked(RunnerState runner, ulong done) => _dispatcher.Advance(
         runner,
-        [.. runner.Revoked.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
+        [.. runner.Revoked.Select(job => new ChainState(job.ToMessage(job.ChainId)) { Done = done })],
         isFinal: true);
 
     private static WorkModel Run(int seed, double verifyShare, int wrongEvery)

@@ -67,7 +67,7 @@ public sealed class SchedulerServiceTests
         var late = new FromRunner
         {
             Node = new Member { Id = "late", Address = "10.0.0.9:5001" },
-            Finished = { new Job { Id = id.ToBytes(), Digest = RandomCommands.Digest(1) } },
+            Finished = { new ChainState { Id = id.ToBytes(), Digest = RandomCommands.Digest(1) } },
         };
 
         using AsyncDuplexStreamingCall<FromRunner, FromLeader> call =

@@ -116,7 +116,7 @@ internal sealed class SimulatedCluster
             bool hasFinished = false;
             foreach (SimulatedNode node in _nodes)
             {
-                var finished = new List<Job>();
+                var finished = new List<ChainState>();
                 node.Advance(Step, finished);
                 finished.ForEach(job => Find(job).EndedAt = Now);
                 Dispatcher.Finish(node.Runner, finished);
@@ -157,7 +157,7 @@ internal sealed class SimulatedCluster
     public JobEta EtaOf(EtaSnapshot snapshot, int job) => Tables.Jobs.Find(IdOf(job)) is { State: JobState.Pending } pending
         ? snapshot.OfJob(pending, TimeSpan.FromSeconds(Now)) : JobEta.Unknown;
 
-    private SimulatedJob Find(Job job) => Jobs[(int)JobId.From(job.Id).Value - 1];
+    private SimulatedJob Find(ChainState job) => Jobs[(int)JobId.From(job.Id).Value - 1];
 
     private void Dispatch(bool isTick)
     {
@@ -168,13 +168,13 @@ internal sealed class SimulatedCluster
         Decisions decisions = Dispatcher.Decide(rebalance: isTick);
         Apply(decisions.Commands);
         Apply([.. decisions.Results.Select(result => new Command { Complete = result.Message })]);
-        decisions.Results.ForEach(result => Dispatcher.Acknowledge(result.Message, result.By));
+        decisions.Results.ForEach(result => result.By.OnResultCommitted(result.Message));
         foreach (SimulatedNode node in _nodes)
         {
             while (node.Runner.TakeOutbox() is { } message)
             {
                 node.Receive(message);
-                foreach (Job job in message.Assigned)
+                foreach (ChainState job in message.Assigned)
                 {
                     Find(job).StartedAt ??= Now;
                     Find(job).Assignments++;

@@ -17,7 +17,7 @@ internal sealed class SimulatedNode(RunnerState runner)
     private readonly Queue<Chain> _waiting = new();
     private readonly PriorityQueue<Chain, long> _waitingShort = new();
     private readonly List<Chain> _lanes = [];
-    private readonly List<Job> _dropped = [];
+    private readonly List<ChainState> _dropped = [];
     private readonly double _fullRate = runner.Member.FullRate;
     private readonly double _chainRate = runner.Member.ChainRate;
     private readonly RateMeter _meter = new(runner.Member.FullRate, runner.Member.ChainRate, (int)runner.Member.Threads);
@@ -36,11 +36,11 @@ internal sealed class SimulatedNode(RunnerState runner)
             if (_chains.Remove(JobId.From(id), out Chain? chain))
             {
                 chain.IsDropped = true;
-                _dropped.Add(chain.ToJob());
+                _dropped.Add(chain.ToMessage());
             }
         }
 
-        foreach (Job job in message.Assigned)
+        foreach (ChainState job in message.Assigned)
         {
             var chain = new Chain(job, _added++);
             _chains.Add(JobId.From(job.Id), chain);
@@ -49,22 +49,22 @@ internal sealed class SimulatedNode(RunnerState runner)
     }
 
     /// <summary>Returns the final progress of revoked chains.</summary>
-    public Job[] TakeDropped()
+    public ChainState[] TakeDropped()
     {
-        Job[] dropped = [.. _dropped];
+        ChainState[] dropped = [.. _dropped];
         _dropped.Clear();
         return dropped;
     }
 
     /// <summary>Updates the node's measured speed and returns the progress of its chains.</summary>
-    public IEnumerable<Job> Report(TimeSpan now)
+    public IEnumerable<ChainState> Report(TimeSpan now)
     {
         _meter.Sample(now, _work);
-        (runner.Member.FullRate, runner.Member.ChainRate) = (_meter.FullRate, _meter.ChainRate);
-        return [.. _chains.Values.Select(chain => chain.ToJob())];
+        runner.Member = new Member(runner.Member) { FullRate = _meter.FullRate, ChainRate = _meter.ChainRate };
+        return [.. _chains.Values.Select(chain => chain.ToMessage())];
     }
 
-    public void Advance(double seconds, List<Job> finished)
+    public void Advance(double seconds, List<ChainState> finished)
     {
         _lanes.RemoveAll(chain => chain.IsDropped);
         while (_lanes.Count < runner.Member.Lanes && TakeWaiting() is { } next)
@@ -82,7 +82,7 @@ internal sealed class SimulatedNode(RunnerState runner)
         }
     }
 
-    private void Advance(int lane, double seconds, double rate, List<Job> finished)
+    private void Advance(int lane, double seconds, double rate, List<ChainState> finished)
     {
         while (true)
         {
@@ -96,7 +96,7 @@ internal sealed class SimulatedNode(RunnerState runner)
             if (isFinished)
             {
                 _chains.Remove(JobId.From(chain.Job.Id));
-                finished.Add(new Job(chain.Job) { Done = chain.Job.Iterations });
+                finished.Add(new ChainState(chain.Job) { Done = chain.Job.Iterations });
             }
             else if (chain.Slice < _slice)
             {
@@ -148,11 +148,11 @@ internal sealed class SimulatedNode(RunnerState runner)
         return null;
     }
 
-    private sealed class Chain(Job job, long order)
+    private sealed class Chain(ChainState job, long order)
     {
         public long Order => order;
 
-        public Job Job => job;
+        public ChainState Job => job;
 
         public double Done { get; set; } = job.Done;
 
@@ -160,6 +160,6 @@ internal sealed class SimulatedNode(RunnerState runner)
 
         public bool IsDropped { get; set; }
 
-        public Job ToJob() => new(job) { Done = (ulong)Done };
+        public ChainState ToMessage() => new(job) { Done = (ulong)Done };
     }
 }

@@ -271,7 +271,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             ApplyResult applied = _machine.Apply(new Entry { TimeMs = 1, Commands = { next.Command } });
             if (next.By is { } runner)
             {
-                Dispatcher.Acknowledge(next.Command.Complete, runner);
+                runner.OnResultCommitted(next.Command.Complete);
             }
 
             applied.Events.ForEach(change => _dispatcher.OnChanged(change, FindPending));
@@ -295,7 +295,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     private void Compute(ModelRunner runner)
     {
         var message = new FromRunner { Node = runner.Member };
-        foreach (Job job in runner.Jobs.Values.Where(_ => _random.Next(3) > 0).ToArray())
+        foreach (ChainState job in runner.Jobs.Values.Where(_ => _random.Next(3) > 0).ToArray())
         {
             (int id, bool isWrong) = (BitConverter.ToInt32(job.Digest.Span), job.Digest[^1] != 0);
             job.Done = Math.Min(job.Iterations, job.Done + (ulong)_random.Next(2_000, 3_000_000));
@@ -324,15 +324,15 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         /// <summary>Null while disconnected.</summary>
         public RunnerState? State { get; set; }
 
-        public Dictionary<ByteString, Job> Jobs { get; } = [];
+        public Dictionary<ByteString, ChainState> Jobs { get; } = [];
 
-        public Dictionary<ByteString, Job> Unacked { get; } = [];
+        public Dictionary<ByteString, ChainState> Unacked { get; } = [];
 
         public Queue<FromLeader> FromLeader { get; } = new();
 
         public Queue<FromRunner> ToLeader { get; } = new();
 
-        /// <summary>Handles a message the way <see cref="JobNode.Runner.RunnerService"/> does.</summary>
+        /// <summary>Handles a message the way <see cref="JobNode.Runner.RunnerSession"/> does.</summary>
         public void Receive(FromLeader message)
         {
             var reply = new FromRunner();
@@ -340,15 +340,15 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             foreach (ByteString id in message.Dropped)
             {
                 Unacked.Remove(id);
-                if (Jobs.Remove(id, out Job? job))
+                if (Jobs.Remove(id, out ChainState? job))
                 {
                     reply.Progress.Add(job);
                 }
             }
 
-            foreach (Job job in message.Assigned)
+            foreach (ChainState job in message.Assigned)
             {
-                if (Unacked.TryGetValue(job.Id, out Job? result))
+                if (Unacked.TryGetValue(job.Id, out ChainState? result))
                 {
                     reply.Finished.Add(result);
                 }

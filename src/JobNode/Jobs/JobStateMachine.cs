@@ -90,7 +90,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>
     /// Completes a job. The first result wins: a second one yields Duplicate if it matches and DifferentResult otherwise.
     /// </summary>
-    private Code Complete(Job command)
+    private Code Complete(ChainState command)
     {
         int slot = Tables.Jobs.Records.Find(command.Id.ToUInt128());
         if (slot < 0)
@@ -123,7 +123,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     }
 
     /// <summary>Sets a pending job's progress. A checkpoint may only move it forward, and a recall only backward.</summary>
-    private Code SetProgress(Job command, bool isRecall)
+    private Code SetProgress(ChainState command, bool isRecall)
     {
         int slot = Tables.Jobs.Records.Find(command.Id.ToUInt128());
         if (slot < 0)

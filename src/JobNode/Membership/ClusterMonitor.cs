@@ -189,7 +189,7 @@ internal sealed partial class ClusterMonitor(
     private async Task<Report> BuildReportAsync(LivenessTracker tracker, CancellationToken token)
     {
         AssignedWork? work = _workload is null ? null : await _workload.ReadAssignedAsync(token);
-        var report = new Report { Members = { tracker.Describe() } };
+        var report = new Report { Members = { tracker.Describe() }, FedShare = work?.FedShare ?? 0 };
         (Dictionary<string, string> quarantined, uint required) = jobs.Read(tables =>
         {
             report.SetCounts(tables, (ulong)(work?.JobsByNode.Values.Sum() ?? 0), options.ClientQuota);

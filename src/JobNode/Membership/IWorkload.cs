@@ -16,4 +16,5 @@ internal interface IWorkload
 /// <summary>Work that the replicated state does not reflect.</summary>
 /// <param name="JobsByNode">The number of jobs assigned to each connected node, by <see cref="VoterName"/>.</param>
 /// <param name="UnsavedIterations">Iterations computed since the last checkpoints.</param>
-internal sealed record AssignedWork(IReadOnlyDictionary<string, int> JobsByNode, double UnsavedIterations);
+/// <param name="FedShare">See <see cref="Report.FedShare"/>.</param>
+internal sealed record AssignedWork(IReadOnlyDictionary<string, int> JobsByNode, double UnsavedIterations, double FedShare);

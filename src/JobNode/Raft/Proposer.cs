@@ -162,7 +162,7 @@ internal sealed class Proposer(
             Entry entry = jobs.Read(_createEntry ??= CreateEntry);
             byte[] content = entry.ToByteArray();
             leading.ThrowIfCancellationRequested();
-            var proposed = new ProposedEntry { Commands = HasOnlyEnqueues(entry) ? entry : null };
+            var proposed = new ProposedEntry { Commands = CanApplyUnparsed(entry) ? entry : null };
             using CancellationTokenRegistration onStepDown = leading.UnsafeRegister(
                 static proposed => ((ProposedEntry)proposed!).TrySetException(new LeaderLostException(mayBeLogged: true)),
                 proposed);
@@ -242,11 +242,12 @@ internal sealed class Proposer(
         return entry;
     }
 
-    private static bool HasOnlyEnqueues(Entry entry)
+    /// <summary>Whether applying the entry keeps no reference to its commands, so that the leader needs no copy of them.</summary>
+    private static bool CanApplyUnparsed(Entry entry)
     {
         for (int i = 0; i < entry.Commands.Count; i++)
         {
-            if (entry.Commands[i] is { NewJob: null, EnqueueFiles: null })
+            if (entry.Commands[i] is { NewJob: null, EnqueueFiles: null, Complete: null, Checkpoint: null })
             {
                 return false;
             }

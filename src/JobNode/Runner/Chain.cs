@@ -10,7 +10,7 @@ namespace JobNode.Runner;
 /// A job assigned to this node. While in a lane, it is owned by that hash thread; otherwise by <see cref="LocalRunQueue"/>, whose
 /// lock also guards the published progress.
 /// </summary>
-internal sealed class Chain(Job job, long order)
+internal sealed class Chain(ChainState job, long order)
 {
     private ChainPiece _published = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations, job.Hash);
     private ulong _sentDone = job.Done;
@@ -22,6 +22,11 @@ internal sealed class Chain(Job job, long order)
     public HashFunction Function { get; } = HashFunction.Of(job.Hash);
 
     public bool IsShort { get; } = SchedulingPolicy.IsShort(job.Iterations, job.Hash);
+
+    public bool HasProof { get; } = job.HasProof;
+
+    /// <summary>See <see cref="StandbyChains"/>.</summary>
+    public bool IsStandby { get; set; } = job.IsStandby;
 
     /// <summary>Increases in the order in which the leader assigned the chains.</summary>
     public long Order => order;
@@ -36,7 +41,7 @@ internal sealed class Chain(Job job, long order)
     /// <summary>Time spent in the current lane.</summary>
     public TimeSpan Slice { get; set; }
 
-    /// <summary>Set when the leader revokes a running chain. Its thread evicts it after the current kernel call.</summary>
+    /// <summary>Set when the leader revokes the chain. A hash thread evicts it after the current kernel call.</summary>
     public volatile bool IsDropped;
 
     public bool IsWaiting { get; set; }
@@ -48,9 +53,9 @@ internal sealed class Chain(Job job, long order)
     public bool HasProgress => _published.Done > _sentDone;
 
     /// <summary>Returns the state as of the last <see cref="Publish"/> and marks it as sent.</summary>
-    public Job TakeProgress()
+    public ChainState TakeProgress()
     {
         _sentDone = _published.Done;
-        return _published.ToJob(Id);
+        return _published.ToMessage(Id);
     }
 }

@@ -24,7 +24,7 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
     private volatile bool _isStopping;
 
     public HashPool(int threads, KernelCatalog kernel, ILogger<HashPool> logger)
-        : base(threads)
+        : base(threads, function => threads * kernel.CreateLanes(function).Lanes)
     {
         _calledAt = new long[threads];
         _kernel = kernel;

@@ -1,39 +1,23 @@
-using System.Threading.Channels;
-using Google.Protobuf;
 using JobNode.Hashing;
-using JobNode.Jobs;
-using JobNode.Protocol;
 using JobNode.Scheduler;
 
 namespace JobNode.Runner;
 
 /// <summary>
-/// This node's jobs, from assignment until their results are acknowledged. The leader connection and the hash threads exchange
-/// them in batches, under a lock that is held for microseconds.
+/// Divides this node's jobs among its hash threads, which exchange them in batches, under a lock that is held for microseconds.
 /// </summary>
-internal class LocalRunQueue(int threads)
+internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJobs(lanesOf)
 {
     /// <summary>The virtual time per thread that a function can save up while it cannot use its share.</summary>
     private const double MaxCreditSeconds = 2;
 
-    private readonly Lock _lock = new();
-    private readonly Dictionary<JobId, Chain> _chains = [];
-    private readonly Dictionary<JobId, Job> _unacked = [];
-
     /// <summary>By <see cref="HashFunction.Index"/>.</summary>
     private readonly WaitingChains[] _waiting = [.. FunctionShares.Equal.Select(share => new WaitingChains { Share = share })];
-
-    /// <summary>Signaled while the outbox has something to send.</summary>
-    private readonly Channel<bool> _outboxSignal = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
     /// <summary>Each thread's <see cref="Lanes"/>, as of its last exchange.</summary>
     private readonly (HashFunction? Function, int Active, int Busy)[] _threads = new (HashFunction?, int, int)[threads];
 
-    /// <summary>Results, and the final progress of dropped jobs.</summary>
-    private FromRunner _outbox = new();
     private volatile int _waitingCount;
-    private long _added;
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
 
     public int LanesBusy => _threads.Sum(thread => thread.Busy);
@@ -46,7 +30,7 @@ internal class LocalRunQueue(int threads)
     {
         get
         {
-            lock (_lock)
+            lock (Gate)
             {
                 return _work;
             }
@@ -61,117 +45,14 @@ internal class LocalRunQueue(int threads)
     /// </summary>
     protected AutoResetEvent[] WakeEvents { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
 
-    /// <summary>Adds jobs. Idempotent: an unfinished duplicate is ignored, and a finished one has its result resent.</summary>
-    public void Add(IEnumerable<Job> jobs)
+    public override void SetShares(IReadOnlyList<double> shares)
     {
-        lock (_lock)
-        {
-            foreach (Job job in jobs)
-            {
-                JobId id = JobId.From(job.Id);
-                if (_unacked.TryGetValue(id, out Job? result))
-                {
-                    _outbox.Finished.Add(result);
-                    _outboxSignal.Writer.TryWrite(true);
-                }
-                else if (!_chains.ContainsKey(id))
-                {
-                    var chain = new Chain(job, _added++);
-                    _chains.Add(id, chain);
-                    _waiting[chain.Function.Index].Assigned++;
-                    Enqueue(chain);
-                }
-            }
-
-            WakeIdle();
-        }
-    }
-
-    /// <summary>Drops jobs. A running one leaves its lane after its thread's current kernel call.</summary>
-    public void Drop(IEnumerable<ByteString> jobs)
-    {
-        lock (_lock)
-        {
-            foreach (ByteString bytes in jobs)
-            {
-                JobId id = JobId.From(bytes);
-                _unacked.Remove(id);
-                if (!_chains.Remove(id, out Chain? chain))
-                {
-                    continue;
-                }
-
-                _waiting[chain.Function.Index].Assigned--;
-                if (chain.IsWaiting)
-                {
-                    _waiting[chain.Function.Index].Remove(chain);
-                    _waitingCount--;
-                    ReportDropped(chain);
-                }
-                else
-                {
-                    chain.IsDropped = true;
-                }
-            }
-        }
-    }
-
-    /// <summary>Sets each function's fraction of the CPU time. An empty list changes nothing.</summary>
-    public void SetShares(IReadOnlyList<double> shares)
-    {
-        lock (_lock)
+        lock (Gate)
         {
             for (int i = 0; i < Math.Min(shares.Count, _waiting.Length); i++)
             {
                 _waiting[i].Share = shares[i];
             }
-        }
-    }
-
-    /// <summary>Discards results that the leader has committed.</summary>
-    public void Acknowledge(IEnumerable<ByteString> jobs)
-    {
-        lock (_lock)
-        {
-            foreach (ByteString id in jobs)
-            {
-                _unacked.Remove(JobId.From(id));
-            }
-        }
-    }
-
-    /// <summary>Waits for finished or dropped jobs and returns the message that reports them.</summary>
-    public async Task<FromRunner> TakeFinishedAsync(CancellationToken token)
-    {
-        await _outboxSignal.Reader.ReadAsync(token);
-        lock (_lock)
-        {
-            FromRunner message = _outbox;
-            _outbox = new FromRunner();
-            return message;
-        }
-    }
-
-    /// <summary>Returns the jobs that have made progress since the last call.</summary>
-    public IReadOnlyList<Job> TakeProgress()
-    {
-        lock (_lock)
-        {
-            return [.. _chains.Values.Where(chain => chain.HasProgress).Select(chain => chain.TakeProgress())];
-        }
-    }
-
-    /// <summary>Returns the initial message for a new session: all assigned jobs and all unacknowledged results.</summary>
-    public FromRunner CreateHello()
-    {
-        lock (_lock)
-        {
-            _outbox.Finished.Clear();
-            return new FromRunner
-            {
-                Assigned = { _chains.Values.Select(chain => chain.TakeProgress()) },
-                Finished = { _unacked.Values },
-            };
         }
     }
 
@@ -182,7 +63,7 @@ internal class LocalRunQueue(int threads)
     public void Exchange(int thread, Lanes lanes)
     {
         lanes.StoreDigests();
-        lock (_lock)
+        lock (Gate)
         {
             _work = (
                 _work.Iterations + lanes.Work.Iterations,
@@ -206,6 +87,34 @@ internal class LocalRunQueue(int threads)
             Refill(thread, lanes);
             _threads[thread] = (lanes.Function, lanes.Active, lanes.Busy);
             WakeIdle();
+        }
+    }
+
+    protected override void Start(Chain chain)
+    {
+        _waiting[chain.Function.Index].Assigned++;
+        Enqueue(chain);
+    }
+
+    protected override void Stop(Chain chain)
+    {
+        _waiting[chain.Function.Index].Assigned--;
+        if (chain.IsWaiting)
+        {
+            _waiting[chain.Function.Index].Remove(chain);
+            _waitingCount--;
+            ReportDropped(chain);
+        }
+    }
+
+    protected override void WakeIdle()
+    {
+        for (int thread = 0; thread < _threads.Length && _waitingCount > 0; thread++)
+        {
+            if (_threads[thread].Active == 0)
+            {
+                WakeEvents[thread].Set();
+            }
         }
     }
 
@@ -309,36 +218,11 @@ internal class LocalRunQueue(int threads)
             return;
         }
 
-        // The chain may have been dropped just as it finished. The leader decides whether the result still counts.
-        chain.Publish();
         if (!chain.IsDropped)
         {
-            _chains.Remove(chain.Id);
             _waiting[chain.Function.Index].Assigned--;
         }
 
-        Job result = chain.TakeProgress();
-        _unacked[chain.Id] = result;
-        _outbox.Finished.Add(result);
-        _outboxSignal.Writer.TryWrite(true);
-    }
-
-    /// <summary>Reports a dropped chain's final progress, so that another runner can resume from there.</summary>
-    private void ReportDropped(Chain chain)
-    {
-        chain.Publish();
-        _outbox.Progress.Add(chain.TakeProgress());
-        _outboxSignal.Writer.TryWrite(true);
-    }
-
-    private void WakeIdle()
-    {
-        for (int thread = 0; thread < _threads.Length && _waitingCount > 0; thread++)
-        {
-            if (_threads[thread].Active == 0)
-            {
-                WakeEvents[thread].Set();
-            }
-        }
+        ReportFinished(chain);
     }
 }

@@ -1,4 +1,3 @@
-using Google.Protobuf.Collections;
 using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Hashing;
@@ -27,8 +26,6 @@ internal sealed partial class RunnerService(
     TimeProvider time,
     ILogger<RunnerService> logger) : BackgroundService
 {
-    private const int JobsPerMessage = 4_096;
-
     /// <summary>A node is starved below this fraction of its startup speed. Hyperthreading alone can cost up to half.</summary>
     private const double StarvedFraction = 0.4;
 
@@ -63,31 +60,6 @@ internal sealed partial class RunnerService(
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         leaderClient.CallAsync(RunSessionAsync, stoppingToken).AsTask();
-
-    /// <summary>Splits a large message into chunks, because gRPC rejects messages over 4 MB.</summary>
-    internal static IEnumerable<FromRunner> Split(FromRunner message)
-    {
-        var chunk = new FromRunner { Node = message.Node };
-        int jobs = 0;
-        foreach (Func<FromRunner, RepeatedField<Job>> list in
-            (Func<FromRunner, RepeatedField<Job>>[])[part => part.Assigned, part => part.Progress, part => part.Finished])
-        {
-            foreach (Job job in list(message))
-            {
-                if (jobs++ == JobsPerMessage)
-                {
-                    chunk.Continues = true;
-                    yield return chunk;
-                    chunk = new FromRunner { Node = message.Node };
-                    jobs = 1;
-                }
-
-                list(chunk).Add(job);
-            }
-        }
-
-        yield return chunk;
-    }
 
     private static RateMeter CreateMeter(KernelCatalog kernel, int threads)
     {
@@ -131,111 +103,29 @@ internal sealed partial class RunnerService(
 
     private async Task WorkForAsync(Leader leader, CancellationToken token)
     {
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(token);
-        using AsyncDuplexStreamingCall<FromRunner, FromLeader> call = leader.IsSelf
-            ? scheduler.Connect(ended.Token)
-            : leader.Rpc.Work(cancellationToken: ended.Token);
-        FromRunner hello = pool.CreateHello();
-        hello.Node = Describe();
-
-        // A stream allows only one write at a time.
-        using var writeLock = new SemaphoreSlim(1);
-        await SendAsync(call.RequestStream, writeLock, hello, token);
-        Task[] tasks =
-        [
-            ReadAsync(leader.Address, call.ResponseStream, ended.Token),
-            SendFinishedAsync(call.RequestStream, writeLock, ended.Token),
-            SendProgressAsync(call.RequestStream, writeLock, ended.Token),
-        ];
-        Task first = await Task.WhenAny(tasks);
-        await ended.CancelAsync();
-        await Task.WhenAll(tasks).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await first;
-    }
-
-    private async Task ReadAsync(string leader, IAsyncStreamReader<FromLeader> fromLeader, CancellationToken token)
-    {
-        await foreach (FromLeader message in fromLeader.ReadAllAsync(token))
+        using var session = new RunnerSession(pool, MeasureAndDescribe, report => OnReport(leader.Address, report), time);
+        await session.RunAsync(
+            ended => leader.IsSelf ? scheduler.Connect(ended) : leader.Rpc.Work(cancellationToken: ended), _leaving.Task, token);
+        if (session.WasRemoved)
         {
-            if (message.WasRemoved)
-            {
-                await joiner.RejoinAsync(leader, token);
-                return;
-            }
-
-            pool.Acknowledge(message.Acked);
-            pool.Drop(message.Dropped);
-            pool.SetShares(message.FunctionShares);
-            pool.Add(message.Assigned);
-            if (message.Report is { } report)
-            {
-                monitor.OnReport(leader, report);
-                (_lostLeader, _failure) = (null, null);
-            }
+            await joiner.RejoinAsync(leader.Address, token);
         }
     }
 
-    private async Task SendFinishedAsync(
-        IClientStreamWriter<FromRunner> toLeader, SemaphoreSlim writeLock, CancellationToken token)
+    private void OnReport(string leader, Report report)
     {
-        while (true)
-        {
-            await SendAsync(toLeader, writeLock, await pool.TakeFinishedAsync(token), token);
-        }
+        monitor.OnReport(leader, report);
+        _lostLeader = null;
+        _failure = null;
     }
 
-    private async Task SendProgressAsync(
-        IClientStreamWriter<FromRunner> toLeader, SemaphoreSlim writeLock, CancellationToken token)
+    private Member MeasureAndDescribe()
     {
-        var last = new FromRunner();
-        bool isSkipped = false;
-        while (true)
-        {
-            bool isLast = _leaving.Task.IsCompleted;
-            (ulong iterations, TimeSpan hashing, double expected) = pool.Work;
-            _rates.Sample(time.GetElapsedTime(0), (iterations, hashing + pool.Stalled, expected));
-            health.RelativeHashRate = _rates.RelativeRate;
-            pool.IsProbing = _rates.RelativeRate < StarvedFraction;
-            var message = new FromRunner { Node = Describe(), Progress = { pool.TakeProgress() } };
+        (ulong iterations, TimeSpan hashing, double expected) = pool.Work;
+        _rates.Sample(time.GetElapsedTime(0), (iterations, hashing + pool.Stalled, expected));
+        health.RelativeHashRate = _rates.RelativeRate;
+        pool.IsProbing = _rates.RelativeRate < StarvedFraction;
 
-            // While nothing changes, skip every other heartbeat; that still proves liveness.
-            isSkipped = !isSkipped && !isLast && message.Equals(last);
-            if (!isSkipped)
-            {
-                await SendAsync(toLeader, writeLock, message, token);
-                last = message;
-            }
-
-            if (isLast)
-            {
-                // The leader closes the stream once it has processed this final report.
-                await toLeader.CompleteAsync();
-                await Task.Delay(Timeout.InfiniteTimeSpan, time, token);
-            }
-
-            await Task.WhenAny(_leaving.Task, Task.Delay(SchedulingPolicy.HeartbeatInterval, time, token));
-        }
-    }
-
-    private static async Task SendAsync(
-        IClientStreamWriter<FromRunner> toLeader, SemaphoreSlim writeLock, FromRunner message, CancellationToken token)
-    {
-        await writeLock.WaitAsync(token);
-        try
-        {
-            foreach (FromRunner chunk in Split(message))
-            {
-                await toLeader.WriteAsync(chunk, token);
-            }
-        }
-        finally
-        {
-            writeLock.Release();
-        }
-    }
-
-    private Member Describe()
-    {
         Member me = health.Describe();
         me.Isa = kernel.Baseline.Name;
         me.Lanes = (uint)(kernel.Baseline.Lanes * health.Threads);

@@ -8,31 +8,30 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed class AssignmentHistory
 {
-    private const int MaxJobs = 10_000;
+    private const int MaxAssignments = 32_768;
 
-    private readonly Dictionary<JobId, List<(long TimeMs, string Node)>> _assignments = [];
-    private readonly Queue<JobId> _jobs = new();
+    /// <summary>Oldest first. There is no index, because every long job is written here and hardly any is looked up.</summary>
+    private readonly Queue<(JobId Job, long TimeMs, string Node)> _assignments = new();
 
-    public IReadOnlyList<(long TimeMs, string Node)> Of(JobId job) => _assignments.GetValueOrDefault(job, []);
+    public IReadOnlyList<(long TimeMs, string Node)> Of(JobId job) =>
+        [.. _assignments.Where(each => each.Job == job).Select(each => (each.TimeMs, each.Node))];
 
     /// <param name="job">A long job.</param>
     /// <param name="timeMs">Unix time in milliseconds.</param>
     /// <param name="node">The node's API address. Consecutive assignments to one node are recorded once.</param>
-    public void Record(JobId job, long timeMs, string node)
+    public void Record(DispatchedJob job, long timeMs, string node)
     {
-        if (!_assignments.TryGetValue(job, out List<(long TimeMs, string Node)>? assignments))
+        if (job.RecordedNode == node)
         {
-            _assignments.Add(job, assignments = []);
-            _jobs.Enqueue(job);
-            if (_jobs.Count > MaxJobs)
-            {
-                _assignments.Remove(_jobs.Dequeue());
-            }
+            return;
         }
 
-        if (assignments.Count == 0 || assignments[^1].Node != node)
+        if (_assignments.Count == MaxAssignments)
         {
-            assignments.Add((timeMs, node));
+            _assignments.Dequeue();
         }
+
+        job.RecordedNode = node;
+        _assignments.Enqueue((job.Id, timeMs, node));
     }
 }

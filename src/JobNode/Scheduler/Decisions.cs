@@ -8,8 +8,8 @@ internal sealed class Decisions
     /// <summary>Commands to propose. No retry is needed: the next leader makes the same decisions.</summary>
     public List<Command> Commands { get; } = [];
 
-    /// <summary>Results to propose, and to pass to <see cref="Dispatcher.Acknowledge"/> once committed.</summary>
-    public List<(Job Message, RunnerState By)> Results { get; } = [];
+    /// <summary>Results to propose, and then to pass to <see cref="RunnerState.OnResultCommitted"/>.</summary>
+    public List<(ChainState Message, RunnerState By)> Results { get; } = [];
 
     /// <summary>Failed spot checks, to recompute and pass to <see cref="Dispatcher.Arbitrate"/>.</summary>
     public List<Dispute> Disputes { get; } = [];

@@ -15,6 +15,10 @@ internal sealed partial class DispatchLoop(
     Dispatcher dispatcher, ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger logger)
 {
     private const int CommandsPerProposal = 4_096;
+    private const int RefillsPerBatch = 32;
+
+    /// <summary>While messages are batched, so are passes. Each costs a wake-up, and a sync on every voter.</summary>
+    private static readonly TimeSpan MinBatchInterval = TimeSpan.FromMilliseconds(16);
 
     private readonly Channel<(Action<Dispatcher> Action, bool CanWait)> _actions =
         Channel.CreateUnbounded<(Action<Dispatcher>, bool)>();
@@ -22,6 +26,7 @@ internal sealed partial class DispatchLoop(
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Dictionary<NodeSession, RunnerState> _runners = [];
     private bool _isTick;
+    private TimeSpan _tickedAt = time.GetElapsedTime(0);
 
     /// <param name="action">Runs on the loop.</param>
     /// <param name="canWait">True if the action needs no scheduling pass before the next tick.</param>
@@ -55,6 +60,7 @@ internal sealed partial class DispatchLoop(
         {
             while (await _actions.Reader.WaitToReadAsync(leading))
             {
+                long startedAt = time.GetTimestamp();
                 bool canWait = true;
                 for (int left = _actions.Reader.Count; left > 0; left--)
                 {
@@ -66,6 +72,12 @@ internal sealed partial class DispatchLoop(
                 if (!canWait)
                 {
                     Dispatch();
+                }
+
+                TimeSpan rest = MinBatchInterval - time.GetElapsedTime(startedAt);
+                if (dispatcher.Pacing.IsBatching && rest > TimeSpan.Zero)
+                {
+                    await Task.Delay(rest, time, leading);
                 }
             }
         }
@@ -125,17 +137,12 @@ internal sealed partial class DispatchLoop(
         CancellationToken.None,
         canWait: false);
 
-    /// <summary>Handles progress and results. Waits for the loop, which gives backpressure: at most one message per runner is
-    /// queued.</summary>
-    public async Task ReceiveAsync(NodeSession session, FromRunner message, CancellationToken token)
-    {
-        if (message.Progress.Count + message.Finished.Count > 0 || message.Node is { Draining: true })
-        {
-            // Progress outside a heartbeat is the final progress of revoked jobs.
-            bool isFinal = message.Node is null;
-            await QueryAsync(_ => Handle(session, message, isFinal), token, canWait: message.Finished.Count == 0 && !isFinal);
-        }
-    }
+    /// <summary>Queues a runner's message. The caller applies backpressure with <see cref="FlushAsync"/>.</summary>
+    public void Receive(NodeSession session, FromRunner message) =>
+        Post(_ => Handle(session, message), canWait: message is { Node: not null, Finished.Count: 0 });
+
+    /// <summary>Waits until all that has been posted so far is handled.</summary>
+    public Task FlushAsync(CancellationToken token) => QueryAsync(_ => true, token);
 
     public void Leave(NodeSession session) => Post(_ => Remove(session));
 
@@ -148,50 +155,77 @@ internal sealed partial class DispatchLoop(
         }
     }
 
-    /// <returns>False if the runner has left.</returns>
-    private bool Handle(NodeSession session, FromRunner message, bool isFinal)
+    private void Handle(NodeSession session, FromRunner message)
     {
         if (!_runners.TryGetValue(session, out RunnerState? runner))
         {
-            return false;
+            return;
         }
 
-        dispatcher.Advance(runner, message.Progress, isFinal);
+        if (message.Node is { } member)
+        {
+            runner.Member = member;
+        }
+
+        // Progress outside a heartbeat is the final progress of revoked jobs.
+        dispatcher.Advance(runner, message.Progress, isFinal: message.Node is null);
         dispatcher.Finish(runner, message.Finished);
         if (message.Node is { Draining: true })
         {
-            // The runner is about to stop, so checkpoint all of its progress.
-            Propose(Dispatcher.TakeCheckpoints(runner, 0));
+            Propose(Checkpoints.TakeAll(runner));
         }
-
-        return true;
     }
 
     private void Dispatch()
     {
         bool isTick = _isTick;
         _isTick = false;
-        if (!jobs.Read(dispatcher.Jobs.Refill))
-        {
-            // Resume the refill after the actions that were posted meanwhile.
-            Post(_ => { });
-        }
-
+        Refill();
         Execute(dispatcher.Decide(rebalance: isTick));
+
+        TimeSpan now = time.GetElapsedTime(0);
         foreach ((NodeSession session, RunnerState runner) in _runners)
         {
-            while (runner.TakeOutbox(urgentOnly: !isTick) is { } message)
+            bool isDue = now - runner.SentAt >= dispatcher.Pacing.MessageInterval;
+            while (isDue && runner.TakeOutbox(urgentOnly: !isTick) is { } message)
             {
-                foreach (Job assigned in message.Assigned.Where(job => !SchedulingPolicy.IsShort(job.Iterations, job.Hash)))
-                {
-                    // Not found if the assignment is a spot check.
-                    if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)
-                    {
-                        dispatcher.History.Record(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), runner.Member.ApiAddress);
-                    }
-                }
-
+                runner.SentAt = now;
+                RecordAssignments(runner, message);
                 session.Send(message);
+            }
+        }
+
+        if (isTick)
+        {
+            dispatcher.Saturation.Sample(now - _tickedAt, dispatcher.Runners, dispatcher.Jobs.Runnable);
+            _tickedAt = now;
+        }
+    }
+
+    private void Refill()
+    {
+        int reads = dispatcher.Pacing.IsBatching ? RefillsPerBatch : 1;
+        for (int i = 0; i < reads; i++)
+        {
+            if (jobs.Read(dispatcher.Jobs.Refill))
+            {
+                return;
+            }
+        }
+
+        // Resume the refill after the actions that were posted meanwhile.
+        Post(_ => { });
+    }
+
+    private void RecordAssignments(RunnerState runner, FromLeader message)
+    {
+        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        foreach (ChainState assigned in message.Assigned.Where(job => !SchedulingPolicy.IsShort(job.Iterations, job.Hash)))
+        {
+            // Not found if the assignment is a spot check.
+            if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)
+            {
+                dispatcher.History.Record(job, nowMs, runner.Member.ApiAddress);
             }
         }
     }
@@ -206,7 +240,7 @@ internal sealed partial class DispatchLoop(
 
         Propose(decisions.Commands);
         decisions.Disputes.ForEach(dispute => _ = ArbitrateAsync(dispute));
-        foreach ((Job Message, RunnerState By)[] results in decisions.Results.Chunk(CommandsPerProposal))
+        foreach ((ChainState Message, RunnerState By)[] results in decisions.Results.Chunk(CommandsPerProposal))
         {
             _ = CommitResultsAsync(results);
         }
@@ -229,7 +263,7 @@ internal sealed partial class DispatchLoop(
         Post(dispatcher => dispatcher.Arbitrate(dispute, expected));
     }
 
-    private async Task CommitResultsAsync(IReadOnlyList<(Job Message, RunnerState By)> results)
+    private async Task CommitResultsAsync(IReadOnlyList<(ChainState Message, RunnerState By)> results)
     {
         IReadOnlyList<Outcome> outcomes;
         try
@@ -243,7 +277,7 @@ internal sealed partial class DispatchLoop(
             return;
         }
 
-        foreach (((Job message, RunnerState by), Outcome outcome) in results.Zip(outcomes))
+        foreach (((ChainState message, RunnerState by), Outcome outcome) in results.Zip(outcomes))
         {
             if (outcome.Code == Code.DifferentResult)
             {
@@ -253,9 +287,9 @@ internal sealed partial class DispatchLoop(
 
         Post(_ =>
         {
-            foreach ((Job message, RunnerState by) in results)
+            foreach ((ChainState message, RunnerState by) in results)
             {
-                Dispatcher.Acknowledge(message, by);
+                by.OnResultCommitted(message);
             }
         });
     }

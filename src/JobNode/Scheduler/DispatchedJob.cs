@@ -10,6 +10,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 {
     private readonly (Digest512 Digest, ulong Done) _origin = (job.Digest, job.Done);
     private string[] _computedBy = [];
+    private RunnerState? _lastComputedBy;
     private ulong _doneWhenAssigned;
     private RunQueue? _readyQueue;
 
@@ -47,6 +48,17 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Maximum iterations between checkpoints, so that a proof has enough pieces to fill all lanes.</summary>
     public ulong CheckpointInterval { get; } = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
 
+    public bool HasProof { get; } = job.HasProof;
+
+    /// <summary>Owned by <see cref="Lookahead"/>.</summary>
+    public LanePhase Phase { get; set; }
+
+    /// <summary>Owned by <see cref="Preemption"/>.</summary>
+    public Preemption.Candidate? Candidacy { get; set; }
+
+    /// <summary>Owned by <see cref="AssignmentHistory"/>.</summary>
+    public string? RecordedNode { get; set; }
+
     /// <summary>The assigned runner, or null.</summary>
     public RunnerState? Runner { get; private set; }
 
@@ -57,7 +69,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     public ulong InitialDone => _origin.Done;
 
     /// <summary>The result and the runner that computed it, or null.</summary>
-    public (Job Message, RunnerState By)? Result { get; set; }
+    public (ChainState Message, RunnerState By)? Result { get; set; }
 
     public bool IsFinished => Result is not null;
 
@@ -101,16 +113,25 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     public void AssignTo(RunnerState? runner)
     {
         client.UpdateAssigned((runner is null ? 0 : 1) - (Runner is null ? 0 : 1));
-        (Runner, _doneWhenAssigned) = (runner, Done);
+        client.Shares.Preemption.Remove(this);
+        Runner = runner;
+        _doneWhenAssigned = Done;
     }
 
     /// <summary>Applies a client's change: pause, resume or a new priority.</summary>
-    public void Update(JobRecord pending) =>
-        (Priority, Rank, IsPaused, Sequence) = (pending.Priority, pending.GlobalPriority, pending.IsPaused, pending.Sequence);
+    public void Update(JobRecord pending)
+    {
+        Priority = pending.Priority;
+        Rank = pending.GlobalPriority;
+        IsPaused = pending.IsPaused;
+        Sequence = pending.Sequence;
+        client.Shares.Preemption.Refresh(this);
+    }
 
     public void MakeOverdue()
     {
         IsOverdue = true;
+        client.Shares.Preemption.Refresh(this);
         if (_readyQueue is not null)
         {
             MakeReady();
@@ -145,7 +166,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     }
 
     /// <returns>False if the report is stale or covers the whole chain.</returns>
-    public bool Advance(Job message, RunnerState by)
+    public bool Advance(ChainState message, RunnerState by)
     {
         if (message.Done <= Done || message.Done >= Iterations)
         {
@@ -154,7 +175,12 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 
         Queue.OnProgress(this, message.Done - Done);
         (Digest, Done) = (Digest512.From(message.Digest.Span), message.Done);
-        _computedBy = [.. _computedBy.Union([by.Member.Id])];
+        if (by != _lastComputedBy)
+        {
+            _lastComputedBy = by;
+            _computedBy = _computedBy.Length == 0 ? [by.Member.Id] : [.. _computedBy.Union([by.Member.Id])];
+        }
+
         return true;
     }
 
@@ -172,15 +198,16 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         Piece = null;
         Pieces = 0;
         _computedBy = [];
+        _lastComputedBy = null;
     }
 
     /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
     public Command Checkpoint()
     {
         Checkpointed = Done;
-        return new Command { Checkpoint = ToJob(Id) };
+        return new Command { Checkpoint = ToMessage(Id) };
     }
 
     /// <summary>Returns the current progress as a message, under either <see cref="Id"/> or <see cref="ChainId"/>.</summary>
-    public Job ToJob(JobId id) => new ChainPiece(Digest, Done, Iterations, Function.Kind).ToJob(id);
+    public ChainState ToMessage(JobId id) => new ChainPiece(Digest, Done, Iterations, Function.Kind).ToMessage(id);
 }

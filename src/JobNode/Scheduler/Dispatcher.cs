@@ -10,27 +10,31 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed class Dispatcher(double verifyFraction, Random random)
 {
-    /// <summary>Jobs that may have progress or a result beyond their last checkpoint.</summary>
-    private readonly HashSet<DispatchedJob> _unsaved = [];
-
+    private readonly Checkpoints _checkpoints = new();
     private Decisions _decisions = new();
     private long _tick;
 
     public LoadedJobs Jobs { get; } = new();
 
-    public IReadOnlyCollection<DispatchedJob> Unsaved => _unsaved;
+    public Pacing Pacing { get; private set; } = Pacing.None;
+
+    public SaturationMeter Saturation { get; } = new();
 
     public List<RunnerState> Runners { get; } = [];
 
     public AssignmentHistory History { get; } = new();
 
+    private Placement[] Placements => field ??= [.. HashFunction.All.Select(function => new Placement(Runners, function))];
+
     /// <summary>
     /// Adds a runner. Of the jobs that it still holds from an earlier session, it keeps those on which it is not behind.
     /// </summary>
-    public void Join(RunnerState runner, IEnumerable<Job> assigned, Func<JobId, JobRecord?> findPending)
+    public void Join(RunnerState runner, IEnumerable<ChainState> assigned, Func<JobId, JobRecord?> findPending)
     {
         Runners.Add(runner);
-        foreach (Job message in assigned)
+        runner.SetPacing(Pacing);
+        InvalidatePlacements();
+        foreach (ChainState message in assigned)
         {
             JobId id = JobId.From(message.Id);
             DispatchedJob? job = Jobs.Find(id) ?? (findPending(id) is { } pending ? Jobs.Add(pending) : null);
@@ -44,7 +48,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 || message.Done < job.Done
                 || (message.Done == job.Done && (job.Runner is not null || message.Digest != job.Digest.ToBytes())))
             {
-                runner.Outbox.Dropped.Add(message.Id);
+                runner.Reject(message.Id);
                 if (job is { IsFinished: false, Runner: null, RevokedFrom: null })
                 {
                     job.MakeReady();
@@ -56,8 +60,8 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             job.Runner?.Revoke(job);
             job.Withdraw();
             job.Advance(message, runner);
-            _unsaved.Add(job);
             runner.Add(job);
+            OnAdvanced(job);
         }
     }
 
@@ -65,10 +69,12 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     public void Leave(RunnerState runner)
     {
         Runners.Remove(runner);
+        InvalidatePlacements();
         foreach (DispatchedJob job in runner.Jobs.ToArray())
         {
             runner.Remove(job);
             job.MakeReady();
+            _checkpoints.OnStopped(job);
         }
 
         foreach (DispatchedJob job in runner.Revoked.ToArray())
@@ -83,29 +89,20 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <param name="rebalance">True once per <see cref="SchedulingPolicy.Tick"/>.</param>
     public Decisions Decide(bool rebalance)
     {
-        for (int i = 0; i < HashFunction.All.Count; i++)
-        {
-            Assignment.Fill(Runners, Jobs, HashFunction.All[i]);
-        }
-
         if (rebalance)
         {
-            _tick++;
-            ExpireRevocations();
-            Assignment.AvoidStragglers(Runners, _tick);
-            foreach (HashFunction function in HashFunction.All)
-            {
-                Assignment.Preempt(Runners, Jobs, function, _tick);
-                Assignment.Migrate(Runners, Jobs, function, _tick);
-            }
+            BeginTick();
+        }
 
-            ShareCpuTime();
-            Checkpoint();
+        Fill();
+        if (rebalance)
+        {
+            Rebalance();
         }
 
         Decisions decisions = _decisions;
         _decisions = new Decisions();
-        decisions.Results.ForEach(result => result.By.Unacked++);
+        decisions.Results.ForEach(result => result.By.OnResultProposed());
         return decisions;
     }
 
@@ -144,9 +141,9 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// Handles a progress report. A final report confirms that the runner has dropped these jobs, which completes their
     /// revocation.
     /// </summary>
-    public void Advance(RunnerState runner, IEnumerable<Job> progress, bool isFinal)
+    public void Advance(RunnerState runner, IEnumerable<ChainState> progress, bool isFinal)
     {
-        foreach (Job message in progress)
+        foreach (ChainState message in progress)
         {
             // Once a job is reassigned, only its new runner's reports count.
             JobId id = JobId.From(message.Id);
@@ -159,16 +156,16 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 continue;
             }
 
-            (Digest512 start, ulong startDone) = (job.Digest, job.Done);
+            Digest512 start = job.Digest;
+            ulong startDone = job.Done;
             if (job.Advance(message, runner))
             {
-                _unsaved.Add(job);
-                if (job.IsPaused)
+                Saturation.OnWork(runner.LanesOf(job.Function), job.Done - startDone);
+                OnAdvanced(job);
+                if (SampleNextPiece(job, runner))
                 {
-                    _decisions.Commands.Add(job.Checkpoint());
+                    job.Piece = new ComputedPiece(job, start, startDone, job.Digest, job.Done, runner);
                 }
-
-                SamplePiece(new ComputedPiece(job, start, startDone, job.Digest, job.Done, runner));
             }
 
             if (isFinal && job.RevokedFrom == runner)
@@ -178,16 +175,16 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    public void Finish(RunnerState runner, IEnumerable<Job> finished)
+    public void Finish(RunnerState runner, IEnumerable<ChainState> finished)
     {
-        foreach (Job message in finished)
+        foreach (ChainState message in finished)
         {
             JobId id = JobId.From(message.Id);
             Digest512 result = Digest512.From(message.Digest.Span);
             DispatchedJob? job = Jobs.Find(id);
             if (runner.SpotChecks.Remove(id, out ComputedPiece? piece))
             {
-                runner.Outbox.Acked.Add(message.Id);
+                runner.Acknowledge(message.Id);
                 if (result == piece.End)
                 {
                     Accept(piece);
@@ -199,7 +196,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             }
             else if (runner.IsQuarantined || (job is not null && job.ChainId != id))
             {
-                runner.Outbox.Dropped.Add(message.Id);
+                runner.Reject(message.Id);
             }
             else if (job is null)
             {
@@ -210,13 +207,17 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             {
                 if (job.Result!.Value.By != runner)
                 {
-                    runner.Outbox.Dropped.Add(message.Id);
+                    runner.Reject(message.Id);
                 }
             }
             else
             {
-                _unsaved.Add(job);
-                SamplePiece(new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, runner));
+                Saturation.OnWork(runner.LanesOf(job.Function), job.Left);
+                if (SampleNextPiece(job, runner))
+                {
+                    job.Piece = new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, runner);
+                }
+
                 if (job.Runner == runner)
                 {
                     runner.Remove(job);
@@ -225,32 +226,8 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 job.Runner?.Revoke(job);
                 job.Withdraw();
                 job.Queue.OnProgress(job, job.Left);
-                job.Result = (new Job(message) { Id = job.Id.ToBytes() }, runner);
+                job.Result = (job.Id == id ? message : new ChainState(message) { Id = job.Id.ToBytes() }, runner);
                 AcceptOrCheck(job);
-            }
-        }
-    }
-
-    /// <summary>Acknowledges a committed result to its runner.</summary>
-    public static void Acknowledge(Job result, RunnerState by)
-    {
-        by.Unacked--;
-        by.Outbox.Acked.Add(result.Id);
-    }
-
-    /// <summary>
-    /// Checkpoints each of the runner's long jobs that has advanced by more than the given seconds in a lane since its last
-    /// checkpoint, or far enough for the next point of its proof.
-    /// </summary>
-    public static IEnumerable<Command> TakeCheckpoints(RunnerState runner, double seconds)
-    {
-        foreach (DispatchedJob job in runner.LongJobs)
-        {
-            NodeSpeed speed = runner.LanesOf(job.Function).Speed;
-            double laneRate = Math.Min(speed.ChainRate, speed.FullRate / Math.Max(1, speed.Lanes));
-            if (job.Done - job.Checkpointed > Math.Min(seconds * laneRate, job.CheckpointInterval))
-            {
-                yield return job.Checkpoint();
             }
         }
     }
@@ -312,6 +289,67 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
+    private void InvalidatePlacements() => Array.ForEach(Placements, placement => placement.Invalidate());
+
+    private void BeginTick()
+    {
+        _tick++;
+        Pacing = Pacing.For(Runners.Count, Jobs.Runnable, Runners.Sum(runner => runner.LongJobCount));
+        foreach (RunnerState runner in Runners)
+        {
+            runner.SetPacing(Pacing);
+            runner.OnTick();
+        }
+
+        ExpireRevocations();
+        Migration.AvoidStragglers(Runners, Revoke);
+        InvalidatePlacements();
+    }
+
+    private void Fill()
+    {
+        foreach (Placement placement in Placements)
+        {
+            // The jobs of one function also occupy threads that the next would use.
+            RankChangedRunners();
+            placement.Fill(Jobs);
+        }
+    }
+
+    private void RankChangedRunners()
+    {
+        foreach (RunnerState runner in Runners)
+        {
+            if (runner.TryAdvanceVersion())
+            {
+                foreach (Placement placement in Placements)
+                {
+                    placement.Update(runner);
+                }
+            }
+        }
+    }
+
+    private void Rebalance()
+    {
+        foreach (HashFunction function in HashFunction.All)
+        {
+            Jobs.PreemptionOf(function).Run(Revoke);
+        }
+
+        // These steps may visit all running jobs, so they slow down along with the reports.
+        if (_tick % Pacing.HeartbeatsPerReport == 0)
+        {
+            foreach (HashFunction function in HashFunction.All)
+            {
+                Migration.Migrate(Runners, Jobs, function, _tick, Revoke);
+            }
+
+            ShareCpuTime();
+            _decisions.Commands.AddRange(_checkpoints.TakeStopped(Runners));
+        }
+    }
+
     private void ShareCpuTime()
     {
         // The loaded jobs are scanned only if functions compete.
@@ -331,24 +369,41 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>
-    /// Bounds the work lost in a crash. Preempted jobs are checkpointed in batches, because jobs that time-share a lane would
-    /// otherwise flood the log.
-    /// </summary>
-    private void Checkpoint()
+    /// <summary>Does all that depends on a job's progress, so that no tick has to visit the running jobs.</summary>
+    private void OnAdvanced(DispatchedJob job)
     {
-        foreach (RunnerState runner in Runners)
+        if (job.IsPaused || (job.Runner is not null && Checkpoints.IsDue(job, job.Runner)))
         {
-            _decisions.Commands.AddRange(TakeCheckpoints(runner, SchedulingPolicy.CheckpointSeconds));
+            _decisions.Commands.Add(job.Checkpoint());
         }
 
-        _unsaved.RemoveWhere(job => job.SinceCheckpoint == 0);
-        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Runner is null && !job.IsFinished)];
-        if (preempted.Sum(job => job.SinceCheckpoint / job.Function.IterationsPerUnit)
-            > SchedulingPolicy.PreemptedCheckpointSeconds * Runners.Sum(runner => runner.Member.FullRate))
+        if (job.Runner is { } runner)
         {
-            _decisions.Commands.AddRange(preempted.Select(job => job.Checkpoint()));
+            runner.LanesOf(job.Function).Lookahead.Watch(job);
+            job.Client.Shares.Preemption.Consider(job);
         }
+        else
+        {
+            _checkpoints.OnStopped(job);
+        }
+    }
+
+    /// <summary>
+    /// Revokes a job. It becomes ready again once the runner has reported its final progress, so that no work is repeated.
+    /// </summary>
+    private void Revoke(DispatchedJob job)
+    {
+        RunnerState runner = job.Runner!;
+        if (runner.Revoke(job))
+        {
+            job.MarkRevoked(runner, _tick);
+        }
+        else
+        {
+            job.MakeReady();
+        }
+
+        _checkpoints.OnStopped(job);
     }
 
     /// <summary>
@@ -380,7 +435,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
         else if (job is { IsPaused: true, IsShort: false })
         {
-            Assignment.Revoke(job, _tick);
+            Revoke(job);
         }
 
         if (job.IsPaused && job.SinceCheckpoint > 0)
@@ -392,7 +447,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     private void Evict(DispatchedJob job)
     {
         Jobs.Remove(job);
-        _unsaved.Remove(job);
+        _checkpoints.Forget(job);
         job.Runner?.Revoke(job);
         job.Withdraw();
         job.Piece = null;
@@ -403,7 +458,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         job.Result?.By.Drop(job.ChainId);
         Evict(job);
         Jobs.Restart(job);
-        _decisions.Commands.Add(new Command { Recall = job.ToJob(job.Id) });
+        _decisions.Commands.Add(new Command { Recall = job.ToMessage(job.Id) });
         job.MakeReady();
     }
 
@@ -412,14 +467,17 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// another node recomputes that piece before the result is proposed. On a mismatch, the leader recomputes it with the
     /// reference implementation and quarantines the runner that was wrong.
     /// </summary>
-    private void SamplePiece(ComputedPiece piece)
+    /// <returns>Whether the piece that the runner has just reported becomes <see cref="DispatchedJob.Piece"/>.</returns>
+    private bool SampleNextPiece(DispatchedJob job, RunnerState by)
     {
-        DispatchedJob job = piece.Job;
-        if (job.Runner == piece.By || job.RevokedFrom == piece.By)
+        if (job.Runner != by && job.RevokedFrom != by)
         {
-            bool isChecked = job.Pieces++ == 0 ? random.NextDouble() < verifyFraction : job.Piece is not null;
-            job.Piece = isChecked && random.Next(job.Pieces) == 0 ? piece : job.Piece;
+            return false;
         }
+
+        bool isChecked = job.Pieces == 0 ? random.NextDouble() < verifyFraction : job.Piece is not null;
+        job.Pieces++;
+        return isChecked && random.Next(job.Pieces) == 0;
     }
 
     /// <summary>Accepts a result, unless it needs a spot check and another runner is available to run it.</summary>

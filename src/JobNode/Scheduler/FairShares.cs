@@ -27,6 +27,9 @@ internal sealed class FairShares(HashFunction function, bool isShort)
 
     public bool IsShort => isShort;
 
+    /// <summary>Has candidates only if the jobs are long.</summary>
+    public Preemption Preemption => field ??= new Preemption(this);
+
     public void OnChanged(ClientQueues client)
     {
         if (!client.HasChanged)

@@ -35,8 +35,13 @@ internal sealed class LoadedJobs
 
     public IEnumerable<DispatchedJob> All => _jobs.Where(entry => entry.Key == entry.Value.Id).Select(entry => entry.Value);
 
+    /// <summary>The number of unfinished jobs that are not paused, whether loaded or not, as of the last refill.</summary>
+    public int Runnable { get; private set; }
+
     /// <summary>The job that would get the next free capacity for this function and length, or null.</summary>
     public DispatchedJob? Next(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)].Peek();
+
+    public Preemption PreemptionOf(HashFunction function) => _shares[KindOf(function, isShort: false)].Preemption;
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
 
@@ -51,7 +56,10 @@ internal sealed class LoadedJobs
     public void Remove(DispatchedJob job)
     {
         _jobs.Remove(job.Id);
-        _jobs.Remove(job.ChainId);
+        if (job.ChainId != job.Id)
+        {
+            _jobs.Remove(job.ChainId);
+        }
     }
 
     /// <summary>Re-adds a removed job, rolled back and with a new <see cref="DispatchedJob.ChainId"/>.</summary>
@@ -86,6 +94,7 @@ internal sealed class LoadedJobs
     /// <returns>False if another call is needed: the smallest job may be behind a million others.</returns>
     public bool Refill(JobTables tables)
     {
+        Runnable = tables.Queues.Pending.Count - tables.Queues.Pending.PausedCount;
         IndexNewJobs(tables);
         for (int left = Math.Min(_stale.Count, QueuesPerRefill); left > 0; left--)
         {

@@ -16,6 +16,9 @@ internal readonly record struct NodeSpeed(
     public double ShortPrefetch =>
         Math.Max(FullRate * SchedulingPolicy.ShortPrefetchSeconds, SchedulingPolicy.MinShortIterationsPerLane * Lanes);
 
+    /// <summary>Iterations per second of one chain, with all lanes busy.</summary>
+    public double LaneRate => Math.Min(ChainRate, FullRate / Math.Max(1, Lanes));
+
     public static NodeSpeed Of(Member node, HashFunction function)
     {
         if (function == HashFunction.Baseline)

@@ -10,28 +10,34 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 {
     private int _shortJobs;
 
-    /// <summary>Progress is ignored: it hardly matters within the 0.2 s prefetch window.</summary>
+    /// <summary>Progress is ignored: it hardly matters within the prefetch window.</summary>
     private double _shortIterations;
 
     public RunnerState Runner => runner;
 
-    public NodeSpeed Speed => NodeSpeed.Of(runner.Member, function);
+    public NodeSpeed Speed { get; private set; }
+
+    public Lookahead Lookahead => field ??= new Lookahead(this);
 
     public HashSet<DispatchedJob> LongJobs { get; } = [];
 
     public bool HasJobs => LongJobs.Count + _shortJobs > 0;
 
+    public void UpdateSpeed() => Speed = NodeSpeed.Of(runner.Member, function);
+
+    public bool HasRoom(bool isShort) => double.IsFinite(Load(isShort));
+
     /// <summary>
     /// Ranks equally fast runners for the next job; the lowest load wins. [0, 1): a thread is idle. [1, 2): a lane is free. [2,
-    /// 3): the prefetch window has room (short jobs only). Infinity: full. For a short job, the leader's own runner returns -1 if
-    /// it is idle.
+    /// 3): the prefetch window has room, or a long job is ending. Infinity: full. For a short job, the leader's own runner
+    /// returns -1 if it is idle.
     /// </summary>
     public double Load(bool isShort)
     {
         NodeSpeed speed = Speed;
 
         // A flood of tiny jobs can keep a runner at its limit, which must not block its lanes for long ones.
-        long maxJobs = SchedulingPolicy.MaxJobsPerRunner + (isShort ? 0 : speed.Lanes);
+        long maxJobs = runner.MaxJobs + (isShort ? 0 : speed.Lanes);
         if (!runner.AcceptsJobs || speed.Lanes == 0 || runner.Jobs.Count + runner.Unacked >= maxJobs)
         {
             return double.PositiveInfinity;
@@ -50,21 +56,45 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
             return 1 + ((double)jobs / speed.Lanes);
         }
 
-        double fill = isShort ? _shortIterations / speed.ShortPrefetch : 1;
+        double fill = isShort ? _shortIterations / ShortPrefetch() : (double)jobs / (speed.Lanes + Lookahead.Ending);
         return fill < 1 ? 2 + fill : double.PositiveInfinity;
     }
 
-    /// <summary>Counts a job as assigned (delta = 1) or no longer assigned (delta = -1).</summary>
-    public void Update(DispatchedJob job, int delta)
+    public void Add(DispatchedJob job)
     {
         if (job.IsShort)
         {
-            _shortJobs += delta;
-            _shortIterations += delta * (double)job.Iterations;
+            _shortJobs++;
+            _shortIterations += job.Iterations;
         }
         else
         {
-            _ = delta > 0 ? LongJobs.Add(job) : LongJobs.Remove(job);
+            LongJobs.Add(job);
+            Lookahead.Add(job);
         }
+    }
+
+    public void Remove(DispatchedJob job)
+    {
+        if (job.IsShort)
+        {
+            _shortJobs--;
+            _shortIterations -= job.Iterations;
+        }
+        else
+        {
+            LongJobs.Remove(job);
+            Lookahead.Remove(job);
+        }
+    }
+
+    /// <summary>
+    /// The prefetch window in iterations. It covers the wait for the leader only for lanes that would be idle meanwhile, because
+    /// every short job that a runner holds takes turns from its long ones.
+    /// </summary>
+    private double ShortPrefetch()
+    {
+        long freeLanes = Math.Max(0, Speed.Lanes - LongJobs.Count);
+        return Speed.ShortPrefetch + (freeLanes * Speed.LaneRate * runner.Pacing.LookaheadSeconds);
     }
 }

@@ -23,7 +23,7 @@ internal static class RunningJobs
 
     /// <summary>Iterations done since the last checkpoint, for each job that has any.</summary>
     public static IReadOnlyCollection<(JobId Id, double Iterations)> SinceCheckpoints(this Dispatcher dispatcher) =>
-        [.. dispatcher.Unsaved.Where(job => job.SinceCheckpoint > 0).Select(job => (job.Id, job.SinceCheckpoint))];
+        [.. dispatcher.Jobs.All.Where(job => job.SinceCheckpoint > 0).Select(job => (job.Id, job.SinceCheckpoint))];
 }
 
 /// <summary>The progress of a running job.</summary>

@@ -15,6 +15,9 @@ namespace JobNode.Scheduler;
 /// running jobs.</summary>
 internal sealed class SchedulerService : ILeaderService, IWorkload
 {
+    /// <summary>A runner's stream is not read while this many of its messages and jobs may be waiting for the loop.</summary>
+    private const int MaxBacklog = 512;
+
     private readonly RaftNode _raft;
     private readonly VoterSet _voters;
     private readonly ClusterMonitor _monitor;
@@ -77,7 +80,8 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(
         dispatcher => new AssignedWork(
             dispatcher.Runners.ToDictionary(runner => VoterName.Of(runner.Member), runner => runner.Jobs.Count),
-            dispatcher.SinceCheckpoints().Sum(job => job.Iterations)),
+            dispatcher.Jobs.All.Sum(job => job.SinceCheckpoint),
+            dispatcher.Saturation.FedShare),
         token);
 
     public void AddEstimates(Report report)
@@ -139,18 +143,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         {
             var runner = new RunnerState(hello.Node) { IsLocal = session.Name == _voters.Self };
             await loop.JoinAsync(session, runner, hello);
-            while (session.IsConnected)
-            {
-                timeout.Restart(SchedulingPolicy.RunnerTimeout);
-                if (!await fromRunner.MoveNext(timeout.Token))
-                {
-                    break;
-                }
-
-                session.OnHeartbeat(fromRunner.Current.Node);
-                runner.Member = session.Member;
-                await loop.ReceiveAsync(session, fromRunner.Current, token);
-            }
+            await ReadAsync(session, fromRunner, loop, timeout);
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or LeaderLostException)
         {
@@ -181,6 +174,34 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         }
 
         return hello;
+    }
+
+    private static async Task ReadAsync(
+        NodeSession session, IAsyncStreamReader<FromRunner> fromRunner, DispatchLoop loop, TimeoutTokenSource timeout)
+    {
+        int backlog = 0;
+        while (session.IsConnected)
+        {
+            timeout.Restart(SchedulingPolicy.RunnerTimeout);
+            if (!await fromRunner.MoveNext(timeout.Token))
+            {
+                return;
+            }
+
+            FromRunner message = fromRunner.Current;
+            session.OnHeartbeat(message.Node);
+            loop.Receive(session, message);
+            backlog += 1 + message.Progress.Count + message.Finished.Count;
+
+            // A draining runner takes the end of the stream to mean that its last report has been handled.
+            if (backlog >= MaxBacklog || message.Node is { Draining: true })
+            {
+                // If the loop is slow, that is no fault of the runner.
+                timeout.Restart(Timeout.InfiniteTimeSpan);
+                await loop.FlushAsync(timeout.Token);
+                backlog = 0;
+            }
+        }
     }
 
     private static async Task WriteAsync(NodeSession session, IServerStreamWriter<FromLeader> toRunner, CancellationToken token)

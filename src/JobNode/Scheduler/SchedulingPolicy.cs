@@ -21,6 +21,15 @@ internal static class SchedulingPolicy
     /// <summary>Bounds a runner's assigned jobs plus its uncommitted results.</summary>
     public const int MaxJobsPerRunner = 32_768;
 
+    /// <summary>
+    /// Bounds the jobs that all runners hold beyond <see cref="JobsPerLane"/>. It is more than the leader handles in a second,
+    /// so more would only cost it memory.
+    /// </summary>
+    public const int MaxPrefetchedJobs = 131_072;
+
+    /// <summary>A runner may always hold this many jobs for each lane, however large the cluster is.</summary>
+    public const int JobsPerLane = 4;
+
     /// <summary>The time slice: a long job may be preempted after this many iterations.</summary>
     public const ulong SliceIterations = MaxShortIterations;
 
@@ -68,7 +77,7 @@ internal static class SchedulingPolicy
     /// <summary>The time slice within a runner: after this long in a lane, a chain yields to a waiting one.</summary>
     public static readonly TimeSpan LaneSlice = TimeSpan.FromMilliseconds(64);
 
-    /// <summary>How often the dispatcher considers preemption, migration and checkpoints.</summary>
+    /// <summary>How often the dispatcher considers preemption, and the lanes that will soon be free.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
 
     /// <summary>A runner that sends nothing for this long is disconnected, and its jobs are requeued.</summary>

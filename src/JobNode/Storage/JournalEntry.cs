@@ -91,8 +91,8 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
 internal sealed class ProposedEntry : TaskCompletionSource<Outcome[]>
 {
     /// <summary>
-    /// What the entry was encoded from, so that the leader need not decode it. Only for enqueues: the state keeps no reference to
-    /// their messages. Null once the proposal has failed, since a retry may change them.
+    /// What the entry was encoded from, so that the leader need not decode it. Only for commands to whose messages the state
+    /// keeps no reference. Null once the proposal has failed, since a retry may change them.
     /// </summary>
     public Entry? Commands
     {

@@ -27,6 +27,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
 
     /// <summary>A read ends early after this many owners and senders.</summary>
     private const int OwnersPerRead = 10_000;
+    private const int RunningJobsPerRead = 2_048;
 
     /// <summary>Building a list takes as much memory as the batches in it, so long ones are built one at a time.</summary>
     private readonly SemaphoreSlim _longList = new(1);
@@ -139,7 +140,13 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     {
         IReadOnlyCollection<(JobId, double)> running =
             await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(), token) ?? [];
-        return jobs.Read(tables => tables.Jobs.GroupByBatch(running));
+
+        // A large cluster runs hundreds of thousands of jobs, so they are looked up in pages, and summed by client.
+        return running.Chunk(RunningJobsPerRead)
+            .SelectMany(page => jobs.Read(tables => tables.Jobs.GroupByBatch(page)))
+            .SelectMany(batch => batch, (batch, job) => (Batch: batch.Key, job.Client, job.Iterations))
+            .AggregateBy(job => (job.Batch, job.Client), 0.0, (sum, job) => sum + job.Iterations)
+            .ToLookup(total => total.Key.Batch, total => (total.Key.Client, total.Value));
     }
 
     private IEnumerable<IGrouping<string, Part>> ReadParts(HttpContext http, UInt128[] keys, string? owner, Unsaved unsaved)

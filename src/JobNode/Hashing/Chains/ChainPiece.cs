@@ -12,6 +12,6 @@ internal readonly record struct ChainPiece(Digest512 Digest, ulong Done, ulong I
     public ulong Left => Iterations - Done;
 
     /// <summary>Converts the piece to the message that the leader and the runners exchange.</summary>
-    public Job ToJob(JobId id) =>
+    public ChainState ToMessage(JobId id) =>
         new() { Id = id.ToBytes(), Digest = Digest.ToBytes(), Done = Done, Iterations = Iterations, Hash = Hash };
 }

@@ -61,8 +61,9 @@ internal sealed partial class EtaService(
     /// <returns>The time spent computing, excluding delays.</returns>
     private async Task<TimeSpan> RefreshAsync(CancellationToken leading)
     {
+        TimeSpan work = TimeSpan.Zero;
         if (jobs.Read(tables => tables.Queues.Pending.Count) == 0
-            || await scheduler.QueryAsync(DispatcherSnapshot.Of, leading) is not { } state)
+            || await scheduler.QueryAsync(dispatcher => Measure(() => DispatcherSnapshot.Of(dispatcher)), leading) is not { } state)
         {
             scheduler.Eta = null;
             return TimeSpan.Zero;
@@ -71,7 +72,6 @@ internal sealed partial class EtaService(
         EtaSnapshot? last = scheduler.Eta;
         TimeSpan now = Now;
         ulong finished = jobs.Read(tables => tables.Queues.Completed.Next);
-        TimeSpan work = TimeSpan.Zero;
         var backlog = new Backlog(state.LongJobs);
         while (Measure(() => jobs.Read(backlog.Read)))
         {

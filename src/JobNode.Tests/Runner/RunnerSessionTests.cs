@@ -4,12 +4,12 @@ using JobNode.Tests.Jobs;
 
 namespace JobNode.Tests.Runner;
 
-public sealed class RunnerServiceTests
+public sealed class RunnerSessionTests
 {
     [Fact]
     public void A_large_message_is_split_into_small_chunks_without_losing_a_job()
     {
-        Job[] jobs = [.. Enumerable.Range(1, 100_000).Select(id => new Job
+        ChainState[] jobs = [.. Enumerable.Range(1, 100_000).Select(id => new ChainState
         {
             Id = RandomCommands.Number(id),
             Digest = RandomCommands.Digest(id),
@@ -23,7 +23,7 @@ public sealed class RunnerServiceTests
             Progress = { jobs[30_000..50_000] },
             Finished = { jobs[50_000..] },
         };
-        FromRunner[] chunks = [.. RunnerService.Split(message)];
+        FromRunner[] chunks = [.. RunnerSession.Split(message)];
         Assert.All(chunks, chunk => Assert.InRange(chunk.CalculateSize(), 1, 1 << 20));
         Assert.All(chunks, chunk => Assert.Equal("a", chunk.Node.Id));
         Assert.All(chunks[..^1], chunk => Assert.True(chunk.Continues));

@@ -1,0 +1,185 @@
+using System.Threading.Channels;
+using Google.Protobuf;
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Protocol;
+
+namespace JobNode.Runner;
+
+/// <summary>
+/// A runner's jobs as the leader sees them, from assignment until their results are acknowledged. A subclass computes them: with
+/// hash threads in a node, and by merely keeping time in the benchmark of large clusters.
+/// </summary>
+internal abstract class HeldJobs
+{
+    private readonly Dictionary<JobId, Chain> _chains = [];
+    private readonly Dictionary<JobId, ChainState> _unacked = [];
+
+    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
+    private readonly StandbyChains[] _standby;
+
+    /// <summary>Signaled while the outbox has something to send.</summary>
+    private readonly Channel<bool> _outboxSignal = Channel.CreateBounded<bool>(
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+
+    /// <summary>Results, and the final progress of dropped jobs.</summary>
+    private FromRunner _outbox = new();
+    private long _added;
+    private long _heartbeats;
+
+    /// <param name="lanesOf">Returns the node's lanes for a function.</param>
+    protected HeldJobs(Func<HashFunction, int> lanesOf) =>
+        _standby = [.. HashFunction.All.Select(function => new StandbyChains(lanesOf(function), Start))];
+
+    /// <summary>Guards all state, also that of subclasses. Protected methods are called under it.</summary>
+    protected Lock Gate { get; } = new();
+
+    /// <summary>Adds jobs. Idempotent: an unfinished duplicate is ignored, and a finished one has its result resent.</summary>
+    public void Add(IEnumerable<ChainState> jobs)
+    {
+        lock (Gate)
+        {
+            foreach (ChainState job in jobs)
+            {
+                JobId id = JobId.From(job.Id);
+                if (_unacked.TryGetValue(id, out ChainState? result))
+                {
+                    _outbox.Finished.Add(result);
+                    _outboxSignal.Writer.TryWrite(true);
+                }
+                else if (!_chains.ContainsKey(id))
+                {
+                    var chain = new Chain(job, _added++);
+                    _chains.Add(id, chain);
+                    _standby[chain.Function.Index].Add(chain);
+                }
+            }
+
+            WakeIdle();
+        }
+    }
+
+    /// <summary>Drops jobs. A running one leaves its lane after its thread's current kernel call.</summary>
+    public void Drop(IEnumerable<ByteString> jobs)
+    {
+        lock (Gate)
+        {
+            foreach (ByteString bytes in jobs)
+            {
+                JobId id = JobId.From(bytes);
+                _unacked.Remove(id);
+                if (!_chains.Remove(id, out Chain? chain))
+                {
+                    continue;
+                }
+
+                chain.IsDropped = true;
+                if (chain.IsStandby)
+                {
+                    ReportDropped(chain);
+                }
+                else
+                {
+                    Stop(chain);
+                    _standby[chain.Function.Index].OnLeft(chain);
+                }
+            }
+        }
+    }
+
+    /// <summary>Sets each function's fraction of the CPU time. An empty list changes nothing.</summary>
+    public abstract void SetShares(IReadOnlyList<double> shares);
+
+    /// <summary>Discards results that the leader has committed.</summary>
+    public void Acknowledge(IEnumerable<ByteString> jobs)
+    {
+        lock (Gate)
+        {
+            foreach (ByteString id in jobs)
+            {
+                _unacked.Remove(JobId.From(id));
+            }
+        }
+    }
+
+    /// <summary>Waits for finished or dropped jobs and returns the message that reports them.</summary>
+    public async Task<FromRunner> TakeFinishedAsync(CancellationToken token)
+    {
+        await _outboxSignal.Reader.ReadAsync(token);
+        return TakeFinished();
+    }
+
+    /// <summary>Like <see cref="TakeFinishedAsync"/>, but the message may be empty.</summary>
+    public FromRunner TakeFinished()
+    {
+        lock (Gate)
+        {
+            FromRunner message = _outbox;
+            _outbox = new FromRunner();
+            return message;
+        }
+    }
+
+    /// <summary>Returns the progress for one heartbeat. The jobs take turns, so that the leader's load is even.</summary>
+    /// <param name="heartbeatsPerReport">See <see cref="Pace.HeartbeatsPerReport"/>.</param>
+    public IReadOnlyList<ChainState> TakeProgress(uint heartbeatsPerReport = 1)
+    {
+        lock (Gate)
+        {
+            long turn = _heartbeats++ % heartbeatsPerReport;
+            return [.. _chains.Values
+                .Where(chain => chain.HasProgress && (chain.HasProof || chain.Order % heartbeatsPerReport == turn))
+                .Select(chain => chain.TakeProgress())];
+        }
+    }
+
+    /// <summary>Returns the initial message for a new session: all assigned jobs and all unacknowledged results.</summary>
+    public FromRunner CreateHello(Member node)
+    {
+        lock (Gate)
+        {
+            _outbox.Finished.Clear();
+            return new FromRunner
+            {
+                Node = node,
+
+                // From the order, the leader tells which chains stand by.
+                Assigned = { _chains.Values.OrderBy(chain => chain.Order).Select(chain => chain.TakeProgress()) },
+                Finished = { _unacked.Values },
+            };
+        }
+    }
+
+    /// <summary>Lets a chain compete for the lanes.</summary>
+    protected abstract void Start(Chain chain);
+
+    /// <summary>Stops a started chain that was dropped, and calls <see cref="ReportDropped"/> now or later.</summary>
+    protected abstract void Stop(Chain chain);
+
+    /// <summary>Lets idle lanes take the chains that have been started.</summary>
+    protected abstract void WakeIdle();
+
+    /// <summary>Reports a result. If the chain was dropped just as it finished, the leader decides whether it counts.</summary>
+    protected void ReportFinished(Chain chain)
+    {
+        if (!chain.IsDropped)
+        {
+            _chains.Remove(chain.Id);
+            _standby[chain.Function.Index].OnLeft(chain);
+        }
+
+        chain.Publish();
+        ChainState result = chain.TakeProgress();
+        _unacked[chain.Id] = result;
+        _outbox.Finished.Add(result);
+        _outboxSignal.Writer.TryWrite(true);
+    }
+
+    /// <summary>Reports a dropped chain's final progress, so that another runner can resume from there.</summary>
+    protected void ReportDropped(Chain chain)
+    {
+        chain.Publish();
+        _outbox.Progress.Add(chain.TakeProgress());
+        _outboxSignal.Writer.TryWrite(true);
+    }
+}

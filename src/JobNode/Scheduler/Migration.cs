@@ -1,0 +1,72 @@
+using JobNode.Hashing;
+
+namespace JobNode.Scheduler;
+
+/// <summary>Takes jobs away from runners that are too slow for them. <see cref="Placement"/> then assigns them again.</summary>
+internal static class Migration
+{
+    /// <summary>
+    /// Revokes all jobs of stragglers: starved runners that are far slower than the fastest. A straggler gets no jobs until it
+    /// recovers.
+    /// </summary>
+    public static void AvoidStragglers(IReadOnlyCollection<RunnerState> runners, Action<DispatchedJob> revoke)
+    {
+        double fastest = FastestChainRate(runners, HashFunction.Baseline);
+        foreach (RunnerState runner in runners)
+        {
+            double factor = runner.IsStraggler ? SchedulingPolicy.StragglerFactor / 2 : SchedulingPolicy.StragglerFactor;
+            runner.IsStraggler = runner.Member.IsStarved && runner.Member.ChainRate * factor < fastest;
+            foreach (DispatchedJob job in runner.IsStraggler ? runner.Jobs.ToArray() : [])
+            {
+                revoke(job);
+            }
+        }
+    }
+
+    /// <summary>Revokes long jobs that would finish much sooner in a free lane of another runner.</summary>
+    public static void Migrate(
+        IReadOnlyCollection<RunnerState> runners, LoadedJobs jobs, HashFunction function, long tick, Action<DispatchedJob> revoke)
+    {
+        if (runners.Count < 2
+            || jobs.Next(function, isShort: false) is not null
+            || runners.Any(runner => runner.Revoked.Count > 0))
+        {
+            return;
+        }
+
+        RunnerLanes[] all = [.. runners.Select(runner => runner.LanesOf(function))];
+        var targets = new PriorityQueue<(RunnerLanes Lanes, int Chains), double>(all
+            .Where(lanes => lanes.HasRoom(isShort: false) && lanes.LongJobs.Count < lanes.Speed.Lanes)
+            .Select(lanes => ((lanes, lanes.LongJobs.Count + 1), -lanes.Speed.ChainRateOf(lanes.LongJobs.Count + 1))));
+        var sources = new PriorityQueue<RunnerLanes, double>(all
+            .Where(lanes => lanes.Runner.CanWork && lanes.LongJobs.Count > 0)
+            .Select(lanes => (lanes, lanes.Speed.ChainRateOf(lanes.LongJobs.Count))));
+        while (sources.TryDequeue(out RunnerLanes? from, out double slow)
+            && targets.TryPeek(out (RunnerLanes Lanes, int Chains) to, out double negated)
+            && -negated >= SchedulingPolicy.MigrationSpeedup * slow)
+        {
+            if (to.Lanes == from
+                || from.LongJobs.Where(job => job.PinnedUntil <= tick).MaxBy(job => job.Left) is not { } job
+                || (job.Left / slow) - (job.Left / -negated) < SchedulingPolicy.MigrationGainSeconds)
+            {
+                continue;
+            }
+
+            job.PinnedUntil = tick + SchedulingPolicy.MigrationCooldownTicks;
+            revoke(job);
+            targets.Dequeue();
+            if (to.Chains < to.Lanes.Speed.Lanes)
+            {
+                targets.Enqueue((to.Lanes, to.Chains + 1), -to.Lanes.Speed.ChainRateOf(to.Chains + 1));
+            }
+
+            if (from.LongJobs.Count > 0)
+            {
+                sources.Enqueue(from, from.Speed.ChainRateOf(from.LongJobs.Count));
+            }
+        }
+    }
+
+    public static double FastestChainRate(IEnumerable<RunnerState> runners, HashFunction function) =>
+        runners.Max(runner => runner.CanWork ? runner.LanesOf(function).Speed.ChainRate : (double?)null) ?? 0;
+}

@@ -1,0 +1,149 @@
+using JobNode.Jobs;
+
+namespace JobNode.Scheduler;
+
+/// <summary>
+/// Gives the lanes of long jobs that have used up their time slice to better jobs. Each client's candidates stay sorted, and if
+/// the worst may keep its lane, so may the others. So a tick without a preemption looks at one job per client.
+/// </summary>
+/// <remarks>
+/// Sorting a job again on every report would cost more than the report. Its key thus overstates the work left, and is
+/// refreshed only when it calls for a preemption.
+/// </remarks>
+internal sealed class Preemption(FairShares shares)
+{
+    /// <summary>A new client may be owed a hundred thousand lanes, and results must not wait for all of them.</summary>
+    private const int MaxStepsPerTick = 2_048;
+
+    /// <summary>Jobs whose work left differs by less than this factor are equally good victims.</summary>
+    private const double KeyTolerance = 1.05;
+
+    private static readonly Comparer<Candidate> _worstFirst = Comparer<Candidate>.Create((one, other) =>
+        (one.Rank, one.Priority, other.Key).CompareTo((other.Rank, other.Priority, one.Key)));
+
+    /// <summary>No set is empty.</summary>
+    private readonly Dictionary<ClientQueues, SortedSet<Candidate>> _candidates = [];
+
+    /// <summary>How often a running job was considered. Used by tests.</summary>
+    public long Visits { get; private set; }
+
+    /// <summary>Makes a job a candidate, if it is running and has used up its time slice.</summary>
+    public void Consider(DispatchedJob job)
+    {
+        if (job.Candidacy is not null || !MayLoseLane(job))
+        {
+            return;
+        }
+
+        if (!_candidates.TryGetValue(job.Client, out SortedSet<Candidate>? candidates))
+        {
+            candidates = new SortedSet<Candidate>(_worstFirst);
+            _candidates.Add(job.Client, candidates);
+        }
+
+        job.Candidacy = new Candidate(job, job.Rank, job.Priority, job.Key);
+        Invariant.That(candidates.Add(job.Candidacy), "running jobs have distinct keys");
+    }
+
+    public void Remove(DispatchedJob job)
+    {
+        if (job.Candidacy is not { } candidate)
+        {
+            return;
+        }
+
+        job.Candidacy = null;
+        SortedSet<Candidate> candidates = _candidates[job.Client];
+        candidates.Remove(candidate);
+        if (candidates.Count == 0)
+        {
+            _candidates.Remove(job.Client);
+        }
+    }
+
+    /// <summary>Sorts a job again, by its current priority and work left.</summary>
+    public void Refresh(DispatchedJob job)
+    {
+        Remove(job);
+        Consider(job);
+    }
+
+    /// <summary>Preempts jobs, the worst first. Free lanes must have been filled already.</summary>
+    public void Run(Action<DispatchedJob> revoke)
+    {
+        if (shares.Peek() is null)
+        {
+            return;
+        }
+
+        var victims = new PriorityQueue<Candidate, Candidate>(_worstFirst);
+        foreach (ClientQueues client in _candidates.Keys)
+        {
+            AddWorstOf(client, victims);
+        }
+
+        for (int step = 0; step < MaxStepsPerTick && victims.TryDequeue(out Candidate? victim, out _); step++)
+        {
+            DispatchedJob running = victim.Job;
+            bool isKeyRecent = victim.Key.Left <= KeyTolerance * running.Left;
+            if (isKeyRecent && MayLoseLane(running) && FindPreemptor(running, running.Left) is { } next)
+            {
+                RunnerState runner = running.Runner!;
+                shares.Take(next);
+                revoke(running);
+                runner.Assign(next);
+            }
+            else
+            {
+                Refresh(running);
+            }
+
+            AddWorstOf(running.Client, victims);
+        }
+    }
+
+    private static bool MayLoseLane(DispatchedJob job) =>
+        job is { HasUsedSlice: true, Phase: not LanePhase.Ending, Runner.AcceptsJobs: true };
+
+    private void AddWorstOf(ClientQueues client, PriorityQueue<Candidate, Candidate> victims)
+    {
+        Visits++;
+        if (_candidates.GetValueOrDefault(client)?.Min is { } worst && FindPreemptor(worst.Job, worst.Key.Left) is not null)
+        {
+            victims.Enqueue(worst, worst);
+        }
+    }
+
+    /// <summary>
+    /// Finds a ready job that should preempt a running one: a job of higher rank, a job of equal rank whose client would get
+    /// the lane if it were free, or a job of the same client that has a higher priority, is overdue or has at least one time
+    /// slice less work left.
+    /// </summary>
+    private DispatchedJob? FindPreemptor(DispatchedJob running, double left)
+    {
+        if (shares.Peek() is not { } next)
+        {
+            return null;
+        }
+
+        bool isOwedLane = (next.Client.Assigned + 1, next.Client.ServedUntil)
+            .CompareTo((running.Client.Assigned, running.Client.ServedUntil)) <= 0;
+        if (next.Rank > running.Rank || (next.Rank == running.Rank && isOwedLane))
+        {
+            return next;
+        }
+
+        if (running.Client.First is not { } own)
+        {
+            return null;
+        }
+
+        double slice = SchedulingPolicy.SliceOf(running.Function);
+        bool isBetter =
+            (-own.Priority, !own.IsOverdue, own.Left + slice).CompareTo((-running.Priority, !running.IsOverdue, left)) < 0;
+        return isBetter ? own : null;
+    }
+
+    /// <summary>A copy of a job's sort key, which must not change while it is in a set.</summary>
+    internal sealed record Candidate(DispatchedJob Job, int Rank, int Priority, SortKey Key);
+}
