@@ -67,6 +67,10 @@ internal static class KernelFiles
         CreateFile("StreamKernels", "One message, or one chain; needs AVX2 and BMI2.", string.Join('\n',
             new StreamKernelWriter(new Avx2Backend(Sha512, 4)).WriteAbsorb(),
             new StreamKernelWriter(new Avx2Backend(Sha512, 2)).WriteAdvance())),
+        CreateFile("LeanStreamKernels", "One message, or one chain, in fewer instructions; needs AVX2 and BMI2.", string.Join(
+            '\n',
+            new LeanStreamKernelWriter(new Avx2Backend(Sha512, 4)).WriteAbsorb(),
+            new LeanStreamKernelWriter(new Avx2Backend(Sha512, 2)).WriteAdvance())),
     ];
 
     private static GeneratedFile[] Sha256Files() =>

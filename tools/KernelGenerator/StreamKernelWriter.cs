@@ -17,23 +17,25 @@ namespace JobNode.KernelGenerator;
 /// </list>
 /// </remarks>
 /// <param name="vectors">The instruction set for the schedule, with 128 bits for each block.</param>
-internal sealed class StreamKernelWriter(Avx2Backend vectors)
+internal class StreamKernelWriter(Avx2Backend vectors)
 {
-    private const int GroupRounds = 16;
+    protected const int GroupRounds = 16;
 
     private readonly StringBuilder _text = new();
     private int _depth = 1;
 
-    private Sha2Spec Spec => vectors.Spec;
+    protected Avx2Backend Backend => vectors;
+
+    protected Sha2Spec Spec => vectors.Spec;
 
     private string Pointer => $"{Spec.Word}*";
 
     /// <summary>The number of one block's words in a vector.</summary>
     private int Width => 128 / Spec.WordBits;
 
-    private int Vectors => 16 / Width;
+    protected int Vectors => 16 / Width;
 
-    private int Blocks => vectors.Lanes / Width;
+    protected int Blocks => vectors.Lanes / Width;
 
     private int BlockBytes => 16 * Vectors;
 
@@ -59,7 +61,7 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
         {
             string halves = $"Sse2.LoadVector128(next + {16 * i}), Sse2.LoadVector128(second + {16 * i})";
             Line($"x{i} = Avx2.Shuffle(Vector256.Create({halves}), swap).AsUInt{Spec.WordBits}();");
-            WriteWords($"x{i}", i);
+            Line(StoreWords($"x{i}", i));
         }
 
         Spill(("state", Pointer), ("next", "byte*"), ("steps", "ulong"));
@@ -139,7 +141,7 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
     private string BigSigma(string x, Sigma by) => $"({Rotate(x, by.First)} ^ {Rotate(x, by.Second)} ^ {Rotate(x, by.Third)})";
 
     /// <summary>Avoids BitOperations, because so many calls would exceed the JIT's inlining budget.</summary>
-    private string Rotate(string x, int bits) => $"(({x} >> {bits}) | ({x} << {Spec.WordBits - bits}))";
+    protected string Rotate(string x, int bits) => $"(({x} >> {bits}) | ({x} << {Spec.WordBits - bits}))";
 
     /// <summary>The 64 bits that hold a spilled variable.</summary>
     private string SpillSlot(int i) => Spec.WordBits == 64 ? $"w[{SpillOffset + i}]" : $"((ulong*)w)[{(SpillOffset / 2) + i}]";
@@ -152,7 +154,7 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
 
     private static string Plus(int offset) => offset == 0 ? "" : $" + {offset}";
 
-    private void WriteLocals()
+    protected virtual void WriteLocals()
     {
         Line($"{vectors.Type} {string.Join(", ", Enumerable.Range(0, Vectors).Select(i => $"x{i}"))}, y;");
         Line($"{Spec.Word} a, b, c, d, e, f, g, h, p, q;");
@@ -191,7 +193,7 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
         }
     }
 
-    /// <summary>Writes all rounds. Those of the first block include the schedule of all blocks.</summary>
+    /// <summary>Compresses a block, except for the final additions.</summary>
     private void WriteBlock(int block, Func<int, string> state)
     {
         for (int word = 0; word < 8; word++)
@@ -199,18 +201,31 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
             Line($"{"abcdefgh"[word]} = {state(word)};");
         }
 
-        // The first round also finishes the previous round's a, so seed a with the value that this step turns into the real a.
-        Line($"a = (b & c) + ((b ^ c) & d) + {BigSigma("b", Spec.Big0)} + e - a;");
-
-        // The pointer's low bits signal the end of the loop, which saves a counter register.
-        Line("do");
-        WriteRounds(block, withSchedule: block == 0);
-        Line($"while (((nuint)w & {(4 * GroupRounds * Blocks * Spec.WordBits / 8) - 1}) != 0);");
-        Line("");
-        WriteRounds(block, withSchedule: false);
-        WriteNewA(GroupRounds - 1);
+        WriteAllRounds(block);
         Line($"w -= {Spec.Rounds * Blocks};");
     }
+
+    /// <summary>The rounds of the first block include the schedule of all blocks.</summary>
+    protected virtual void WriteAllRounds(int block)
+    {
+        // The first round also finishes the previous round's a, so seed a with the value that this step turns into the real a.
+        Line($"a = (b & c) + ((b ^ c) & d) + {BigSigma("b", Spec.Big0)} + e - a;");
+        Line("do");
+        WriteRounds(block, withSchedule: block == 0);
+        WriteLoopCondition(4 * GroupRounds);
+        WriteRounds(block, withSchedule: false);
+        WriteNewA(GroupRounds - 1);
+    }
+
+    /// <summary>Ends a loop at a multiple of a power of two. The pointer's low bits count, which saves a register.</summary>
+    protected void WriteLoopCondition(int rounds)
+    {
+        Line($"while (((nuint)w & {(rounds * Blocks * Spec.WordBits / 8) - 1}) != 0);");
+        Line("");
+    }
+
+    /// <summary>W + K of a round, counted from the start of the loop body.</summary>
+    protected string Word(int block, int round) => $"w[{(vectors.Lanes * (round / Width)) + (Width * block) + (round % Width)}]";
 
     private void WriteRounds(int block, bool withSchedule)
     {
@@ -222,7 +237,7 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
                 WriteSchedule(i / Width);
             }
 
-            WriteNewE(i, $"w[{(vectors.Lanes * (i / Width)) + (Width * block) + (i % Width)}]");
+            WriteNewE(i, Word(block, i));
             WriteNewA(i - 1);
         }
 
@@ -248,7 +263,7 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
             WriteSigmaOfPair(X(0), X(0), isUpper: true);
         }
 
-        WriteWords(X(0), vector + Vectors);
+        Line(StoreWords(X(0), vector + Vectors));
     }
 
     /// <summary>
@@ -267,11 +282,11 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
         Line($"{target} = {vectors.Add(target, vectors.ShuffleBytes(sigma, $"{vectors.Vector}.Create({control}).AsByte()"))};");
     }
 
-    /// <summary>Stores a vector of schedule words, with the round constants added.</summary>
-    private void WriteWords(string words, int vector)
+    /// <summary>The statement that stores a vector of schedule words, with the round constants added.</summary>
+    protected string StoreWords(string words, int vector)
     {
         string constants = vectors.Load("w", (ConstantsOffset / vectors.Lanes) + vector);
-        Line($"{vectors.Store("w", vector, vectors.Add(words, constants))};");
+        return $"{vectors.Store("w", vector, vectors.Add(words, constants))};";
     }
 
     private void WriteNewE(int round, string word)
@@ -303,7 +318,7 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
         Line($"{s[3]} += {BigSigma(s[0], Spec.Big0)};");
     }
 
-    private void Open(string line)
+    protected void Open(string line)
     {
         if (line.Length > 0)
         {
@@ -314,11 +329,11 @@ internal sealed class StreamKernelWriter(Avx2Backend vectors)
         _depth++;
     }
 
-    private void Close(string brace)
+    protected void Close(string brace)
     {
         _depth--;
         Line(brace);
     }
 
-    private void Line(string line) => _text.Append(' ', line.Length > 0 ? 4 * _depth : 0).Append(line).Append('\n');
+    protected void Line(string line) => _text.Append(' ', line.Length > 0 ? 4 * _depth : 0).Append(line).Append('\n');
 }

@@ -81,6 +81,16 @@ public sealed unsafe partial class KernelCatalogTests
     }
 
     [Fact]
+    public void The_single_lane_x86_kernels_are_correct_whichever_this_CPU_prefers()
+    {
+        Needs.Avx2();
+        Assert.Null(new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1).SelfTest());
+        Assert.Null(new LaneKernel(HashFunction.Sha512, 1, 1, &LeanStreamKernels.Advance1).SelfTest());
+        Assert.Null(new MessageKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Absorb1).SelfTest());
+        Assert.Null(new MessageKernel(HashFunction.Sha512, 1, 1, &LeanStreamKernels.Absorb1).SelfTest());
+    }
+
+    [Fact]
     public void Forcing_instructions_that_only_one_function_has_does_not_restrict_the_other()
     {
         Needs.Avx2();

@@ -15,7 +15,13 @@ internal static unsafe class Sha512Paths
     /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
     public static readonly MessageKernel Stream = !Avx2.IsSupported
         ? ArmSha512.FindPath()?.MessageKernels[0] ?? Messages(1, 1, &ArmMessageKernels.Absorb1)
-        : Messages(1, 1, &StreamKernels.Absorb1);
+        : X86Stream();
+
+    /// <summary>
+    /// Whether a single lane should minimize instructions, as tuned on Zen 3, rather than latency, as tuned on the wider Zen 5.
+    /// AVX-512 stands in for the core's width, because <see cref="Stream"/> is also used without calibration.
+    /// </summary>
+    private static bool PrefersLean => !Avx512Library.IsSupported;
 
     public static List<KernelPath> Find(List<string> warnings)
     {
@@ -39,7 +45,7 @@ internal static unsafe class Sha512Paths
 
         List<KernelPath> paths =
         [
-            new("scalar", Chains(1, 1, &StreamKernels.Advance1)) { MessageKernels = [Stream] },
+            new("scalar", X86Chain()) { MessageKernels = [Stream] },
             new(
                 "avx2",
                 Chains(4, 4, &Avx2Kernels.Advance4),
@@ -75,6 +81,12 @@ internal static unsafe class Sha512Paths
 
         return paths;
     }
+
+    private static LaneKernel X86Chain() =>
+        PrefersLean ? Chains(1, 1, &LeanStreamKernels.Advance1) : Chains(1, 1, &StreamKernels.Advance1);
+
+    private static MessageKernel X86Stream() =>
+        PrefersLean ? Messages(1, 1, &LeanStreamKernels.Absorb1) : Messages(1, 1, &StreamKernels.Absorb1);
 
     private static LaneKernel Chains(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code) =>
         new(HashFunction.Sha512, lanes, vectorLanes, code);
