@@ -52,18 +52,28 @@ internal sealed class StatusView(
     /// <summary>Returns the status from the cached report, which has all voters but may omit workers.</summary>
     public ClusterStatus Describe() => Describe(monitor.Report);
 
+    /// <summary>Returns only the job counts and the iterations left of <see cref="Describe()"/>.</summary>
+    public (QueueStatus Queue, double Iterations) DescribeWork()
+    {
+        Report? report = monitor.Report;
+        return FindWork(report, isCurrent: report is not null && IsInTouchWith(discovery.Current));
+    }
+
+    private bool IsInTouchWith(string? leader) =>
+        leader is not null && !discovery.IsUnreachable(leader) && runner.NotReadyReason is null;
+
     private ClusterStatus Describe(Report? report)
     {
         Member me = health.Describe();
         Report cluster = report ?? new Report { SecondsLeft = -1 };
         Totals totals = cluster.Totals ?? new Totals();
         string? leader = discovery.Current;
-        bool isCurrent =
-            report is not null && leader is not null && !discovery.IsUnreachable(leader) && runner.NotReadyReason is null;
+        bool isCurrent = report is not null && IsInTouchWith(leader);
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
         (long index, UInt128 digest) = jobs.Fingerprint();
+        Member[] voting = [.. cluster.Members.Where(member => member.IsVoter)];
         List<MemberStatus> nodes =
-            [.. cluster.Members.OrderBy(member => member.Address).Select(member => View(member, cluster))];
+            [.. cluster.Members.OrderBy(member => member.Address).Select(member => View(member, voting, cluster.QueueBytes))];
         if (leader is null
             || discovery.IsUnreachable(leader)
             || (nodes.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader)))
@@ -78,7 +88,7 @@ internal sealed class StatusView(
                 });
             nodes =
             [
-                .. nodes.Concat(unreported.Select(member => View(member, cluster))).Select(node => node with
+                .. nodes.Concat(unreported.Select(member => View(member, voting, cluster.QueueBytes))).Select(node => node with
                 {
                     Role = node.Address == leader ? "leader" : node.Role == "worker" ? "worker" : "voter",
                     Alive = !discovery.IsUnreachable(node.Address) && !joiner.IsReplaced(node.Address),
@@ -189,7 +199,7 @@ internal sealed class StatusView(
         : me.MemoryLow ? "memoryLow"
         : "ready";
 
-    private static MemberStatus View(Member member, Report cluster) => new(
+    private static MemberStatus View(Member member, Member[] voting, long queueBytes) => new(
         member.Id,
         member.Address,
         member.ApiAddress.Length == 0 ? null : member.ApiAddress,
@@ -212,5 +222,5 @@ internal sealed class StatusView(
         [.. member.Warnings],
         Differs: member.Divergence.Length == 0 ? null : member.Divergence,
         Stalled: member.IsStalled,
-        CannotVote: member.IsVoter || member.ComputeOnly ? null : Candidates.FindDisqualification(member, cluster));
+        CannotVote: member.IsVoter || member.ComputeOnly ? null : Candidates.FindDisqualification(member, voting, queueBytes));
 }

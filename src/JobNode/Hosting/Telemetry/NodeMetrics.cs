@@ -156,7 +156,7 @@ internal sealed class NodeMetrics : IDisposable
     {
         Gauges("jobs", "Number of jobs in the cluster by state", () =>
         {
-            QueueStatus queue = view.Describe().Queue;
+            QueueStatus queue = view.DescribeWork().Queue;
             return ((Measurement<long>[])
             [
                 new(queue.Pending, Tag("state", JobStates.Pending)),
@@ -168,12 +168,12 @@ internal sealed class NodeMetrics : IDisposable
             .Where(jobs => jobs.Value >= 0);
         });
         Gauges("iterations_remaining", "Number of iterations left to compute in the cluster", () =>
-            view.Describe().IterationsRemaining is >= 0 and var left ? (Measurement<double>[])[new(left)] : []);
+            view.DescribeWork().Iterations is >= 0 and var left ? (Measurement<double>[])[new(left)] : []);
         Gauge("history_seconds", "Age of the oldest retained pull or cancellation in seconds", () =>
-            view.Describe().Queue.HistorySeconds);
-        Gauge("queue_memory_bytes", "Memory that the queue takes on each voter", () => view.Describe().Queue.MemoryBytes);
+            view.DescribeWork().Queue.HistorySeconds);
+        Gauge("queue_memory_bytes", "Memory that the queue takes on each voter", () => view.DescribeWork().Queue.MemoryBytes);
         Gauge<double>("queue_room_bytes", "Memory that the smallest live voter has for the queue", () =>
-            view.Describe().Queue.RoomBytes ?? double.NaN);
+            view.DescribeWork().Queue.RoomBytes ?? double.NaN);
 
         Gauge<double>("oldest_pending_job_age_seconds", "Age of the oldest unfinished job in seconds", () =>
             jobs.ReadClients((tables, client) => tables.Queues.OldestPendingMs(client)).Min() is { } oldest
