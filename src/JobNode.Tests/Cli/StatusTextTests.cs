@@ -2,6 +2,7 @@ using JobNode.Api;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using Spectre.Console;
+using Spectre.Console.Rendering;
 using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Cli;
@@ -51,12 +52,20 @@ public sealed class StatusTextTests
         Assert.Matches("NODE +ROLE +STATE +KERNEL +LANES +JOBS +NOW/S +FULL/S\n", output);
     }
 
-    private static string Summarize(ClusterStatus status, params ClientView[] clients)
+    [Fact]
+    public void The_memory_line_moves_no_other_line_of_the_full_form() => Assert.Equal(
+        $"{Print(StatusText.Render(Busy, []))}\n\nmemory  the queue takes 1 MiB, 25.0% of its room",
+        Print(StatusText.Render(Busy with { Queue = Busy.Queue with { MemoryBytes = 1 << 20, RoomBytes = 4 << 20 } }, [])));
+
+    private static string Summarize(ClusterStatus status, params ClientView[] clients) =>
+        Print(StatusText.RenderSummary(status, [], clients));
+
+    private static string Print(IRenderable screen)
     {
         using var text = new StringWriter();
         IAnsiConsole console = Terminal.Open(text);
         console.Profile.Width = 80;
-        console.Write(StatusText.RenderSummary(status, [], clients));
+        console.Write(screen);
         return text.ToString().TrimEnd();
     }
 }

@@ -42,7 +42,7 @@ internal static class StatusText
         return new Rows([.. parts, .. WorkTables(jobs, clients, isSummary: true)]);
     }
 
-    /// <summary>The full form. Scripts parse it, so its lines and columns must stay.</summary>
+    /// <summary>The full form. Scripts parse it, so its lines and columns must stay, and new lines go last.</summary>
     public static IRenderable Render(
         ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null)
     {
@@ -63,7 +63,13 @@ internal static class StatusText
 
         parts.Add(new Text(""));
         parts.Add(NodeTable(status));
-        return new Rows([.. parts, .. WorkTables(jobs, clients ?? [], isSummary: false)]);
+        parts.AddRange(WorkTables(jobs, clients ?? [], isSummary: false));
+        if (status.Queue is { MemoryBytes: > 0, LastKnown: false })
+        {
+            parts.AddRange([new Text(""), new Message($"memory  {DescribeMemory(status.Queue)}")]);
+        }
+
+        return new Rows(parts);
     }
 
     private static IEnumerable<string> SummarizeQueue(ClusterStatus status)
@@ -188,10 +194,6 @@ internal static class StatusText
 
         yield return $"work    {remaining}, {HumanFormat.Compact(status.IterationsPerSecondNow)}/s now, "
             + $"{HumanFormat.Compact(status.IterationsPerSecond)}/s at full load";
-        if (queue.MemoryBytes > 0)
-        {
-            yield return $"memory  {DescribeMemory(queue)}";
-        }
     }
 
     private static string DescribeMemory(QueueStatus queue)
