@@ -38,6 +38,41 @@ public sealed class StatusTextTests
     }
 
     [Fact]
+    public void The_summary_fits_a_screen_however_many_nodes_are_in_trouble_and_the_full_form_has_them_all()
+    {
+        IEnumerable<MemberStatus> workers = Enumerable.Range(0, 199).Select(i => Node($"10.0.100.{i}:5000", "worker") with
+        {
+            ComputeOnly = true,
+            Alive = i < 120,
+            Failure = i < 40 ? "The disk is full." : null,
+            Warnings = ["Other processes are starving jobnode."],
+        });
+        ClusterStatus status = StatusOf([Node("a", "leader"), .. workers]) with { Queue = Busy.Queue };
+
+        string text = Summarize(status);
+        Assert.InRange(text.Split('\n').Sum(line => 1 + (line.Length / 80)), 1, 23);
+        Assert.Contains("- 10.0.100.120:5000, 10.0.100.121:5000 and 77 more are unreachable.", text);
+        Assert.Contains("- and 39 more problems; --verbose lists all\n", text);
+
+        string full = Print(StatusText.Render(status, []));
+        Assert.All(status.Nodes, node => Assert.Contains($"\n{node.ApiAddress} ", full));
+        Assert.DoesNotContain("more", full);
+    }
+
+    [Fact]
+    public void Nodes_that_need_attention_come_before_workers_that_were_shut_down()
+    {
+        MemberStatus[] nodes =
+        [
+            Node("a", "leader"),
+            .. Enumerable.Range(0, 20).Select(i => Node($"w{i}", "worker") with { Alive = false, Draining = true }),
+            Node("slow", "worker") with { Warnings = ["Other processes are starving jobnode."] },
+            Node("stuck", "worker") with { Stalled = true },
+        ];
+        Assert.Matches("ITERATIONS/S\nstuck .*\nslow .*\nw0 ", Summarize(StatusOf(nodes)));
+    }
+
+    [Fact]
     public void The_summary_says_when_each_client_is_done_or_that_it_is_paused() => Assert.Matches(
         "ana +30 +7 +about 3 h\nbob +12 +0 +paused", Summarize(Busy, new("ana", 30, 7, 11_111), new("bob", 12, 0, null, 12)));
 

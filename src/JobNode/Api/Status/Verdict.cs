@@ -15,7 +15,9 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
 {
     public override string ToString() => string.Join(' ', Findings.Prepend($"{Headline}. {Detail}"));
 
-    public static Verdict Of(ClusterStatus status)
+    /// <param name="status">The cluster.</param>
+    /// <param name="maxNames">A finding names this many of the nodes that it concerns, and counts the rest.</param>
+    public static Verdict Of(ClusterStatus status, int maxNames = int.MaxValue)
     {
         MemberStatus[] voters = [.. status.Nodes.Where(node => node.Role is "leader" or "voter")];
         int quorum = (voters.Length / 2) + 1;
@@ -37,7 +39,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return new("concern", "The leader is unreachable", "The other nodes may be healthy.", status.Node.Warnings);
         }
 
-        string[] findings = [.. GetFindings(status)];
+        string[] findings = [.. GetFindings(status, maxNames)];
         if (status.Node.Stalled && (status.Leader is not null || voters.Count(node => node.Alive) >= quorum))
         {
             return new(
@@ -107,13 +109,16 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
     private static bool IsHealthy(MemberStatus node) =>
         node is { Alive: true, EntriesBehind: null or 0, Failure: null, Stalled: false };
 
-    private static IEnumerable<string> GetFindings(ClusterStatus status)
+    private static string ListNames(string[] names, int max) =>
+        names.Length <= max ? string.Join(" and ", names) : $"{string.Join(", ", names[..max])} and {names.Length - max} more";
+
+    private static IEnumerable<string> GetFindings(ClusterStatus status, int maxNames)
     {
         foreach (IGrouping<string?, string> nodes in status.Nodes
             .Where(node => node is { Alive: false, Draining: false } or { Alive: false, Refusal: not null })
             .GroupBy(node => node.Refusal, NameOf))
         {
-            yield return $"{string.Join(" and ", nodes)} {(nodes.Skip(1).Any() ? "are" : "is")} unreachable"
+            yield return $"{ListNames([.. nodes], maxNames)} {(nodes.Skip(1).Any() ? "are" : "is")} unreachable"
                 + (nodes.Key is { } rejection ? $": {rejection}" : ". Restart jobnode there.");
         }
 
@@ -172,7 +177,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             .SelectMany(node => GetWarnings(node, status).Select(warning => (Warning: warning, Name: NameOf(node))))
             .GroupBy(found => found.Warning, found => found.Name))
         {
-            yield return $"{string.Join(" and ", nodes)}: {nodes.Key}";
+            yield return $"{ListNames([.. nodes], maxNames)}: {nodes.Key}";
         }
 
         if (status.Leader is not null

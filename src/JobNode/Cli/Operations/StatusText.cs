@@ -17,7 +17,16 @@ internal static class StatusText
     private const int MaxClients = 10;
 
     /// <summary>The summary lists this many nodes, and counts the rest.</summary>
-    private const int MaxNodes = 7;
+    public const int MaxNodes = 7;
+
+    /// <summary>In a larger cluster, each finding of the summary names this many nodes.</summary>
+    private const int MaxNames = 2;
+
+    /// <summary>What 24 lines of 80 columns leave for the findings of a larger cluster.</summary>
+    private const int MaxFindingLines = 7;
+
+    /// <summary>Word wrap leaves some of the 80 columns unused.</summary>
+    private const int CharactersPerLine = 70;
 
     private static readonly Style Green = new(Color.Green);
     private static readonly Style Yellow = new(Color.Yellow);
@@ -26,7 +35,8 @@ internal static class StatusText
     /// <summary>Answers whether the cluster is healthy and when its work is done.</summary>
     public static IRenderable RenderSummary(ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView> clients)
     {
-        Verdict verdict = status.Verdict;
+        bool isLarge = status.Nodes.Count > MaxNodes;
+        Verdict verdict = isLarge ? Shorten(Verdict.Of(status, MaxNames)) : status.Verdict;
         List<IRenderable> parts =
         [
             new Message($"{verdict.Headline}.", StyleOf(verdict)),
@@ -72,6 +82,26 @@ internal static class StatusText
         return new Rows(parts);
     }
 
+    /// <summary>Keeps the findings that fit, and at least one.</summary>
+    private static Verdict Shorten(Verdict verdict)
+    {
+        List<string> shown = [];
+        int lines = 0;
+        foreach (string finding in verdict.Findings)
+        {
+            lines += 1 + (finding.Length / CharactersPerLine);
+            if (lines > MaxFindingLines && shown.Count > 0)
+            {
+                shown.Add($"and {HumanFormat.Count(verdict.Findings.Count - shown.Count, "more problem")}; --verbose lists all");
+                break;
+            }
+
+            shown.Add(finding);
+        }
+
+        return verdict with { Findings = shown };
+    }
+
     private static IEnumerable<string> SummarizeQueue(ClusterStatus status)
     {
         QueueStatus queue = status.Queue;
@@ -102,7 +132,7 @@ internal static class StatusText
     {
         IReadOnlyList<MemberStatus> nodes = status.Nodes.Count <= MaxNodes
             ? status.Nodes
-            : [.. status.Nodes.OrderBy(node => StateOf(node) == "alive").ThenBy(node => node.Role == "worker")];
+            : [.. status.Nodes.OrderByDescending(SeverityOf).ThenBy(node => node.Role == "worker")];
         var table = new ResponsiveTable("NODE", "ROLE", "STATE", "?>ITERATIONS/S");
         foreach (MemberStatus node in nodes.Take(MaxNodes))
         {
@@ -123,6 +153,15 @@ internal static class StatusText
             yield return new Message($"and {string.Join(", ", rest)}; --verbose lists all nodes");
         }
     }
+
+    /// <summary>Workers that an autoscaler has removed must not crowd out a node that needs attention.</summary>
+    private static int SeverityOf(MemberStatus node) => node switch
+    {
+        { Draining: true, Role: "worker" } => 1,
+        { Alive: false } or { Quarantine: not null } or { Failure: not null } or { Differs: not null } or { Stalled: true } => 3,
+        { Draining: true } or { EntriesBehind: > 0 } or { Warnings.Count: > 0 } => 2,
+        _ => 0,
+    };
 
     private static Style StyleOf(Verdict verdict) => verdict.Health switch
     {

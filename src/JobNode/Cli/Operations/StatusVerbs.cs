@@ -45,8 +45,8 @@ internal static class StatusVerbs
         verb.DefineJson("Print the response of GET /status, a line of JSON; with --watch, a line each time.");
         return verb.WithApiAction((parsed, client, cancellation) => parsed.GetValue(watch) is { } seconds
             ? WatchAsync(
-                parsed, client, seconds, parsed.GetValue(verbose), () => FetchAsync(client, null, cancellation), cancellation)
-            : ShowAsync(parsed, parsed.GetValue(verbose), FetchAsync(client, null, cancellation)));
+                parsed, client, seconds, parsed.GetValue(verbose), () => FetchStatusAsync(client, cancellation), cancellation)
+            : ShowAsync(parsed, parsed.GetValue(verbose), FetchStatusAsync(client, cancellation)));
     }
 
     public static Verb CreateTop()
@@ -67,30 +67,33 @@ internal static class StatusVerbs
                     client,
                     parsed.GetValue(every) ?? DefaultRefreshSeconds,
                     parsed.GetValue(verbose),
-                    () => FetchAsync(client, terminal.Height, cancellation),
+                    () => FetchTopAsync(client, terminal.Height, isSummary: !parsed.GetValue(verbose), cancellation),
                     cancellation)
-                : ShowAsync(parsed, parsed.GetValue(verbose), FetchAsync(client, int.MaxValue, cancellation)));
+                : ShowAsync(
+                    parsed, parsed.GetValue(verbose), FetchTopAsync(client, int.MaxValue, isSummary: false, cancellation)));
     }
 
     private static Option<bool> VerboseFlag() =>
         Flags.Switch("--verbose", "Also show the raft term, log index, kernels, lanes and capacity, as piped output does.");
 
-    /// <summary>Fetches one frame. Jobs are included only if <paramref name="lines"/> gives the screen height.</summary>
-    private static async Task<Frame> FetchAsync(ApiClient client, int? lines, CancellationToken cancellation)
+    private static async Task<Frame> FetchStatusAsync(ApiClient client, CancellationToken cancellation)
     {
         (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
-        if (lines is null)
-        {
-            return new Frame(status, [], json) { Clients = await ReadClientsAsync(client, status, cancellation) };
-        }
+        return new Frame(status, [], json) { Clients = await ReadClientsAsync(client, status, cancellation) };
+    }
 
+    /// <summary>Fetches the status, and the jobs that fit below it on a screen of this many lines.</summary>
+    private static async Task<Frame> FetchTopAsync(ApiClient client, int lines, bool isSummary, CancellationToken cancellation)
+    {
+        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
         if (status.Leader is null)
         {
             // Only the leader can list jobs.
             return new Frame(status, [], $"{{\"status\":{json},\"jobs\":{{\"jobs\":[],\"nextCursor\":null}}}}");
         }
 
-        int limit = Math.Clamp(lines.Value - ReservedLines - status.Nodes.Count, 1, MaxJobs);
+        int nodeLines = isSummary ? Math.Min(status.Nodes.Count, StatusText.MaxNodes + 1) : status.Nodes.Count;
+        int limit = Math.Clamp(lines - ReservedLines - nodeLines, 1, MaxJobs);
         string page = await client.SendAsync(HttpMethod.Get, $"/jobs?state=pending&limit={limit}", cancellation);
         return new Frame(
             status,
