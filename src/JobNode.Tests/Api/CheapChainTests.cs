@@ -1,9 +1,13 @@
 using System.Security.Cryptography;
+using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Storage;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
@@ -26,13 +30,12 @@ public sealed class CheapChainTests
     }
 
     [Theory]
-    [InlineData(1, 0, 0.0, 3, false)]
-    [InlineData(1, 1, 0.0, 3, true)]
-    [InlineData(1, 1, 0.0, CheapChains.MaxIterations + 1, false)]
-    [InlineData(3, 1, 1.0, 3, false)]
-    public async Task Any_other_job_is_left_to_the_scheduler(int nodes, int threads, double verifyShare, int count, bool hasProof)
+    [InlineData(0, 3, false)]
+    [InlineData(1, 3, true)]
+    [InlineData(1, CheapChains.MaxIterations + 1, false)]
+    public async Task Any_other_job_is_left_to_the_scheduler(int threads, int count, bool hasProof)
     {
-        await using ClusterUnderTest cluster = await StartAsync(nodes, threads, verifyShare);
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 1, threads, verifyShare: 0);
         var rows = new JobRow[1];
         cluster.Get<CheapChains>(0).TryFinish([new(new Job { Iterations = (ulong)count, HasProof = hasProof })], rows);
         Assert.False(rows[0].HasResult);
@@ -56,12 +59,96 @@ public sealed class CheapChainTests
             HashFunction.Of(job.Hash).Format(rows[i].Result)));
     }
 
-    private static async Task<ClusterUnderTest> StartAsync(int nodes, int threads, double verifyShare)
+    [Fact]
+    public async Task Other_nodes_recompute_the_share_that_is_to_be_verified_and_all_iterations_are_counted()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 3, threads: 1, verifyShare: 0.25);
+        await SendAsync(cluster, jobs: 2_000);
+
+        long ChainsOf(int node) => cluster.Get<CheapChains>(node).Iterations / 2;
+        Assert.Equal(2_000, ChainsOf(0));
+
+        // The standard deviation is 19.
+        Assert.InRange(ChainsOf(1) + ChainsOf(2), 380, 620);
+        Assert.Empty(FindQuarantined(cluster));
+    }
+
+    [Theory]
+    [InlineData(0, "", true, "agree on another")]
+    [InlineData(0, "&batch=b&source=folder", true, "agree on another")]
+    [InlineData(0, "", false, "reference implementation")]
+    [InlineData(1, "", true, "agree on another")]
+    public async Task A_faulty_receiver_or_witness_is_quarantined_and_its_results_are_not_stored(
+        int faulty, string query, bool hasWitnesses, string reason)
+    {
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 3, threads: 1, verifyShare: 0.5, faulty);
+        cluster.Network.BrokenPath = hasWitnesses ? null : "/jobnode.Nodes/Recompute";
+
+        // A faulty witness is found once it is the first to be asked.
+        int sent = 0;
+        for (; sent < 1_600 && FindQuarantined(cluster).Length == 0; sent += 40)
+        {
+            await SendAsync(cluster, jobs: 40, query);
+        }
+
+        Quarantine quarantine = Assert.Single(FindQuarantined(cluster));
+        Assert.Equal(cluster.Get<DataDirectory>(faulty).NodeId, quarantine.Node);
+        Assert.Contains(reason, quarantine.Reason);
+        await AssertResultsAsync(cluster, sent);
+    }
+
+    [Fact]
+    public async Task A_sound_node_keeps_its_results_if_the_others_are_too_old_to_check_them()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 3, threads: 1, verifyShare: 1);
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Recompute";
+        foreach (HashFunction function in HashFunction.All)
+        {
+            string path = $"/jobs?iterations=32&hash={function.Name}";
+            Assert.Contains("\"result\"", await PostAsync(cluster, path, wantsResults: true));
+        }
+
+        Assert.Empty(FindQuarantined(cluster));
+    }
+
+    private static Quarantine[] FindQuarantined(ClusterUnderTest cluster) =>
+        cluster.JobsOf(cluster.Leader()).Read(tables => tables.Quarantines.All.ToArray());
+
+    /// <summary>Sends node 0 jobs of three iterations, which all have the same result.</summary>
+    private static async Task SendAsync(ClusterUnderTest cluster, int jobs, string query = "")
+    {
+        using var lines = new StringContent(
+            string.Concat(Enumerable.Range(0, jobs).Select(i => $"{{\"text\":\"x\",\"name\":\"{i}\"}}\n")));
+        using HttpResponseMessage response = await cluster.Http.PostAsync(cluster.Api(0, $"/jobs?iterations=3{query}"), lines);
+        Assert.StartsWith("{\"id\"", await response.Content.ReadAsStringAsync());
+    }
+
+    private static async Task AssertResultsAsync(ClusterUnderTest cluster, int jobs)
+    {
+        List<PulledJob> results = [];
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                results.AddRange(await cluster.PullAsync(0, top: 100));
+                return results.Count == jobs;
+            },
+            () => "all jobs are completed");
+        string expected = Convert.ToHexStringLower(SHA512.HashData(SHA512.HashData(SHA512.HashData("x"u8))));
+        Assert.All(results, job => Assert.Equal(expected, job.Result));
+    }
+
+    private static async Task<ClusterUnderTest> StartAsync(int nodes, int threads, double verifyShare, int? faulty = null)
     {
         var cluster = new ClusterUnderTest(
-            nodes, adapt: (options, _) => options with { Threads = threads, VerifyShare = verifyShare });
+            nodes, adapt: (options, _) => options with { Threads = threads, VerifyShare = verifyShare })
+        {
+            FaultyNode = faulty,
+        };
         await cluster.StartAsync();
-        await cluster.UntilHealthyAsync();
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<VoterSet>(0).Supports(LogProtocol.Current)
+                && cluster.Get<ClusterMonitor>(0).Report?.Members.Count(node => node.Version.Length > 0) == nodes,
+            "node 0 knows all nodes");
         return cluster;
     }
 

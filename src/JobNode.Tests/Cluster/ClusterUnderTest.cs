@@ -85,6 +85,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <summary>Called with a node before each of its syncs. May block, or fail the sync by throwing.</summary>
     public Action<int, SyncRequest>? OnSync { get; set; }
 
+    /// <summary>The node that computes every chain wrongly, from its next start on; null for none.</summary>
+    public int? FaultyNode { get; set; }
+
     public int Count => _nodes.Length;
 
     public IEnumerable<int> Running => Enumerable.Range(0, Count).Where(i => _nodes[i] is not null);
@@ -317,7 +320,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     private WebApplication CreateApp(int node, DataDirectory directory)
     {
         NetworkHooks hooks = _calm.Wrap(node, Network.HooksFor(PortOf(node)));
-        WebApplication app = NodeApp.Create(_options[node], directory, Kernel, Clock, hooks, _calm.FailureClock);
+        KernelCatalog kernel = node == FaultyNode ? KernelCatalog.Create("scalar", new KernelFault(OneIn: 1)) : Kernel;
+        WebApplication app = NodeApp.Create(_options[node], directory, kernel, Clock, hooks, _calm.FailureClock);
         app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node));
         app.Lifetime.ApplicationStopping.Register(() =>
         {

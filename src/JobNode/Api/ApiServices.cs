@@ -46,6 +46,7 @@ internal static class ApiServices
             .AddSingleton<ProtocolGate>()
             .AddSingleton<LegacyFields>()
             .AddSingleton<CheapChains>()
+            .AddSingleton<CheapChainChecks>()
             .AddSingleton<Enqueuer>()
             .AddSingleton<RunEndpoints>()
             .AddSingleton<ChangeTickets>()

@@ -24,6 +24,7 @@ internal sealed class NodesService(
     LeadershipTransfer transfer,
     EventHistory history,
     ResultWaiters results,
+    CheapChains cheapChains,
     ClusterIdentity identity,
     IHostApplicationLifetime lifetime)
     : Nodes.NodesBase
@@ -81,6 +82,9 @@ internal sealed class NodesService(
         history.Add(request);
         return Task.FromResult(history.Read(request.SinceMs));
     }
+
+    public override Task<RecomputeReply> Recompute(RecomputeRequest request, ServerCallContext context) =>
+        Task.FromResult(cheapChains.Recompute(request));
 
     private CancellationTokenSource LinkToLeadership(ServerCallContext context)
     {

@@ -86,7 +86,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         await foreach (NewJob[] chunk in form.ReadChunksAsync())
         {
             JobLine[] lines = await Task.WhenAll(chunk.Select(RequireSupportAsync));
-            await SendAsync(lines, ToCommands(lines));
+            await SendAsync(lines, await ToCommandsAsync(lines));
         }
 
         async Task<JobLine> RequireSupportAsync(NewJob job)
@@ -112,7 +112,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             // The first chunk is small, in case the body is not a list of jobs at all.
             for (int max = MaxChunkJobs; await lines.ReadChunkAsync(max) is [_, ..] chunk;)
             {
-                Command[] commands = ToCommands(chunk);
+                Command[] commands = await ToCommandsAsync(chunk);
                 if (!await sending)
                 {
                     break;
@@ -158,8 +158,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             problem => problem.Status is StatusCodes.Status429TooManyRequests or >= StatusCodes.Status500InternalServerError);
     }
 
-    private Command[] ToCommands(JobLine[] chunk) =>
-        enqueuer.ToCommands([.. chunk.Where(line => line.Problem is null).Select(line => line.Job)], http);
+    private ValueTask<Command[]> ToCommandsAsync(JobLine[] chunk) =>
+        enqueuer.ToCommandsAsync([.. chunk.Where(line => line.Problem is null).Select(line => line.Job)], http);
 
     /// <summary>Enqueues the valid jobs, responds to each line, and returns the problems among them.</summary>
     private async Task<List<Problem>> SendAsync(JobLine[] chunk, Command[] commands)

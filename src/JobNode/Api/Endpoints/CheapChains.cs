@@ -1,5 +1,7 @@
+using Grpc.Core;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Membership;
@@ -15,10 +17,20 @@ namespace JobNode.Api.Endpoints;
 /// which the state machine ignores if the job must be paused or this node is quarantined.
 /// </summary>
 internal sealed class CheapChains(
-    MessageLanes lanes, VoterSet voters, ClusterMonitor monitor, DataDirectory directory, NodeOptions options)
+    MessageLanes lanes,
+    KernelCatalog kernel,
+    VoterSet voters,
+    ClusterMonitor monitor,
+    DataDirectory directory,
+    NodeOptions options)
 {
     /// <summary>About 8 µs of hashing. Scheduling a job and logging its result take about 20.</summary>
     public const int MaxIterations = 32;
+
+    private long _iterations;
+
+    /// <summary>The iterations computed so far, including those for the spot checks of other nodes.</summary>
+    public long Iterations => Interlocked.Read(ref _iterations);
 
     /// <summary>Puts the results into the rows. Consecutive jobs with the same function and count share the lanes.</summary>
     public void TryFinish(ReadOnlySpan<NewJob> jobs, Span<JobRow> rows)
@@ -27,18 +39,62 @@ internal sealed class CheapChains(
         {
             Job settings = jobs[first].Settings;
             while (end < jobs.Length && jobs[end].Settings is var next
-                && (next.Hash, next.Iterations) == (settings.Hash, settings.Iterations))
+                && (next.Hash, next.Iterations, next.HasProof) == (settings.Hash, settings.Iterations, settings.HasProof))
             {
                 end++;
             }
 
-            if (settings.Iterations is > 1 and <= MaxIterations
+            if (settings is { Iterations: > 1 and <= MaxIterations, HasProof: false }
                 && options.Threads != 0
                 && voters.Supports(LogProtocol.CheapChains))
             {
                 Finish(jobs[first..end], rows[first..end]);
             }
         }
+    }
+
+    /// <summary>Picks the finished jobs that get a spot check (<c>--verify</c>), which takes a second node.</summary>
+    /// <returns>Their chains and results; null if there are none.</returns>
+    public List<Job>? Sample(ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows)
+    {
+        if (monitor.Report?.Totals?.Alive == 1)
+        {
+            return null;
+        }
+
+        List<Job>? sample = null;
+        for (int i = 0; i < jobs.Length; i++)
+        {
+            if (rows[i].HasResult && Random.Shared.NextDouble() < options.VerifyShare)
+            {
+                var chain = new Job { Hash = jobs[i].Settings.Hash, Iterations = jobs[i].Settings.Iterations };
+                rows[i].CopyTo(chain);
+                sample ??= [];
+                sample.Add(chain);
+            }
+        }
+
+        return sample;
+    }
+
+    /// <summary>Serves another node's spot check.</summary>
+    public RecomputeReply Recompute(RecomputeRequest request)
+    {
+        var reply = new RecomputeReply();
+        foreach (Job chain in request.Chains)
+        {
+            if (chain is not { Iterations: > 1 and <= MaxIterations, Digest.Length: Digest512.SizeBytes }
+                || !Enum.IsDefined(chain.Hash))
+            {
+                throw new RpcException(new(StatusCode.InvalidArgument, "This is not a short chain of a known function."));
+            }
+
+            var digest = Digest512.From(chain.Digest.Span);
+            Compute(chain, new Span<Digest512>(ref digest));
+            reply.Results.Add(digest.ToBytes());
+        }
+
+        return reply;
     }
 
     private void Finish(ReadOnlySpan<NewJob> jobs, Span<JobRow> rows)
@@ -49,20 +105,32 @@ internal sealed class CheapChains(
             digests[i] = jobs[i].Digest;
         }
 
-        var function = HashFunction.Of(jobs[0].Settings.Hash);
-        for (ulong done = 1; done < jobs[0].Settings.Iterations; done++)
+        Compute(jobs[0].Settings, digests);
+        for (int i = 0; i < jobs.Length; i++)
+        {
+            rows[i] = rows[i] with { Result = digests[i] };
+            jobs[i].Settings.ComputedBy = directory.NodeId;
+        }
+    }
+
+    /// <summary>Replaces the first iteration of each chain with its last.</summary>
+    private void Compute(Job settings, Span<Digest512> digests)
+    {
+        var function = HashFunction.Of(settings.Hash);
+        foreach (ref Digest512 digest in digests)
+        {
+            if (kernel.Fault?.NextBit(8 * function.DigestBytes) is >= 0 and int bit)
+            {
+                digest.Bytes[bit / 8] ^= (byte)(1 << (bit % 8));
+            }
+        }
+
+        for (ulong done = 1; done < settings.Iterations; done++)
         {
             lanes.PlanOf(function).HashEach<Digest512>(digests, function.DigestBytes, WriteDigest, digests);
         }
 
-        for (int i = 0; i < jobs.Length; i++)
-        {
-            if (!jobs[i].Settings.HasProof && !IsSampled())
-            {
-                rows[i] = rows[i] with { Result = digests[i] };
-                jobs[i].Settings.ComputedBy = directory.NodeId;
-            }
-        }
+        Interlocked.Add(ref _iterations, digests.Length * ((long)settings.Iterations - 1));
 
         static int WriteDigest(Digest512 digest, Span<byte> message)
         {
@@ -70,8 +138,4 @@ internal sealed class CheapChains(
             return message.Length;
         }
     }
-
-    /// <summary>Only scheduled jobs get spot checks, so the fraction to check is left to the scheduler. It needs two nodes.
-    /// </summary>
-    private bool IsSampled() => monitor.Report?.Totals?.Alive != 1 && Random.Shared.NextDouble() < options.VerifyShare;
 }

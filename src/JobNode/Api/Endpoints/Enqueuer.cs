@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
@@ -17,6 +18,7 @@ internal sealed class Enqueuer(
     ProtocolGate gate,
     VoterSet voters,
     CheapChains cheapChains,
+    CheapChainChecks checks,
     MessageLanes lanes,
     LegacyFields legacy,
     NodeOptions options,
@@ -42,7 +44,7 @@ internal sealed class Enqueuer(
     public async ValueTask<Enqueued> EnqueueAsync(NewJob job, HttpContext http)
     {
         await RequireSupportAsync(job.Settings, http);
-        Command[] commands = ToCommands([job], http);
+        Command[] commands = await ToCommandsAsync([job], http);
         Enqueued enqueued = ToResult(commands[0], (await router.SendAsync(commands, http.RequestAborted))[0], index: 0);
         return enqueued.Problem is { } problem ? throw new ProblemException(problem) : enqueued;
     }
@@ -66,7 +68,7 @@ internal sealed class Enqueuer(
 
     /// <summary>Files that share their settings also share a command. The caller has checked that the voters support the jobs.
     /// </summary>
-    public Command[] ToCommands(ReadOnlySpan<NewJob> jobs, HttpContext http)
+    public ValueTask<Command[]> ToCommandsAsync(ReadOnlySpan<NewJob> jobs, HttpContext http)
     {
         Caller caller = Caller.Of(http);
         uint bucket = legacy.BucketOf(caller);
@@ -106,7 +108,32 @@ internal sealed class Enqueuer(
             }
         }
 
-        return [.. commands];
+        Command[] all = [.. commands];
+        return cheapChains.Sample(jobs, rows) is { } sample ? SpotCheckAsync(all, sample) : ValueTask.FromResult(all);
+    }
+
+    /// <summary>One wrong result discredits those that were computed with it, so all are left to the scheduler.</summary>
+    private async ValueTask<Command[]> SpotCheckAsync(Command[] commands, List<Job> sample)
+    {
+        if (!await checks.CheckAsync(sample))
+        {
+            Array.ForEach(commands, RemoveResults);
+        }
+
+        return commands;
+    }
+
+    private static void RemoveResults(Command command)
+    {
+        if (command.EnqueueFiles is { } files)
+        {
+            JobRow[] rows = JobRow.FromBytes(files.Rows.Span).ToArray();
+            files.Rows = JobRow.ToBytes(Array.ConvertAll(rows, row => row with { Result = default }));
+        }
+        else
+        {
+            command.NewJob!.Result = ByteString.Empty;
+        }
     }
 
     private static Command ToCommand(in NewJob plain, in JobRow row, Caller caller)

@@ -30,7 +30,6 @@ internal sealed class KernelCatalog
     public static readonly string[] Names = ["scalar", "avx2", "avx512", "neon", "armsha512", "shani", "armsha256"];
 
     private readonly Dictionary<HashFunction, LanePlan<LaneKernel>> _plans;
-    private readonly KernelFault? _fault;
 
     private KernelCatalog(IReadOnlyList<KernelPath> paths, IReadOnlyList<string> warnings, KernelFault? fault)
     {
@@ -43,8 +42,11 @@ internal sealed class KernelCatalog
             .Where(kernel => kernel.Lanes <= BestOf(kernel.Function).Lanes)
             .GroupBy(kernel => kernel.Function)
             .ToDictionary(kernels => kernels.Key, kernels => new LanePlan<LaneKernel>([.. kernels]));
-        _fault = fault;
+        Fault = fault;
     }
+
+    /// <summary>Null except in tests.</summary>
+    public KernelFault? Fault { get; }
 
     /// <summary>The usable paths by function, simplest first.</summary>
     public IReadOnlyList<KernelPath> Paths { get; }
@@ -63,7 +65,7 @@ internal sealed class KernelCatalog
     public LanePlan<MessageKernel> MessagePlanOf(HashFunction function) => new(KernelCalibration.SelectFastest(
         Paths.Where(path => path.Function == function).SelectMany(path => path.MessageKernels).Append(function.Stream)));
 
-    public ChainLanes CreateLanes(HashFunction function) => new(_plans[function], _fault);
+    public ChainLanes CreateLanes(HashFunction function) => new(_plans[function], Fault);
 
     /// <summary>Detects, self-tests and calibrates the paths that this machine supports.</summary>
     /// <param name="forcedPath">The only path to use, or null for all.</param>

@@ -1,5 +1,6 @@
 using System.Collections.Frozen;
 using JobNode.Api;
+using JobNode.Api.Endpoints;
 using JobNode.Api.Status;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
@@ -27,6 +28,7 @@ internal static class LogCategories
         [typeof(ApiTokens)] = "JobNode.Hosting.ApiTokens",
         [typeof(Certificates)] = "JobNode.Hosting.Certificates",
         [typeof(KernelCatalog)] = "JobNode.Hashing.ChainKernel",
+        [typeof(CheapChainChecks)] = "JobNode.Work.WorkDesk",
         [typeof(ClockCorrection)] = "JobNode.Cluster.ClusterTime",
         [typeof(ClusterJoiner)] = "JobNode.Cluster.Formation",
         // Split off from SchedulerService, whose category its event must keep.

@@ -2,6 +2,7 @@ using System.Collections;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using JobNode.Api;
+using JobNode.Api.Endpoints;
 using JobNode.Api.Status;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
@@ -37,6 +38,7 @@ internal sealed class NodeMetrics : IDisposable
         StatusView view,
         NodeHealth health,
         HashPool pool,
+        CheapChains cheapChains,
         KernelCatalog kernel,
         Certificates certificates,
         IServiceProvider node)
@@ -53,7 +55,7 @@ internal sealed class NodeMetrics : IDisposable
         Gauge("lanes", "Number of chains this node can compute concurrently", () => kernel.Baseline.Lanes * health.Threads);
         _meter.CreateObservableCounter(
             "jobnode.iterations",
-            () => (long)pool.Work.Iterations,
+            () => (long)pool.Work.Iterations + cheapChains.Iterations,
             description: "Total number of iterations computed by this node");
         Gauges("condition", "Whether each condition that impairs this node is active (1 or 0)", () =>
         {
