@@ -34,10 +34,14 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     /// <summary>Valid only after <see cref="Read"/> has returned false.</summary>
     public IReadOnlyCollection<JobGroup> Groups => field ??= [.. _groups.Values.SelectMany(groups => groups)];
 
+    /// <summary>The log's clock at the last read.</summary>
+    public long TimeMs { get; private set; }
+
     /// <summary>Reads the next batch of jobs.</summary>
     /// <returns>False once all jobs have been read.</returns>
     public bool Read(JobTables tables)
     {
+        TimeMs = tables.LastTimeMs;
         int left = JobsPerRead;
         for (; !_isListed && left > 0; left--)
         {

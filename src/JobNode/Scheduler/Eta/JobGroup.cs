@@ -34,6 +34,9 @@ internal sealed class JobGroup(in JobRecord first, double left)
     /// <summary>Mean remaining iterations per job.</summary>
     public double Left { get; private set; } = left;
 
+    /// <summary>The mean time at which the jobs were enqueued, on the log's clock.</summary>
+    public double EnqueuedMs { get; private set; } = first.EnqueuedMs;
+
     public int Jobs { get; private set; } = 1;
 
     /// <summary>The first job's sequence number in its queue.</summary>
@@ -59,6 +62,7 @@ internal sealed class JobGroup(in JobRecord first, double left)
     public void Add(in JobRecord job)
     {
         Left += (job.Iterations - job.Done - Left) / ++Jobs;
+        EnqueuedMs += (job.EnqueuedMs - EnqueuedMs) / Jobs;
         LastSequence = job.Sequence;
         Sizes = (Math.Min(Sizes.Min, job.Iterations), Math.Max(Sizes.Max, job.Iterations));
         Run = (job.Iterations, job.Iterations == Run.Size ? Run.Jobs + 1 : 1);
