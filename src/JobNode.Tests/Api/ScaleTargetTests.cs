@@ -38,6 +38,23 @@ public sealed class ScaleTargetTests
         }
     }
 
+    [Fact]
+    public void Late_jobs_keep_the_workers_but_add_none()
+    {
+        Report report = ReportOf(iterations: 1e6, jobs: 1000, voterRate: 1e6, 1e6, 1e6);
+        report.RateToKeep = 1e9;
+        Assert.Equal(new ScaleTarget(5, 2), TargetOf(report));
+    }
+
+    [Fact]
+    public void The_report_of_an_old_leader_needs_only_the_iterations_left()
+    {
+        Report report = ReportOf(iterations: 0, jobs: 1000, voterRate: 1e6);
+        report.ClearIterationsDue();
+        report.IterationsLeft = 600 * 4.5e6;
+        Assert.Equal(new ScaleTarget(5, 2), ScaleTarget.Of(report, TimeSpan.FromSeconds(600)));
+    }
+
     private static ScaleTarget TargetOf(Report report) => ScaleTarget.Of(report.Summarize(), TimeSpan.FromSeconds(600));
 
     /// <summary>Three voters and any workers. Each has two threads, unless its rate is 0.</summary>

@@ -21,6 +21,7 @@ internal static class ReportExtensions
             IterationsLeft = report.IterationsLeft,
             SecondsLeft = report.SecondsLeft,
             IterationsDue = report.IterationsDue,
+            RateToKeep = report.RateToKeep,
             Totals = report.Totals,
             Paused = report.Paused,
             PausedWork = report.PausedWork,

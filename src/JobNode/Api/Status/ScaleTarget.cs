@@ -3,6 +3,7 @@ using JobNode.Protocol;
 namespace JobNode.Api.Status;
 
 /// <summary>The cluster size that would finish each job within the drain target, or give it a lane.</summary>
+/// <remarks>It depends only on the leader's report, so all nodes agree on it.</remarks>
 /// <param name="Nodes">Voters and workers together, at least 1.</param>
 /// <param name="Workers">The workers needed for what the voters cannot do.</param>
 internal readonly record struct ScaleTarget(int Nodes, int Workers)
@@ -18,7 +19,11 @@ internal readonly record struct ScaleTarget(int Nodes, int Workers)
         double jobs = (double)report.Pending + report.Running - report.Paused;
 
         // Until a worker has been measured, assume that it is like a voter.
-        int needed = (workers.Computes ? workers : voters).CountFor(rate - voters.Rate, jobs - voters.Threads);
+        Group model = workers.Computes ? workers : voters;
+        int WorkersFor(double total) => model.CountFor(total - voters.Rate, jobs - voters.Threads);
+
+        int kept = Math.Min((int)totals.Workers, WorkersFor(report.RateToKeep));
+        int needed = Math.Max(kept, WorkersFor(rate));
         needed = Math.Max(needed, jobs > 0 && !voters.Computes ? 1 : 0);
         return new(needed > 0 ? alive.Length + needed : Math.Max(1, voters.CountFor(rate, jobs)), needed);
     }

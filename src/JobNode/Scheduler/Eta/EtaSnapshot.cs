@@ -66,15 +66,22 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     /// <summary>Estimates when the queue is drained.</summary>
     public JobEta OfQueue(TimeSpan now) => Until(_end, now);
 
+    /// <summary>Sets the rates from which every node derives the scale target. The job counts must already be set.</summary>
+    public void AddDemand(Report report, TimeSpan drainTarget)
+    {
+        // This snapshot may predate a cancellation. Half the time and whole rounds each at most double the work.
+        report.IterationsDue = Math.Min(4 * report.IterationsLeft, WorkWithin(drainTarget));
+
+        // Lanes come free at different times, so the last job may end up to a round later than the average one.
+        report.RateToKeep = RateToFinish(drainTarget, minTimeLeft: TimeSpan.Zero, spareRounds: 1);
+    }
+
     /// <summary>
-    /// The work that an unlimited number of nodes could do in the given time, since a chain is confined to one lane. It is
-    /// counted in iterations of <see cref="HashFunction.Baseline"/> that take as long.
+    /// The work that the cluster should be able to do within one drain target. Every job counts as having at least half of that
+    /// left: as a deadline nears, the rate to meet it grows without bound, but new workers would come too late.
     /// </summary>
-    public double WorkWithin(TimeSpan time) => backlog.Groups.Sum(group =>
-        Throughputs[group.Function.Index] is { Lanes: > 0 } cluster
-            ? group.Jobs * Math.Min(group.Left / cluster.FullRate, time.TotalSeconds / cluster.Lanes)
-                * Throughputs[HashFunction.Baseline.Index].FullRate
-            : 0);
+    public double WorkWithin(TimeSpan drainTarget) =>
+        RateToFinish(drainTarget, minTimeLeft: drainTarget / 2, spareRounds: 0) * drainTarget.TotalSeconds;
 
     /// <summary>Scans the next pending jobs of the batches for the latest ETA in each.</summary>
     /// <returns>False once the scan is complete.</returns>
@@ -96,6 +103,27 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         }
 
         return _next.Slot < tables.Labels.Batches.SlotCount;
+    }
+
+    /// <summary>
+    /// The iterations of <see cref="HashFunction.Baseline"/> per second that finish each job within the drain target of its
+    /// enqueue. A job that fits n whole times into its time left needs 1/n of a lane, and no job can use more than one.
+    /// </summary>
+    private double RateToFinish(TimeSpan drainTarget, TimeSpan minTimeLeft, int spareRounds)
+    {
+        double clusters = 0;
+        foreach (JobGroup group in backlog.Groups)
+        {
+            if (group.Left > 0 && Throughputs[group.Function.Index] is { FullRate: > 0 } cluster)
+            {
+                double age = Math.Max(0, backlog.TimeMs - group.EnqueuedMs) / 1e3;
+                double secondsLeft = Math.Max(minTimeLeft.TotalSeconds, drainTarget.TotalSeconds - age);
+                double rounds = Math.Floor(secondsLeft * cluster.FullRate / cluster.Lanes / group.Left);
+                clusters += group.Jobs / Math.Max(1, rounds - spareRounds) / cluster.Lanes;
+            }
+        }
+
+        return clusters * Throughputs[HashFunction.Baseline.Index].FullRate;
     }
 
     /// <summary>Smooths the ETAs of a newer run against this one (<see cref="JobEta.Smooth"/>).</summary>

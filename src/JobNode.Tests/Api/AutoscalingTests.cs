@@ -1,0 +1,121 @@
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>Unless a test says otherwise, a node computes 1e8 iterations a second, and a job of 1e9 takes 160 seconds.</summary>
+public sealed class AutoscalingTests(ITestOutputHelper output)
+{
+    [Fact]
+    public void The_model_has_the_policy_and_the_defaults_of_the_deployment()
+    {
+        string agent = File.ReadAllText(Repository.PathOf("deploy/ec2.sh"));
+        Assert.Contains("OnCalendar=minutely", agent);
+        Assert.Contains($"[ \"$times\" -ge {AutoscaledCluster.ChecksBeforeScaleIn} ]", agent);
+
+        string template = File.ReadAllText(Repository.PathOf("deploy/cloudformation.yaml"));
+        Assert.Matches($@"CoreNodes:\s+Type: Number\s+Default: {AutoscaledCluster.Voters}\s", template);
+        Assert.Matches(@"WorkersMax:\s+Type: Number\s+Default: 10\s", template);
+        Assert.Matches(@"DrainTarget:\s+Type: String\s+Default: 10m\s", template);
+    }
+
+    [Theory]
+    [InlineData("c8a", 100e6)]
+    [InlineData("c7a", 42e6)]
+    [InlineData("c7i", 20e6)]
+    public void The_example_takes_as_long_as_the_manual_says(string family, double rate)
+    {
+        Assert.Contains(
+            $"| `{family}` | {MinutesWith(10)} | {MinutesWith(2)} |", File.ReadAllText(Repository.PathOf("docs/ec2.md")));
+
+        double MinutesWith(int workers)
+        {
+            var cluster = new AutoscaledCluster { NodeRate = rate, WorkersMax = workers };
+            cluster.Enqueue(500, 1e9);
+            cluster.Drain();
+            Print(cluster);
+            return Math.Round(cluster.Now / 60.0);
+        }
+    }
+
+    [Theory]
+    [InlineData(500, 1e9, 600, 120)]
+    [InlineData(500, 1e9, 600, 300)]
+    [InlineData(3_000, 1e9, 600, 180)]
+    [InlineData(4_000, 2e8, 600, 60)]
+    [InlineData(4_000, 2e8, 600, 180)]
+    [InlineData(500, 2.5e9, 600, 180)]
+    [InlineData(2_000, 2e8, 120, 180)]
+    [InlineData(3_000, 2e9, 3_600, 180)]
+    [InlineData(1_500, 4e9, 3_600, 60)]
+    [InlineData(1_000, 6e9, 3_600, 120)]
+    [InlineData(1_000, 9e9, 3_600, 120)]
+    [InlineData(1_000, 2.5e9, 1_800, 60)]
+    public void A_burst_ends_within_the_target_plus_the_launch_delay_and_its_workers_leave(
+        int jobs, double iterations, int target, int delay)
+    {
+        var cluster = new AutoscaledCluster { DrainTarget = target, LaunchDelay = delay };
+        cluster.Enqueue(jobs, iterations);
+        cluster.Drain();
+        cluster.Run(300);
+        Print(cluster);
+
+        Assert.InRange(cluster.MaxLatency, target / 2, target + delay);
+        Assert.InRange(cluster.Desired.Max(), 1, 4 * jobs * iterations / target / cluster.NodeRate);
+        Assert.Equal(0, cluster.Desired[^1]);
+    }
+
+    [Theory]
+    [InlineData(600, 269)]
+    [InlineData(600, 449)]
+    [InlineData(3_600, 2_969)]
+    public void A_burst_ends_in_time_although_half_the_workers_and_the_leader_are_lost(int target, int lostAt)
+    {
+        var cluster = new AutoscaledCluster { DrainTarget = target, LaunchDelay = 180 };
+        cluster.Enqueue(3_000, target * 5e5);
+        cluster.Run(lostAt);
+        cluster.LoseWorkers(cluster.Desired[^1] / 2);
+        cluster.ChangeLeader();
+        cluster.Drain();
+        Print(cluster);
+
+        Assert.InRange(cluster.MaxLatency, lostAt, target + cluster.LaunchDelay);
+    }
+
+    /// <summary>Each stream keeps the voters and 17 workers busy.</summary>
+    [Theory]
+    [InlineData(100, 2e8)]
+    [InlineData(20, 1e9)]
+    [InlineData(8, 2.5e9)]
+    public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(int jobs, double iterations)
+    {
+        var cluster = new AutoscaledCluster();
+        while (cluster.Now < 3_600)
+        {
+            cluster.Enqueue(jobs, iterations);
+            cluster.Run(10);
+        }
+
+        Print(cluster);
+        Assert.InRange(cluster.MaxLatency, 1, cluster.DrainTarget + cluster.LaunchDelay);
+        Assert.InRange(cluster.Desired.Max(), 17, 26);
+        Assert.All(cluster.Desired[30..], workers => Assert.InRange(workers, 15, 20));
+    }
+
+    [Fact]
+    public void An_endless_job_neither_keeps_the_workers_of_a_burst_nor_makes_it_urgent()
+    {
+        var cluster = new AutoscaledCluster();
+        cluster.Enqueue(1, 1e12);
+        cluster.Run(1_800);
+        Assert.Equal(0, cluster.Desired.Max());
+
+        cluster.Enqueue(4_000, 2e8);
+        cluster.Run(1_200);
+        Print(cluster);
+        Assert.InRange(cluster.Desired.Max(), 11, 16);
+        Assert.Equal(0, cluster.Desired[^1]);
+    }
+
+    private void Print(AutoscaledCluster cluster) =>
+        output.WriteLine($"slowest job {cluster.MaxLatency} s; workers by minute: {string.Join(' ', cluster.Desired)}");
+}
