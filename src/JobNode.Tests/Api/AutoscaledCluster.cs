@@ -23,6 +23,7 @@ internal sealed class AutoscaledCluster
     /// <summary>When each worker of the group joins, or has joined.</summary>
     private readonly List<int> _workers = [];
 
+    private Report? _report;
     private uint _lastId;
     private int _surplusChecks;
     private int _electedAt = -60;
@@ -34,6 +35,9 @@ internal sealed class AutoscaledCluster
     public int LaunchDelay { get; init; } = 120;
 
     public int WorkersMax { get; init; } = 1_000;
+
+    /// <summary>How many nodes the leader can keep busy.</summary>
+    public int FedNodes { get; set; } = int.MaxValue;
 
     public int Now { get; private set; }
 
@@ -94,7 +98,7 @@ internal sealed class AutoscaledCluster
     /// <summary>The jobs with the least work left run. A real chain also speeds up beside idle lanes.</summary>
     private void Compute()
     {
-        foreach (Chain chain in _chains.Take(Nodes * LanesPerNode))
+        foreach (Chain chain in _chains.Take(Math.Min(Nodes, FedNodes) * LanesPerNode))
         {
             chain.Left -= NodeRate / LanesPerNode;
         }
@@ -130,7 +134,12 @@ internal sealed class AutoscaledCluster
             Estimate(members).AddDemand(report, TimeSpan.FromSeconds(DrainTarget));
         }
 
-        return report.Summarize();
+        double share = (double)FedNodes / Nodes;
+        bool isSaturated = share < 0.75 && _chains.Count >= Nodes * LanesPerNode && Now - _electedAt > 8;
+        report.FedShare = isSaturated ? share : 0;
+        report.SetFedRate(_report, TimeSpan.FromMinutes(1));
+        _report = report.Summarize();
+        return _report;
     }
 
     private EtaSnapshot Estimate(Member[] members)

@@ -116,6 +116,24 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
         Assert.Equal(0, cluster.Desired[^1]);
     }
 
+    [Fact]
+    public void A_saturated_leader_sheds_workers_and_asks_for_more_only_once_it_can_feed_them()
+    {
+        var cluster = new AutoscaledCluster { FedNodes = 10, WorkersMax = 50 };
+        cluster.Enqueue(4_000, 1.5e9);
+        cluster.Run(1_225);
+        cluster.ChangeLeader();
+        cluster.Run(600);
+        cluster.LoseWorkers(6);
+        cluster.Run(900);
+        Print(cluster);
+        Assert.All(cluster.Desired[7..], workers => Assert.Equal(12, workers));
+
+        cluster.FedNodes = 100;
+        cluster.Run(360);
+        Assert.Equal(50, cluster.Desired[^1]);
+    }
+
     private void Print(AutoscaledCluster cluster) =>
         output.WriteLine($"slowest job {cluster.MaxLatency} s; workers by minute: {string.Join(' ', cluster.Desired)}");
 }

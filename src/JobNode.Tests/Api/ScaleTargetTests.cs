@@ -55,6 +55,19 @@ public sealed class ScaleTargetTests
         Assert.Equal(new ScaleTarget(5, 2), ScaleTarget.Of(report, TimeSpan.FromSeconds(600)));
     }
 
+    [Theory]
+    [InlineData(0.8, 1e6, 7)]
+    [InlineData(0.4, 1e6, 3)]
+    [InlineData(0.1, 1e6, 0)]
+    [InlineData(0.01, 0, 1)]
+    public void A_saturated_leader_wants_no_more_workers_than_it_has(double share, double voterRate, int workers)
+    {
+        Report report = ReportOf(iterations: 1e12, jobs: 1000, voterRate, [.. Enumerable.Repeat(1e6, 7)]);
+        report.FedShare = share;
+        report.SetFedRate(last: null, TimeSpan.FromSeconds(1));
+        Assert.Equal(new ScaleTarget(3 + workers, workers), TargetOf(report));
+    }
+
     private static ScaleTarget TargetOf(Report report) => ScaleTarget.Of(report.Summarize(), TimeSpan.FromSeconds(600));
 
     /// <summary>Three voters and any workers. Each has two threads, unless its rate is 0.</summary>

@@ -1,4 +1,7 @@
 using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Membership;
+using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage;
@@ -71,6 +74,26 @@ public sealed class StatusViewTests
         Assert.Contains("jobnode_has_leader", metrics, StringComparison.Ordinal);
         Assert.DoesNotContain("jobnode_jobs{", metrics, StringComparison.Ordinal);
         Assert.DoesNotContain("jobnode_iterations_remaining{", metrics, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_node_shows_that_its_leader_is_saturated_and_stays_ready()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        var monitor = cluster.Get<ClusterMonitor>(0);
+        var view = cluster.Get<StatusView>(0);
+        Assert.False(view.IsLeaderSaturated);
+
+        // The real leader replaces the report once a second.
+        await ClusterUnderTest.UntilAsync(
+            () =>
+            {
+                monitor.OnReport($"{cluster.OptionsOf(0).ClusterListen}", new Report(monitor.Report) { FedShare = 0.25 });
+                return view.IsReady && view.IsLeaderSaturated && view.Describe().FedShare > 0;
+            },
+            "the leader is the limit");
     }
 
     private static long ReadDurableCommitIndex(SimulatedDisk disk)

@@ -32,6 +32,21 @@ public sealed class VerdictTests
         + "0.14. Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.");
 
     [Fact]
+    public void A_saturated_leader_is_named_as_the_limit_also_beside_other_problems()
+    {
+        const string Advice = "It keeps only 25.0% of the lanes busy, so more workers would not help. Use a faster leader, "
+            + "longer jobs or a second cluster: see docs/operations.md#large-clusters.";
+        AssertVerdict(
+            StatusOf(Node("a", "leader")) with { FedShare = 0.25, Queue = new(90, 4, 0, 0, 0) },
+            "concern",
+            $"The leader is the limit. 94 jobs to do. {Advice}");
+        AssertVerdict(
+            StatusOf(Node("a", "leader"), Node("b"), Unreachable("c")) with { FedShare = 0.25 },
+            "concern",
+            $"{AtRisk}{CIsUnreachable} The leader is the limit. {Advice}");
+    }
+
+    [Fact]
     public void Five_voters_can_lose_two() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c"), Node("d"), Node("e")),
         "well",

@@ -197,6 +197,7 @@ internal sealed record BatchPage(IReadOnlyList<BatchView> Batches, string? NextC
 /// <param name="NodesWanted">Number of similar nodes needed to drain the queue within <c>--drain-target</c>. A job that takes
 /// longer than that counts as one lane, because more nodes cannot speed it up.</param>
 /// <param name="Refusals">The limits that are reached, each with a remedy; null if none is.</param>
+/// <param name="FedShare">If the leader is the limit, the fraction of the lanes that it keeps busy; otherwise 0.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -211,7 +212,8 @@ internal sealed record ClusterStatus(
     double IterationsRemaining,
     double? EtaSeconds,
     int NodesWanted,
-    IReadOnlyList<string>? Refusals = null)
+    IReadOnlyList<string>? Refusals = null,
+    double FedShare = 0)
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);

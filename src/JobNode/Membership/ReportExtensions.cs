@@ -8,6 +8,9 @@ internal static class ReportExtensions
     /// <summary>Every node receives the list once a second.</summary>
     private const int MaxListedPauses = 100;
 
+    /// <summary>Longer than it takes to replace a lost worker.</summary>
+    private const double MaxFedRateSeconds = 300;
+
     /// <summary>Returns a copy without the workers, whose number is unbounded.</summary>
     public static Report Summarize(this Report report)
     {
@@ -22,6 +25,9 @@ internal static class ReportExtensions
             SecondsLeft = report.SecondsLeft,
             IterationsDue = report.IterationsDue,
             RateToKeep = report.RateToKeep,
+            FedShare = report.FedShare,
+            FedRate = report.FedRate,
+            FedRateSeconds = report.FedRateSeconds,
             Totals = report.Totals,
             Paused = report.Paused,
             PausedWork = report.PausedWork,
@@ -56,6 +62,30 @@ internal static class ReportExtensions
         report.Refusals.Add(Refusals.Of(tables, quota));
         report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name))
             + (tables.Pauses.All.Count > MaxListedPauses ? $"; and {tables.Pauses.All.Count - MaxListedPauses} more" : "");
+    }
+
+    /// <summary>
+    /// Sets the rate that the leader can feed. An election or the loss of workers interrupts its saturation, and an autoscaler
+    /// would at once launch all that the queue asks for. So the rate is remembered for as long as the saturation has lasted.
+    /// </summary>
+    /// <param name="report">A new report, with its counts, totals and fed share.</param>
+    /// <param name="last">The report before it, which may be from another leader.</param>
+    /// <param name="elapsed">The time between the two.</param>
+    public static void SetFedRate(this Report report, Report? last, TimeSpan elapsed)
+    {
+        bool hasWork = report.Pending + report.Running > report.Paused;
+        if (report.FedShare > 0)
+        {
+            // The share is an average, so just after workers have come or gone, it belongs to another capacity.
+            bool isNewSample = last is null || !last.FedShare.Equals(report.FedShare);
+            report.FedRate = isNewSample ? report.FedShare * report.Totals.FullRate : last!.FedRate;
+            report.FedRateSeconds = Math.Min(MaxFedRateSeconds, (last?.FedRateSeconds ?? 0) + elapsed.TotalSeconds);
+        }
+        else if (hasWork && last is not null && last.FedRateSeconds > elapsed.TotalSeconds)
+        {
+            report.FedRate = last.FedRate;
+            report.FedRateSeconds = last.FedRateSeconds - elapsed.TotalSeconds;
+        }
     }
 
     public static Totals ToTotals(this IReadOnlyCollection<Member> members)

@@ -8,6 +8,12 @@ namespace JobNode.Api.Status;
 /// <param name="Workers">The workers needed for what the voters cannot do.</param>
 internal readonly record struct ScaleTarget(int Nodes, int Workers)
 {
+    /// <summary>
+    /// A cluster whose leader is the limit shrinks until this share of its lanes is busy. The scheduler must still report that as
+    /// saturation, or the cluster would grow again.
+    /// </summary>
+    public const double SaturatedShare = 0.7;
+
     /// <summary>Voters and workers are measured separately, since they often run on different machines.</summary>
     public static ScaleTarget Of(Report report, TimeSpan drainTarget)
     {
@@ -24,8 +30,19 @@ internal readonly record struct ScaleTarget(int Nodes, int Workers)
 
         int kept = Math.Min((int)totals.Workers, WorkersFor(report.RateToKeep));
         int needed = Math.Max(kept, WorkersFor(rate));
+        if (report.FedRate > 0)
+        {
+            needed = Math.Min(needed, WorkersFor(report.FedRate / SaturatedShare));
+        }
+
+        if (report.FedShare > 0)
+        {
+            needed = Math.Min(needed, (int)totals.Workers);
+        }
+
         needed = Math.Max(needed, jobs > 0 && !voters.Computes ? 1 : 0);
-        return new(needed > 0 ? alive.Length + needed : Math.Max(1, voters.CountFor(rate, jobs)), needed);
+        int votersNeeded = needed > 0 ? alive.Length : Math.Min(alive.Length, voters.CountFor(rate, jobs));
+        return new(Math.Max(1, votersNeeded + needed), needed);
     }
 
     /// <summary>A number of nodes, with their total hash threads and iterations per second.</summary>

@@ -42,6 +42,8 @@ internal sealed class StatusView(
     /// <summary>See <see cref="ScaleTarget.Workers"/>. Null until the leader's first report.</summary>
     public int? WorkersWanted => monitor.Report is { } report ? ScaleTarget.Of(report, options.DrainTarget).Workers : null;
 
+    public bool IsLeaderSaturated => monitor.Report is { FedShare: > 0 } && IsInTouchWith(discovery.Current);
+
     /// <summary>Cluster-wide totals from the leader's last report, or null if there has been none.</summary>
     public Totals? Totals => monitor.Report?.Totals;
 
@@ -142,7 +144,8 @@ internal sealed class StatusView(
             iterations,
             cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft,
             ScaleTarget.Of(cluster, options.DrainTarget).Nodes,
-            isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null);
+            isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null,
+            isCurrent ? cluster.FedShare : 0);
     }
 
     /// <summary>

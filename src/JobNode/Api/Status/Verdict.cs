@@ -84,6 +84,11 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return new("concern", $"One more failure stops the cluster. {work}", detail, findings, Urgent: true);
         }
 
+        if (status.FedShare > 0 && findings.Length == 1)
+        {
+            return new("concern", $"The leader is the limit. {work}", DescribeSaturation(status), []);
+        }
+
         if (findings.Length == 0 && status.Nodes.Any(node => node is { Alive: true, ApiAddress: null }))
         {
             return new("concern", $"Starting. {work}", "Not all nodes have reported to the leader yet.", []);
@@ -186,7 +191,16 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         {
             yield return "No node is computing, so jobs make no progress. Start one without --threads 0.";
         }
+
+        if (status.FedShare > 0)
+        {
+            yield return $"The leader is the limit. {DescribeSaturation(status)}";
+        }
     }
+
+    private static string DescribeSaturation(ClusterStatus status) =>
+        $"It keeps only {HumanFormat.Percent(status.FedShare)} of the lanes busy, so more workers would not help. Use a faster "
+        + "leader, longer jobs or a second cluster: see docs/operations.md#large-clusters.";
 
     /// <summary>Returns null unless the cluster has too few voters for the nodes that could be one.</summary>
     private static string? DescribeMissingVoters(IReadOnlyList<MemberStatus> nodes)

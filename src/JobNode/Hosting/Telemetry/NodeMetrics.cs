@@ -191,6 +191,8 @@ internal sealed class NodeMetrics : IDisposable
     {
         Gauge("has_leader", "Whether this node knows a leader (1 or 0)", () => view.Describe().Leader is null ? 0 : 1);
         Gauge("is_leader", "Whether this node is the leader (1 or 0)", () => view.Describe().Node.Role == "leader" ? 1 : 0);
+        Gauge("leader_saturated", "Whether lanes are idle because the leader is the limit (1 or 0)", () =>
+            view.IsLeaderSaturated ? 1 : 0);
         Gauges("nodes", "Number of nodes by role and liveness, as seen by the leader", () =>
         {
             MemberStatus[] voters = [.. view.Describe().Nodes.Where(node => node.Role != "worker")];
