@@ -205,6 +205,7 @@ internal sealed partial class ClusterMonitor(
 
         CheckDigests(report);
         report.Totals = report.Members.ToTotals();
+        report.SetFedRate(Report, SinceReport);
         (report.Totals.HasNamedClients, report.Totals.LacksOldKeys) =
             jobs.Read(tables => (tables.LegacyRules.HasNamedClients, !tables.LegacyRules.MayHaveOldKeys));
         LogProtocol.Negotiate(report, voters.Learner, required);

@@ -89,7 +89,8 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         EtaSnapshot? eta = Eta;
         bool isIdle = report.Pending + report.Running <= report.Paused;
         report.SecondsLeft = isIdle ? 0 : eta?.OfQueue(_time.GetElapsedTime(0)).SecondsToEnd ?? -1;
-        report.IterationsDue = Math.Min(report.IterationsLeft, eta?.WorkWithin(_drainTarget) ?? 0);
+        report.IterationsDue = 0;
+        eta?.AddDemand(report, _drainTarget);
     }
 
     /// <summary>Connects this node's own runner, bypassing the network.</summary>
