@@ -175,6 +175,30 @@ public sealed class JournalTests : IDisposable
         Assert.Contains("newer jobnode", Assert.Throws<IntegrityException>(Open).Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Replay_does_not_load_a_whole_segment_into_memory()
+    {
+        const int Entries = 40, EntryBytes = 100_000;
+        using (var journal = new Journal(_directory, _ => { }))
+        {
+            await journal.SyncAsync(journal.AddVote(term: 1, new byte[] { 7, 8 }));
+            for (int index = 1; index <= Entries; index++)
+            {
+                var entry = new JournalEntry(index, term: 1, isConfiguration: false, new byte[EntryBytes]);
+                journal.Add(entry);
+                await journal.SyncAsync(entry.Offset);
+            }
+        }
+
+        var allocated = new List<long>();
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        using var replayed = new Journal(_directory, _ => allocated.Add(GC.GetAllocatedBytesForCurrentThread() - before));
+
+        Assert.Equal(Entries, allocated.Count);
+        Assert.InRange(allocated[0], EntryBytes, 10 * EntryBytes);
+        Assert.Equal([7, 8], replayed.Vote.Vote.ToArray());
+    }
+
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     /// <summary>Returns the end of the last data block. Any blocks after it hold only the commit index.</summary>
@@ -182,7 +206,7 @@ public sealed class JournalTests : IDisposable
     {
         int committed = JournalBlock.Of(RecordKind.CommitIndex, new byte[8]).Seal(1, 0).Length;
         int last = 0;
-        for (int at = 0, size; (size = JournalBlock.SizeAt(journal, at, segment: 1)) > 0; at += size)
+        for (int at = 0, size; (size = (int)JournalBlock.SizeOf(journal.AsSpan(at), at, segment: 1)) > 0; at += size)
         {
             last = size == committed ? last : at + size;
         }

@@ -70,6 +70,12 @@ internal static partial class NodeHost
             {
                 lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}", archiveLog: false);
             }
+            catch (OutOfMemoryException)
+            {
+                lifetime.Fail(
+                    $"The jobs in {directory.Root} do not fit into this node's memory. They are intact. Give its machine or "
+                    + "container more memory, and start it again.");
+            }
             catch (Exception corruption) when (corruption is InvalidDataException or IntegrityException)
             {
                 LogMetrics.Corruptions++;

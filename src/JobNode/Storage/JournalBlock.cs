@@ -36,7 +36,7 @@ internal enum RecordKind : byte
 /// have a nonzero index.
 /// </summary>
 internal readonly record struct JournalRecord(
-    RecordKind Kind, long Index, long Term, ReadOnlyMemory<byte> Content, int Position);
+    RecordKind Kind, long Index, long Term, ReadOnlyMemory<byte> Content, long Position);
 
 /// <summary>
 /// A group of records that is written to the journal at once. Defines the on-disk format; integers are little-endian.
@@ -47,8 +47,9 @@ internal readonly record struct JournalRecord(
 /// </remarks>
 internal sealed class JournalBlock
 {
+    public const int HeaderSize = 32;
+
     private const int Format = 2;
-    private const int HeaderSize = 32;
     private const int RecordHeaderSize = 21;
     private const int MaxRetainedBytes = 4 << 20;
 
@@ -117,42 +118,42 @@ internal sealed class JournalBlock
         _bytes.ResetWrittenCount();
     }
 
-    /// <summary>Returns the size of the valid block at a position in a segment, or 0 if there is none.</summary>
-    /// <exception cref="IntegrityException">The block has a newer format.</exception>
-    public static int SizeAt(ReadOnlySpan<byte> bytes, int position, long segment)
+    /// <summary>Returns the size that a block's header states, or 0 if it does not belong at this position of a segment.</summary>
+    public static long SizeOf(ReadOnlySpan<byte> header, long position, long segment)
     {
-        ReadOnlySpan<byte> block = bytes[position..];
-        if (block.Length < HeaderSize || BinaryPrimitives.ReadInt64LittleEndian(block[24..]) != position)
-        {
-            return 0;
-        }
+        bool belongsHere = header.Length >= HeaderSize
+            && BinaryPrimitives.ReadInt64LittleEndian(header[24..]) == position
+            && BinaryPrimitives.ReadInt64LittleEndian(header[16..]) == segment;
+        return belongsHere ? HeaderSize + (long)BinaryPrimitives.ReadUInt32LittleEndian(header[8..]) : 0;
+    }
 
-        long size = HeaderSize + (long)BinaryPrimitives.ReadUInt32LittleEndian(block[8..]);
-        if (size > block.Length
-            || BinaryPrimitives.ReadInt64LittleEndian(block[16..]) != segment
-            || BinaryPrimitives.ReadUInt64LittleEndian(block) != XxHash3.HashToUInt64(block[8..(int)size]))
+    /// <summary>Whether a block matches its checksum.</summary>
+    /// <exception cref="IntegrityException">The block has a newer format.</exception>
+    public static bool IsIntact(ReadOnlySpan<byte> block)
+    {
+        if (BinaryPrimitives.ReadUInt64LittleEndian(block) != XxHash3.HashToUInt64(block[8..]))
         {
-            return 0;
+            return false;
         }
 
         RequireKnown(BinaryPrimitives.ReadInt32LittleEndian(block[12..]) == Format);
-        return (int)size;
+        return true;
     }
 
     /// <summary>Decodes the records of a valid block.</summary>
     /// <exception cref="IntegrityException">The block has a newer format.</exception>
-    public static IEnumerable<JournalRecord> Read(ReadOnlyMemory<byte> bytes, int position, int size)
+    public static IEnumerable<JournalRecord> Read(ReadOnlyMemory<byte> block, long position)
     {
-        for (int at = position + HeaderSize; at < position + size;)
+        for (int at = HeaderSize; at < block.Length;)
         {
-            ReadOnlySpan<byte> header = bytes.Span[at..];
+            ReadOnlySpan<byte> header = block.Span[at..];
             var kind = (RecordKind)header[4];
             RequireKnown(kind is (>= RecordKind.Entry and <= RecordKind.Owner) or >= RecordKind.FirstOptional);
             long index = BinaryPrimitives.ReadInt64LittleEndian(header[5..]);
             long term = BinaryPrimitives.ReadInt64LittleEndian(header[13..]);
             int length = BinaryPrimitives.ReadInt32LittleEndian(header);
             at += RecordHeaderSize;
-            yield return new JournalRecord(kind, index, term, bytes.Slice(at, length), at);
+            yield return new JournalRecord(kind, index, term, block.Slice(at, length), position + at);
             at += length;
         }
     }

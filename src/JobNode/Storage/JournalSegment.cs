@@ -59,27 +59,22 @@ internal sealed class JournalSegment : IDisposable
     /// <exception cref="IntegrityException">The segment is corrupt.</exception>
     public void Read(Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata)
     {
-        byte[] bytes = new byte[_length];
-        for (int at = 0, read; at < bytes.Length; at += read)
-        {
-            read = RandomAccess.Read(_handle, bytes.AsSpan(at), at) is > 0 and int count ? count : throw Truncated();
-        }
-
-        int end = 0;
+        var reader = new SegmentReader(_handle, _length, _number);
+        long end = 0;
         try
         {
-            for (int size; (size = JournalBlock.SizeAt(bytes, end, _number)) > 0; end += size)
+            while (reader.TryReadBlock(end, out ReadOnlyMemory<byte> block))
             {
-                foreach (JournalRecord record in JournalBlock.Read(bytes, end, size))
+                foreach (JournalRecord record in JournalBlock.Read(block, end))
                 {
                     Read(record, onEntry, onMetadata);
                 }
 
                 _lastBlock = end;
+                end += block.Length;
             }
 
-            if (bytes.AsSpan(end).ContainsAnyExcept((byte)0)
-                && Enumerable.Range(end, bytes.Length - end).Any(at => JournalBlock.SizeAt(bytes, at, _number) > 0))
+            if (reader.HasBlockFrom(end))
             {
                 throw new IntegrityException($"corrupt block at byte {end}");
             }
@@ -102,7 +97,7 @@ internal sealed class JournalSegment : IDisposable
         byte[] last = new byte[Size - _lastBlock];
         if (RandomAccess.Read(_handle, last, _lastBlock) != last.Length)
         {
-            throw Truncated();
+            throw new IntegrityException($"{_path} was truncated while it was being read");
         }
 
         RandomAccess.Write(_handle, last, _lastBlock);
@@ -144,14 +139,12 @@ internal sealed class JournalSegment : IDisposable
 
     public void Dispose() => _handle.Dispose();
 
-    private IntegrityException Truncated() => new($"{_path} was truncated while it was being read");
-
     private void Read(JournalRecord record, Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata)
     {
         if (record.Index == 0)
         {
             IsContinued |= record.Kind == RecordKind.Continuation;
-            onMetadata(record);
+            onMetadata(record with { Content = record.Content.ToArray() });
             return;
         }
 
