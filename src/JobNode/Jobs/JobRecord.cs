@@ -129,23 +129,28 @@ internal readonly record struct JobRecord : ITableItem
         .Add(((ulong)Client << 16) | ((ulong)StateByte << 8) | PriorityByte)
         .Finish();
 
-    public Job ToJob() => new()
+    public Job ToJob()
     {
-        Id = Id.ToBytes(),
-        Digest = Digest.ToBytes(),
-        Done = Done,
-        Iterations = Iterations,
-        Priority = (uint)Priority,
-        Client = Client,
-        IsGlobalPriority = IsGlobalPriority,
-        HasProof = HasProof,
-        Hash = Function,
-        IsPaused = IsPaused,
-        IsPausedByOperator = PauseLevel == PauseLevel.Operator,
-        State = State,
-        EnqueuedMs = EnqueuedMs,
-        FinishedMs = FinishedMs,
-    };
+        var job = new Job { Id = Id.ToBytes(), Digest = Digest.ToBytes() };
+        CopyScalarsTo(job);
+        return job;
+    }
+
+    public void CopyScalarsTo(Job job)
+    {
+        job.Done = Done;
+        job.Iterations = Iterations;
+        job.Priority = (uint)Priority;
+        job.Client = Client;
+        job.IsGlobalPriority = IsGlobalPriority;
+        job.HasProof = HasProof;
+        job.Hash = Function;
+        job.IsPaused = IsPaused;
+        job.IsPausedByOperator = PauseLevel == PauseLevel.Operator;
+        job.State = State;
+        job.EnqueuedMs = EnqueuedMs;
+        job.FinishedMs = FinishedMs;
+    }
 }
 
 /// <summary>The idempotency key of an enqueue. It has the same lifetime as its job.</summary>

@@ -57,21 +57,10 @@ internal sealed class JobSnapshot : IDisposable
         FrozenChunks<KeyRecord> keys = Freeze(tables.Jobs.Keys);
         FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
         FrozenChunks<Run> runs = Freeze(tables.Labels.Runs.Records);
+        var message = new JobMessage();
         _sections =
         [
-            ToMessages(Freeze(tables.Jobs.Records), record =>
-            {
-                Job job = record.ToJob();
-                job.Sequence = record.Sequence;
-                if (record.KeySlot != 0)
-                {
-                    KeyRecord key = keys[record.KeySlot - 1];
-                    job.Key = key.Key.ToBytes();
-                    job.Fingerprint = key.Fingerprint.ToBytes();
-                }
-
-                return job;
-            }),
+            ToMessages(Freeze(tables.Jobs.Records), job => message.Of(job, job.KeySlot == 0 ? default : keys[job.KeySlot - 1])),
             ToMessages(Freeze(tables.Deliveries.Pulls.Records), pull => new SnapshotPull
             {
                 Key = pull.Key.ToBytes(),
