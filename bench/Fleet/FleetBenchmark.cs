@@ -9,7 +9,7 @@ namespace JobNode.Bench.Fleet;
 internal sealed class FleetBenchmark(BenchRun run)
 {
     private const int JobsPerRequest = 10_000;
-    private const int MaxJobs = 4_000_000;
+    private const int MaxJobs = 3_000_000;
 
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(100);
 
@@ -31,7 +31,8 @@ internal sealed class FleetBenchmark(BenchRun run)
     public Task<string> RunAsync() => run.MeasureAsync(
         $"""
         A real leader serves **simulated workers**, which share its machine. They run the real runner's session code, and keep
-        time but do not hash: each core has {SimulatedFleet.LanesPerCore} lanes and does {SimulatedFleet.CoreRate / 1e6} million iterations a second, as a Zen 5 core does.
+        time but do not hash: each core has {SimulatedFleet.LanesPerCore} lanes and does
+        {SimulatedFleet.CoreRate / 1e6} million iterations a second, as a Zen 5 core does.
         A row is workers × cores, and the mean iterations of a job; lengths vary by half of that. The queue is filled first, and
         nobody pulls. Figures cover {Duration.TotalSeconds} s, beginning {Warmup.TotalSeconds} s after the workers start.
 
@@ -85,7 +86,7 @@ internal sealed class FleetBenchmark(BenchRun run)
         emit("lanes busy (%)", 100 * (end.BusySeconds - before.BusySeconds) / (end.Seconds - before.Seconds) / row.Lanes);
         emit("CPU of the leader (cores)", cpu.TotalSeconds / seconds);
         emit("median latency of an enqueue (ms)", LoadDriver.Quantile(latencies, 0.5));
-        if (finished > 0)
+        if (finished > latencies.Length)
         {
             emit("throughput (jobs/s)", finished / seconds);
             emit("CPU time per job (μs)", cpu.TotalMicroseconds / finished);

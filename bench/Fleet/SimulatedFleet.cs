@@ -9,8 +9,7 @@ using JobNode.Transport;
 
 namespace JobNode.Bench.Fleet;
 
-/// <summary>Workers in this process, each with its own connection, a real <see cref="RunnerSession"/> and <see cref="TimedJobs"/>.
-/// </summary>
+/// <summary>Workers in this process, each with its own connection and a real <see cref="RunnerSession"/>.</summary>
 internal sealed class SimulatedFleet : IAsyncDisposable
 {
     public const int LanesPerCore = 16;
@@ -109,7 +108,8 @@ internal sealed class SimulatedFleet : IAsyncDisposable
     {
         // Real workers do not send their heartbeats at the same instant.
         await Task.Delay(TimeSpan.FromSeconds((double)number / _workers.Length));
-        using SocketsHttpHandler handler = CreateHandler(new IPAddress([127, 1, (byte)(number / 250), (byte)(1 + (number % 250))]));
+        var address = new IPAddress([127, 1, (byte)(number / 250), (byte)(1 + (number % 250))]);
+        using SocketsHttpHandler handler = CreateHandler(address);
         Task neverLeaving = new TaskCompletionSource().Task;
         for (int attempt = number; !_stop.IsCancellationRequested; attempt++)
         {

@@ -3,8 +3,8 @@ using JobNode.Runner;
 namespace JobNode.Bench.Fleet;
 
 /// <summary>
-/// A worker's jobs, which take as long as on real cores, but are not hashed. A job that finds every lane taken waits, where a real
-/// runner would share a lane. Times are in seconds.
+/// A worker's jobs, which take as long as on real cores, but are not hashed. A job that finds every lane taken waits, where a
+/// real runner would share a lane. Times are in seconds.
 /// </summary>
 /// <param name="lanes">The worker's lanes.</param>
 /// <param name="laneRate">Iterations per second in one lane.</param>

@@ -77,7 +77,7 @@ public sealed class DispatcherTests
         RunnerState runner = Join("a", threads: 1, lanes: 1);
         Enqueue(2, Long);
         Assign();
-        runner.TakeOutbox();
+        runner.Outbox.Take();
         Change(ChangeKind.Pause, first: 1, count: 1);
         ConfirmRevoked(runner, done: 5_000);
         Assign();
@@ -85,7 +85,7 @@ public sealed class DispatcherTests
         ChainState saved = Assert.Single(_decisions.Commands).Checkpoint;
         Assert.Equal((RandomCommands.Number(1), 5_000UL), (saved.Id, saved.Done));
 
-        runner.TakeOutbox();
+        runner.Outbox.Take();
         Change(ChangeKind.Pause, first: 2, count: 1);
         ConfirmRevoked(runner, done: 6_000);
         Change(ChangeKind.Resume, first: 1, count: 1);
@@ -158,14 +158,14 @@ public sealed class DispatcherTests
         Assign();
         Assert.Equal((16, 8), (first.Jobs.Count, second.Jobs.Count));
 
-        first.TakeOutbox();
+        first.Outbox.Take();
         Rebalance();
         ConfirmRevoked(first, 7_000_000);
         Assign();
         Assert.Equal((13, 11), (first.Jobs.Count, second.Jobs.Count));
-        Assert.Equal(3, second.TakeOutbox()!.Assigned.Count(job => job.Done == 7_000_000));
+        Assert.Equal(3, second.Outbox.Take()!.Assigned.Count(job => job.Done == 7_000_000));
         Rebalance();
-        Assert.Null(second.TakeOutbox());
+        Assert.Null(second.Outbox.Take());
     }
 
     [Fact]
@@ -175,7 +175,7 @@ public sealed class DispatcherTests
         Enqueue(1, Long);
         Enqueue(1, 1_000);
         Assign();
-        starved.TakeOutbox();
+        starved.Outbox.Take();
         RunnerState other = Join("b", threads: 2, lanes: 2);
         Member healthy = starved.Member;
         starved.Member = new Member(healthy) { IsStarved = true, ChainRate = 2_000, FullRate = 4_000 };
@@ -201,10 +201,10 @@ public sealed class DispatcherTests
         RunnerState first = Join("a", threads: 4, lanes: 16);
         Enqueue(4, Long);
         Assign();
-        first.TakeOutbox();
+        first.Outbox.Take();
         Join("b", threads: 4, lanes: 16);
         Rebalance();
-        Assert.Null(first.TakeOutbox());
+        Assert.Null(first.Outbox.Take());
     }
 
     [Fact]
@@ -240,7 +240,7 @@ public sealed class DispatcherTests
         Enqueue(1, 1_000, priority: 9);
         RunnerState runner = Join("a", threads: 1, lanes: 4);
         Assign();
-        Assert.Equal([4, 3, 2, 1], runner.TakeOutbox()!.Assigned.Select(job => Number(job.Id)));
+        Assert.Equal([4, 3, 2, 1], runner.Outbox.Take()!.Assigned.Select(job => Number(job.Id)));
     }
 
     [Theory]
@@ -286,7 +286,7 @@ public sealed class DispatcherTests
         Enqueue(1, 1_000, priority: 1, client: 2, isGlobalPriority: true);
         RunnerState runner = Join("a", threads: 1, lanes: 1);
         Assign();
-        Assert.Equal(101, Number(runner.TakeOutbox()!.Assigned[0].Id));
+        Assert.Equal(101, Number(runner.Outbox.Take()!.Assigned[0].Id));
     }
 
     [Fact]
@@ -307,22 +307,22 @@ public sealed class DispatcherTests
         Assign();
         Enqueue(1, Long / 2);
         Assign();
-        runner.TakeOutbox();
+        runner.Outbox.Take();
         Rebalance();
-        Assert.Null(runner.TakeOutbox());
+        Assert.Null(runner.Outbox.Take());
 
         Advance(runner, 1, SchedulingPolicy.SliceIterations + 1);
         Rebalance();
-        FromLeader message = runner.TakeOutbox()!;
+        FromLeader message = runner.Outbox.Take()!;
         Assert.Equal((1, 2), (Number(Assert.Single(message.Dropped)), Number(Assert.Single(message.Assigned).Id)));
 
         // The job is not reassigned until this runner has reported its final progress.
         RunnerState other = Join("b", threads: 1, lanes: 1);
         Assign();
-        Assert.Null(other.TakeOutbox());
+        Assert.Null(other.Outbox.Take());
         ConfirmRevoked(runner, 5_000_000);
         Assign();
-        Assert.Equal(5_000_000UL, Assert.Single(other.TakeOutbox()!.Assigned).Done);
+        Assert.Equal(5_000_000UL, Assert.Single(other.Outbox.Take()!.Assigned).Done);
     }
 
     [Fact]
@@ -333,9 +333,9 @@ public sealed class DispatcherTests
         Assign();
         Advance(leaving, 1, 2_000_000);
         leaving.Member = new Member(leaving.Member) { Draining = true };
-        leaving.TakeOutbox();
+        leaving.Outbox.Take();
         Rebalance();
-        Assert.Null(leaving.TakeOutbox());
+        Assert.Null(leaving.Outbox.Take());
         Assert.Equal(2_000_000UL, Assert.Single(Checkpoints.TakeAll(leaving)).Checkpoint.Done);
 
         _dispatcher.Leave(leaving);
@@ -343,7 +343,7 @@ public sealed class DispatcherTests
         Assign();
         Assert.Equal(
             [2_000_000UL, 1UL, 1UL],
-            other.TakeOutbox()!.Assigned.OrderBy(job => Number(job.Id)).Select(job => job.Done));
+            other.Outbox.Take()!.Assigned.OrderBy(job => Number(job.Id)).Select(job => job.Done));
     }
 
     [Fact]
@@ -375,8 +375,8 @@ public sealed class DispatcherTests
         RunnerState idle = Join("b", threads: 1, lanes: 4);
         Rebalance();
         Assign();
-        Assert.Single(idle.TakeOutbox()!.Assigned);
-        FromLeader message = busy.TakeOutbox()!;
+        Assert.Single(idle.Outbox.Take()!.Assigned);
+        FromLeader message = busy.Outbox.Take()!;
         Assert.Equal((0, 1), (message.Dropped.Count, message.Assigned.Count));
     }
 
@@ -389,7 +389,7 @@ public sealed class DispatcherTests
         _dispatcher.Finish(faulty, [new ChainState { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(0) }]);
         Assign();
         Assert.Empty(_decisions.Results);
-        FromLeader message = faulty.TakeOutbox()!;
+        FromLeader message = faulty.Outbox.Take()!;
         Assert.Equal((1, 0), (message.Dropped.Count, message.Assigned.Count));
     }
 
@@ -403,13 +403,13 @@ public sealed class DispatcherTests
         _dispatcher.Leave(faulty);
         RunnerState good = Join("b", threads: 1, lanes: 1);
         Assign();
-        good.TakeOutbox();
+        good.Outbox.Take();
 
         _dispatcher.Quarantine(Join("a", threads: 1, lanes: 1));
         Advance(good, 1, 3_000_000);
         Assign();
         Assert.Equal(1UL, Assert.Single(_decisions.Commands).Recall.Done);
-        FromLeader message = good.TakeOutbox()!;
+        FromLeader message = good.Outbox.Take()!;
         Assert.Equal((1, 1UL), (Number(Assert.Single(message.Dropped)), Assert.Single(message.Assigned).Done));
     }
 
@@ -429,6 +429,29 @@ public sealed class DispatcherTests
         Rebalance();
         Assert.Empty(_decisions.Commands);
         Assert.Empty(_dispatcher.SinceCheckpoints());
+    }
+
+    [Fact]
+    public void A_job_never_stands_by_behind_one_that_an_earlier_leader_has_sent_ahead()
+    {
+        Enqueue(2, Long);
+        RunnerState runner = Join("a", threads: 1, lanes: 1);
+        _dispatcher.Leave(runner);
+        _dispatcher.Join(
+            runner,
+            [.. ((int[])[1, 2]).Select(
+                id => new ChainState { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(0), Done = 1 })],
+            id => _machine.Tables.Jobs.Find(id));
+        Enqueue(1, Long, priority: 1);
+        Assign();
+        foreach (int id in (int[])[1, 2])
+        {
+            Advance(runner, id, SchedulingPolicy.SliceIterations + 1);
+            Rebalance();
+        }
+
+        ChainState urgent = Assert.Single(runner.Outbox.Take()!.Assigned);
+        Assert.Equal((3, false), (Number(urgent.Id), urgent.IsStandby));
     }
 
     private static int Number(Google.Protobuf.ByteString id) => (int)JobId.From(id).Value;

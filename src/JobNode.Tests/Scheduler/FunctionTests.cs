@@ -23,7 +23,7 @@ public sealed class FunctionTests
         Dispatch();
         Assert.Equal((4, 0), Count(old));
         Assert.Equal((4, 8), Count(current));
-        Assert.Empty(old.TakeOutbox()!.FunctionShares);
+        Assert.Empty(old.Outbox.Take()!.FunctionShares);
 
         static (int, int) Count(RunnerState runner) =>
             (runner.LanesOf(HashFunction.Sha512).LongJobs.Count, runner.LanesOf(HashFunction.Sha256).LongJobs.Count);
@@ -35,7 +35,7 @@ public sealed class FunctionTests
         (RunnerState old, RunnerState current) = (Join(knowsOthers: false), Join());
         Enqueue(1, client: 1, HashKind.Sha256, 1e3);
         Dispatch();
-        _dispatcher.Finish(current, current.TakeOutbox()!.Assigned);
+        _dispatcher.Finish(current, current.Outbox.Take()!.Assigned);
         Assert.Single(_dispatcher.Decide(rebalance: false).Results);
         Assert.Empty(old.SpotChecks);
     }
@@ -54,7 +54,7 @@ public sealed class FunctionTests
 
         Enqueue(10, client: 9, HashKind.Sha256, 1e9, sha256Priority);
         Dispatch();
-        Assert.Equal([sha512Share, 1 - sha512Share], runner.TakeOutbox()!.FunctionShares.Take(2));
+        Assert.Equal([sha512Share, 1 - sha512Share], runner.Outbox.Take()!.FunctionShares.Take(2));
     }
 
     /// <summary>Alone, the SHA-512 jobs take 400 s, and the SHA-256 jobs 160 s.</summary>

@@ -38,7 +38,8 @@ internal sealed class PacedCluster
     public long ProgressReports { get; private set; }
 
     /// <summary>The work that is computed but not in the log, in seconds per lane.</summary>
-    public double UnsavedSeconds => (BusySeconds - ((Enqueued - (double)Tables.Queues.Pending.IterationsLeft) / LaneRate)) / Lanes;
+    public double UnsavedSeconds =>
+        (BusySeconds - ((Enqueued - (double)Tables.Queues.Pending.IterationsLeft) / LaneRate)) / Lanes;
 
     private double Enqueued { get; set; }
 
@@ -120,7 +121,7 @@ internal sealed class PacedCluster
 
         worker.ExchangedAt = Now;
         FromRunner results = worker.Jobs.TakeFinished();
-        while (worker.State.TakeOutbox() is { } message)
+        while (worker.State.Outbox.Take() is { } message)
         {
             worker.Pace = message.Pace ?? worker.Pace;
             worker.Jobs.Acknowledge(message.Acked);
@@ -139,8 +140,8 @@ internal sealed class PacedCluster
         }
 
         Decisions decisions = Dispatcher.Decide(rebalance: true);
-        Apply([.. decisions.Commands, .. decisions.Results.Select(result => new Command { Complete = result.Message })]);
-        decisions.Results.ForEach(result => result.By.OnResultCommitted(result.Message));
+        Apply([.. decisions.Commands, .. decisions.Results.Select(result => result.ToCommand())]);
+        decisions.Results.ForEach(result => result.By.OnResultCommitted(result.Id));
         Dispatcher.Saturation.Sample(Slowdown * SchedulingPolicy.Tick, Dispatcher.Runners, Dispatcher.Jobs.Runnable);
     }
 

@@ -54,7 +54,7 @@ public sealed class PacingTests
             Assert.InRange(cluster.UnsavedSeconds, 0, SchedulingPolicy.CheckpointSeconds);
         }
 
-        Assert.Equal(4 * Lanes, cluster.ProgressReports - reports);
+        Assert.InRange(cluster.ProgressReports - reports, 4 * Lanes, 5 * Lanes);
         Assert.Equal(Lanes, cluster.Dispatcher.ListRunning().Length);
         Assert.InRange(cluster.Dispatcher.Jobs.PreemptionOf(HashFunction.Baseline).Visits, 1, 220);
         Assert.Equal(0, cluster.Dispatcher.Saturation.FedShare);

@@ -182,6 +182,28 @@ public sealed class SchedulerServiceTests
         Assert.Equal(unpulled, Assert.Single(await cluster.PullAsync(0, top: 2)).Id);
     }
 
+    [Fact]
+    public async Task A_client_overtakes_the_backlog_of_the_scheduler_on_its_way_into_the_log()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        var proposer = cluster.Get<Proposer>(0);
+
+        // Each of these commands leaves a result, whose position shows the order in the log.
+        Command[][] chunks = [.. Enumerable.Range(1, (5 * Proposer.BackgroundCommandsPerEntry) + 1)
+            .Select(id => new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(id), Iterations = 1 })
+            .Select(LogProtocol.ToEnqueue)
+            .Chunk(Proposer.BackgroundCommandsPerEntry)];
+        cluster.DiskOf(0).Hang();
+        Task[] writes = [.. chunks[..^1].Select(proposer.ProposeInBackgroundAsync), proposer.ProposeAsync(chunks[^1], default)];
+        cluster.DiskOf(0).Release();
+        await Task.WhenAll(writes);
+
+        JobRecord last = cluster.JobsOf(0).Read(tables => tables.Jobs.Find(JobId.From(chunks[^1][0].Enqueue.Id)))!.Value;
+        Assert.InRange((int)last.Sequence, 0, (2 * Proposer.BackgroundCommandsPerEntry) + 1);
+    }
+
     private static string Hash(string text, int iterations)
     {
         byte[] digest = Encoding.UTF8.GetBytes(text);

@@ -167,11 +167,11 @@ internal sealed class SimulatedCluster
 
         Decisions decisions = Dispatcher.Decide(rebalance: isTick);
         Apply(decisions.Commands);
-        Apply([.. decisions.Results.Select(result => new Command { Complete = result.Message })]);
-        decisions.Results.ForEach(result => result.By.OnResultCommitted(result.Message));
+        Apply([.. decisions.Results.Select(result => result.ToCommand())]);
+        decisions.Results.ForEach(result => result.By.OnResultCommitted(result.Id));
         foreach (SimulatedNode node in _nodes)
         {
-            while (node.Runner.TakeOutbox() is { } message)
+            while (node.Runner.Outbox.Take() is { } message)
             {
                 node.Receive(message);
                 foreach (ChainState job in message.Assigned)

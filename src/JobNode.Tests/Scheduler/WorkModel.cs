@@ -236,10 +236,11 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
         Propose(decisions.Commands);
         decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Recompute(dispute.Piece)));
-        decisions.Results.ForEach(result => _log.Enqueue((new Command { Complete = result.Message }, result.By)));
+        decisions.Results.ForEach(result => _log.Enqueue((result.ToCommand(), result.By)));
         SendOutboxes();
         DispatchedJob[] assigned = [.. _dispatcher.Runners.SelectMany(runner => runner.Jobs)];
         Assert.Equal(assigned.Length, assigned.Distinct().Count());
+        Assert.Equal(_dispatcher.SinceCheckpoints().Sum(job => job.Iterations), _dispatcher.Jobs.UnsavedIterations);
     }
 
     private void AssertNoLaneIsIdle()
@@ -254,7 +255,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     {
         foreach (ModelRunner runner in _runners.Values)
         {
-            while (runner.State?.TakeOutbox() is { } message)
+            while (runner.State?.Outbox.Take() is { } message)
             {
                 runner.FromLeader.Enqueue(message);
             }
@@ -271,7 +272,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             ApplyResult applied = _machine.Apply(new Entry { TimeMs = 1, Commands = { next.Command } });
             if (next.By is { } runner)
             {
-                runner.OnResultCommitted(next.Command.Complete);
+                runner.OnResultCommitted(JobId.From(next.Command.Complete.Id));
             }
 
             applied.Events.ForEach(change => _dispatcher.OnChanged(change, FindPending));

@@ -15,6 +15,8 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
     public const uint Protocol = 11;
 
+    private static readonly Outcome _success = new();
+
     /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
 
@@ -30,12 +32,25 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         var outcomes = new Outcome[entry.Commands.Count];
         _events = new List<JobEvent>(outcomes.Length);
         _enqueues = new EnqueueRules(Tables, maxJobs, _emit ??= Emit);
+        PrefetchJobs(entry);
         for (int i = 0; i < outcomes.Length; i++)
         {
             outcomes[i] = Apply(Tables.LegacyRules.Restrict(entry.Commands[i]), entry.TimeMs);
         }
 
         return new ApplyResult(outcomes, _events);
+    }
+
+    /// <summary>The scheduler's commands name jobs all over the table. This makes their cache misses overlap.</summary>
+    private void PrefetchJobs(Entry entry)
+    {
+        for (int i = 0; i < entry.Commands.Count; i++)
+        {
+            if ((entry.Commands[i].Complete ?? entry.Commands[i].Checkpoint) is { } chain)
+            {
+                Tables.Jobs.Records.Prefetch(chain.Id.ToUInt128());
+            }
+        }
     }
 
     private Outcome Apply(Command command, long timeMs)
@@ -62,8 +77,8 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.BeginRun => Result(Tables.SenderRules.BeginRun(command.BeginRun)),
             Command.KindOneofCase.FinishRun => Tables.SenderRules.FinishRun(command.FinishRun),
             Command.KindOneofCase.Supersede => LeftoverFiles.Supersede(Tables, command.Supersede),
-            Command.KindOneofCase.Complete => Result(Complete(command.Complete)),
-            Command.KindOneofCase.Checkpoint => Result(SetProgress(command.Checkpoint, isRecall: false)),
+            Command.KindOneofCase.Complete => SchedulerResult(Complete(command.Complete)),
+            Command.KindOneofCase.Checkpoint => SchedulerResult(SetProgress(command.Checkpoint, isRecall: false)),
             Command.KindOneofCase.Recall => Result(SetProgress(command.Recall, isRecall: true)),
             Command.KindOneofCase.Pull => Deliver(command.Pull),
             Command.KindOneofCase.Lease => Deliver(command.Lease.Pull, command.Lease.DurationMs),
@@ -86,6 +101,9 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     }
 
     private static Outcome Result(Code code) => new() { Code = code };
+
+    /// <summary>The scheduler gets an outcome for every job, and only reads its code, so the successes share one.</summary>
+    private static Outcome SchedulerResult(Code code) => code == Code.Ok ? _success : Result(code);
 
     /// <summary>
     /// Completes a job. The first result wins: a second one yields Duplicate if it matches and DifferentResult otherwise.

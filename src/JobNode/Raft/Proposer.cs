@@ -25,19 +25,27 @@ internal sealed class Proposer(
 {
     private const int MaxCommandsPerEntry = 4_096;
 
+    /// <summary>A client's command waits for at most two entries with this many of the scheduler's.</summary>
+    public const int BackgroundCommandsPerEntry = 1_024;
+
     /// <summary>
     /// An entry costs the voters as much as ten commands. So while requests are queued on the thread pool, the proposer yields up
     /// to this many times to let their commands join the next entry. A fixed delay would also slow down an idle node.
     /// </summary>
     private const int MaxYields = 8;
 
-    /// <summary>Guards <see cref="_queue"/> and <see cref="_isBusy"/>.</summary>
+    /// <summary>Guards the two queues and <see cref="_isBusy"/>.</summary>
     private readonly Lock _lock = new();
     private readonly Queue<Proposal> _queue = new();
+    private readonly Queue<Proposal> _background = new();
 
     /// <summary>The proposals in the entry being replicated. Owned by the replication loop.</summary>
     private readonly List<Proposal> _inFlight = [];
     private bool _isBusy;
+
+    /// <summary>Whether the last entry left background commands behind, and how many others it had.</summary>
+    private bool _hasBacklog;
+    private int _lastForegroundWeight;
 
     /// <summary>The latest term in which this node, as leader, has applied all entries of earlier terms.</summary>
     private long _caughtUpTerm = -1;
@@ -45,12 +53,19 @@ internal sealed class Proposer(
     private Func<JobTables, Entry>? _createEntry;
 
     /// <summary>The number of proposals waiting for an entry.</summary>
-    public int QueueLength => _queue.Count;
+    public int QueueLength => _queue.Count + _background.Count;
 
     /// <returns>The outcome of each command, once it is committed and applied locally.</returns>
     /// <exception cref="LeaderLostException">This node is not, or no longer, the leader.</exception>
     public Task<IReadOnlyList<Outcome>> ProposeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
         HasPulls(commands) ? WriteUnlessIdleAsync(commands, token) : WriteAsync(commands, token);
+
+    /// <summary>
+    /// Like <see cref="ProposeAsync"/>, for the scheduler. Its commands keep their order, but those of clients overtake them,
+    /// because an overloaded leader can be a hundred thousand results behind. They are enumerated only when their turn comes.
+    /// </summary>
+    public Task<IReadOnlyList<Outcome>> ProposeInBackgroundAsync(IEnumerable<Command> commands) =>
+        AddAsync(_background, commands);
 
     /// <summary>Serves idle pulls, which would not change the state, as reads. Polling clients would otherwise fill the
     /// log.</summary>
@@ -100,13 +115,16 @@ internal sealed class Proposer(
         return outcomes;
     });
 
-    private Task<IReadOnlyList<Outcome>> WriteAsync(IReadOnlyList<Command> commands, CancellationToken token)
+    private Task<IReadOnlyList<Outcome>> WriteAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
+        AddAsync(_queue, commands).WaitAsync(token);
+
+    private Task<IReadOnlyList<Outcome>> AddAsync(Queue<Proposal> queue, IEnumerable<Command> commands)
     {
         var proposal = new Proposal(commands);
         bool isFirst;
         lock (_lock)
         {
-            _queue.Enqueue(proposal);
+            queue.Enqueue(proposal);
             isFirst = !_isBusy;
             _isBusy = true;
         }
@@ -116,7 +134,7 @@ internal sealed class Proposer(
             _ = ReplicateQueuedAsync();
         }
 
-        return proposal.Task.WaitAsync(token);
+        return proposal.Task;
     }
 
     /// <summary>The replication loop. It has no thread of its own: it starts on the first caller's, and continues on whichever
@@ -126,27 +144,46 @@ internal sealed class Proposer(
         while (TakeQueued())
         {
             await ReplicateAsync();
-            for (int yields = 0; yields < MaxYields && QueueLength > 0 && ThreadPool.PendingWorkItemCount > 0; yields++)
+            for (int yields = 0; yields < MaxYields && IsWorthYielding(); yields++)
             {
                 await Task.Yield();
             }
         }
     }
 
+    private bool IsWorthYielding() => !_hasBacklog && QueueLength > 0 && ThreadPool.PendingWorkItemCount > 0;
+
     private bool TakeQueued()
     {
         _inFlight.Clear();
-        int commands = 0;
         lock (_lock)
         {
-            while (commands < MaxCommandsPerEntry && _queue.TryDequeue(out Proposal? next))
+            // A client that interrupts a flood of results gets an entry of its own. The next one has results again.
+            bool isInterruption = _hasBacklog && _lastForegroundWeight == 0 && _queue.Count > 0;
+            if (!isInterruption)
             {
-                _inFlight.Add(next);
-                commands += Command.WeightOf(next.Commands);
+                // Results go first, for the pulls in the same entry. Beside bulk enqueues they get an equal share, to keep up.
+                Take(_background, Math.Clamp(_lastForegroundWeight, BackgroundCommandsPerEntry, MaxCommandsPerEntry));
             }
 
-            return _isBusy = _inFlight.Count > 0;
+            _lastForegroundWeight = Take(_queue, MaxCommandsPerEntry);
+            _hasBacklog = _background.Count > 0;
+            _isBusy = _inFlight.Count > 0;
+            return _isBusy;
         }
+    }
+
+    /// <summary>Moves proposals into the next entry until their weight reaches a limit, and returns that weight.</summary>
+    private int Take(Queue<Proposal> queue, int limit)
+    {
+        int weight = 0;
+        while (weight < limit && queue.TryDequeue(out Proposal? next))
+        {
+            _inFlight.Add(next);
+            weight += Command.WeightOf(next.Commands);
+        }
+
+        return weight;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
@@ -242,7 +279,7 @@ internal sealed class Proposer(
         return entry;
     }
 
-    /// <summary>Whether applying the entry keeps no reference to its commands, so that the leader needs no copy of them.</summary>
+    /// <summary>Whether applying the entry keeps no reference to its commands, so that they need no copy.</summary>
     private static bool CanApplyUnparsed(Entry entry)
     {
         for (int i = 0; i < entry.Commands.Count; i++)
@@ -270,10 +307,10 @@ internal sealed class Proposer(
     }
 
     /// <summary>One caller's commands. Completes with their outcomes.</summary>
-    private sealed class Proposal(IReadOnlyList<Command> commands)
+    private sealed class Proposal(IEnumerable<Command> commands)
         : TaskCompletionSource<IReadOnlyList<Outcome>>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
-        public IReadOnlyList<Command> Commands => commands;
+        public IReadOnlyList<Command> Commands => field ??= commands as IReadOnlyList<Command> ?? [.. commands];
     }
 }
 

@@ -82,6 +82,13 @@ internal sealed class ReplicatedJobs(
         }
     }
 
+    /// <summary>Like <see cref="Read"/>, for a caller that reads in a loop, and would starve the others.</summary>
+    public T ReadAfterOthers<T>(Func<JobTables, T> query)
+    {
+        _lock.Yield();
+        return Read(query);
+    }
+
     /// <summary>
     /// Lazily reads something that grows, a bounded page per hold of the lock. The state may change between two pages.
     /// </summary>

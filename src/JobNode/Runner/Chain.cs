@@ -46,6 +46,9 @@ internal sealed class Chain(ChainState job, long order)
 
     public bool IsWaiting { get; set; }
 
+    /// <summary>The heartbeats since the last <see cref="TakeProgress"/>.</summary>
+    public int SilentHeartbeats { get; set; }
+
     /// <summary>Publishes the current progress. Must not run concurrently with a kernel call on this chain.</summary>
     public void Publish() => _published = _published with { Digest = Digest, Done = Done };
 
@@ -56,6 +59,7 @@ internal sealed class Chain(ChainState job, long order)
     public ChainState TakeProgress()
     {
         _sentDone = _published.Done;
+        SilentHeartbeats = 0;
         return _published.ToMessage(Id);
     }
 }

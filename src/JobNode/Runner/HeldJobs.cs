@@ -126,10 +126,22 @@ internal abstract class HeldJobs
     {
         lock (Gate)
         {
+            List<ChainState> progress = [];
             long turn = _heartbeats++ % heartbeatsPerReport;
-            return [.. _chains.Values
-                .Where(chain => chain.HasProgress && (chain.HasProof || chain.Order % heartbeatsPerReport == turn))
-                .Select(chain => chain.TakeProgress())];
+            foreach (Chain chain in _chains.Values)
+            {
+                // A change of pace moves the turns, which must not make a job miss its report.
+                chain.SilentHeartbeats++;
+                bool isDue = chain.HasProof
+                    || chain.SilentHeartbeats >= heartbeatsPerReport
+                    || chain.Order % heartbeatsPerReport == turn;
+                if (isDue && chain.HasProgress)
+                {
+                    progress.Add(chain.TakeProgress());
+                }
+            }
+
+            return progress;
         }
     }
 

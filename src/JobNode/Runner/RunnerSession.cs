@@ -10,7 +10,8 @@ namespace JobNode.Runner;
 /// <param name="describe">Returns the node's current state, for a heartbeat.</param>
 /// <param name="onReport">Handles the leader's cluster report.</param>
 /// <param name="time">Times the messages.</param>
-internal sealed class RunnerSession(HeldJobs jobs, Func<Member> describe, Action<Report> onReport, TimeProvider time) : IDisposable
+internal sealed class RunnerSession(HeldJobs jobs, Func<Member> describe, Action<Report> onReport, TimeProvider time)
+    : IDisposable
 {
     private const int JobsPerMessage = 4_096;
 

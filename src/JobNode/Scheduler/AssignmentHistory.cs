@@ -16,12 +16,11 @@ internal sealed class AssignmentHistory
     public IReadOnlyList<(long TimeMs, string Node)> Of(JobId job) =>
         [.. _assignments.Where(each => each.Job == job).Select(each => (each.TimeMs, each.Node))];
 
-    /// <param name="job">A long job.</param>
-    /// <param name="timeMs">Unix time in milliseconds.</param>
-    /// <param name="node">The node's API address. Consecutive assignments to one node are recorded once.</param>
-    public void Record(DispatchedJob job, long timeMs, string node)
+    /// <summary>Records the assignment of a long job, unless its last one was to the same node.</summary>
+    public void Record(DispatchedJob job, long timeMs)
     {
-        if (job.RecordedNode == node)
+        string node = job.Runner!.Member.ApiAddress;
+        if (job.IsShort || job.RecordedNode == node)
         {
             return;
         }

@@ -49,7 +49,7 @@ internal sealed class Checkpoints
 
         _hasChanged = false;
         _stopped.RemoveWhere(job => job.Runner is not null || job.IsFinished || job.SinceCheckpoint == 0);
-        double unsaved = _stopped.Sum(job => job.SinceCheckpoint / job.Function.IterationsPerUnit);
+        double unsaved = _stopped.Sum(job => (double)job.SinceCheckpoint / job.Function.IterationsPerUnit);
         double limit = SchedulingPolicy.PreemptedCheckpointSeconds * runners.Sum(runner => runner.Member.FullRate);
         return unsaved > limit ? [.. _stopped.Select(job => job.Checkpoint())] : [];
     }

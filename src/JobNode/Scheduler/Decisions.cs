@@ -1,3 +1,4 @@
+using JobNode.Jobs;
 using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
@@ -9,11 +10,17 @@ internal sealed class Decisions
     public List<Command> Commands { get; } = [];
 
     /// <summary>Results to propose, and then to pass to <see cref="RunnerState.OnResultCommitted"/>.</summary>
-    public List<(ChainState Message, RunnerState By)> Results { get; } = [];
+    public List<JobResult> Results { get; } = [];
 
     /// <summary>Failed spot checks, to recompute and pass to <see cref="Dispatcher.Arbitrate"/>.</summary>
     public List<Dispute> Disputes { get; } = [];
 
     /// <summary>Runners to quarantine for computing a wrong result.</summary>
     public List<(RunnerState Runner, string Reason)> Faulty { get; } = [];
+}
+
+/// <summary>A result on its way into the log. As a message, it would be six objects for the garbage collector to trace.</summary>
+internal readonly record struct JobResult(JobId Id, Digest512 Digest, RunnerState By)
+{
+    public Command ToCommand() => new() { Complete = new ChainState { Id = Id.ToBytes(), Digest = Digest.ToBytes() } };
 }

@@ -14,7 +14,7 @@ namespace JobNode.Scheduler;
 internal sealed partial class DispatchLoop(
     Dispatcher dispatcher, ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger logger)
 {
-    private const int CommandsPerProposal = 4_096;
+    private const int CommandsPerProposal = Proposer.BackgroundCommandsPerEntry / 4;
     private const int RefillsPerBatch = 32;
 
     /// <summary>While messages are batched, so are passes. Each costs a wake-up, and a sync on every voter.</summary>
@@ -74,10 +74,12 @@ internal sealed partial class DispatchLoop(
                     Dispatch();
                 }
 
-                TimeSpan rest = MinBatchInterval - time.GetElapsedTime(startedAt);
-                if (dispatcher.Pacing.IsBatching && rest > TimeSpan.Zero)
+                if (dispatcher.Pacing.IsBatching)
                 {
-                    await Task.Delay(rest, time, leading);
+                    // Even without time to spare, the loop yields its thread to the requests that are queued behind it.
+                    TimeSpan rest = MinBatchInterval - time.GetElapsedTime(startedAt);
+                    await Task.Delay(rest > TimeSpan.Zero ? rest : TimeSpan.Zero, time, leading);
+                    await Task.Yield();
                 }
             }
         }
@@ -184,13 +186,14 @@ internal sealed partial class DispatchLoop(
         Execute(dispatcher.Decide(rebalance: isTick));
 
         TimeSpan now = time.GetElapsedTime(0);
+        long unixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        Action<DispatchedJob> record = job => dispatcher.History.Record(job, unixMs);
         foreach ((NodeSession session, RunnerState runner) in _runners)
         {
-            bool isDue = now - runner.SentAt >= dispatcher.Pacing.MessageInterval;
-            while (isDue && runner.TakeOutbox(urgentOnly: !isTick) is { } message)
+            bool isDue = now - runner.Outbox.SentAt >= dispatcher.Pacing.MessageInterval;
+            while (isDue && runner.Outbox.Take(urgentOnly: !isTick, record) is { } message)
             {
-                runner.SentAt = now;
-                RecordAssignments(runner, message);
+                runner.Outbox.SentAt = now;
                 session.Send(message);
             }
         }
@@ -207,7 +210,7 @@ internal sealed partial class DispatchLoop(
         int reads = dispatcher.Pacing.IsBatching ? RefillsPerBatch : 1;
         for (int i = 0; i < reads; i++)
         {
-            if (jobs.Read(dispatcher.Jobs.Refill))
+            if (jobs.ReadAfterOthers(dispatcher.Jobs.Refill))
             {
                 return;
             }
@@ -215,19 +218,6 @@ internal sealed partial class DispatchLoop(
 
         // Resume the refill after the actions that were posted meanwhile.
         Post(_ => { });
-    }
-
-    private void RecordAssignments(RunnerState runner, FromLeader message)
-    {
-        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
-        foreach (ChainState assigned in message.Assigned.Where(job => !SchedulingPolicy.IsShort(job.Iterations, job.Hash)))
-        {
-            // Not found if the assignment is a spot check.
-            if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)
-            {
-                dispatcher.History.Record(job, nowMs, runner.Member.ApiAddress);
-            }
-        }
     }
 
     private void Execute(Decisions decisions)
@@ -240,7 +230,7 @@ internal sealed partial class DispatchLoop(
 
         Propose(decisions.Commands);
         decisions.Disputes.ForEach(dispute => _ = ArbitrateAsync(dispute));
-        foreach ((ChainState Message, RunnerState By)[] results in decisions.Results.Chunk(CommandsPerProposal))
+        foreach (JobResult[] results in decisions.Results.Chunk(CommandsPerProposal))
         {
             _ = CommitResultsAsync(results);
         }
@@ -251,8 +241,7 @@ internal sealed partial class DispatchLoop(
         foreach (Command[] chunk in commands.Chunk(CommandsPerProposal))
         {
             // No retry: the next leader makes the same decisions.
-            _ = proposer.ProposeAsync(chunk, CancellationToken.None).ContinueWith(
-                task => _ = task.Exception, TaskScheduler.Default);
+            _ = proposer.ProposeInBackgroundAsync(chunk).ContinueWith(task => _ = task.Exception, TaskScheduler.Default);
         }
     }
 
@@ -263,13 +252,12 @@ internal sealed partial class DispatchLoop(
         Post(dispatcher => dispatcher.Arbitrate(dispute, expected));
     }
 
-    private async Task CommitResultsAsync(IReadOnlyList<(ChainState Message, RunnerState By)> results)
+    private async Task CommitResultsAsync(JobResult[] results)
     {
         IReadOnlyList<Outcome> outcomes;
         try
         {
-            outcomes = await proposer.ProposeAsync(
-                [.. results.Select(result => new Command { Complete = result.Message })], CancellationToken.None);
+            outcomes = await proposer.ProposeInBackgroundAsync(results.Select(result => result.ToCommand()));
         }
         catch (LeaderLostException)
         {
@@ -277,21 +265,15 @@ internal sealed partial class DispatchLoop(
             return;
         }
 
-        foreach (((ChainState message, RunnerState by), Outcome outcome) in results.Zip(outcomes))
+        for (int i = 0; i < results.Length; i++)
         {
-            if (outcome.Code == Code.DifferentResult)
+            if (outcomes[i].Code == Code.DifferentResult)
             {
-                LogDifferent(logger, by.Member.Address, JobId.From(message.Id));
+                LogDifferent(logger, results[i].By.Member.Address, results[i].Id);
             }
         }
 
-        Post(_ =>
-        {
-            foreach ((ChainState message, RunnerState by) in results)
-            {
-                by.OnResultCommitted(message);
-            }
-        });
+        Post(_ => Array.ForEach(results, result => result.By.OnResultCommitted(result.Id)));
     }
 
     private JobRecord? FindPending(JobId id) =>

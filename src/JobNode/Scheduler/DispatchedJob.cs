@@ -6,49 +6,49 @@ using JobNode.Protocol;
 namespace JobNode.Scheduler;
 
 /// <summary>The dispatcher's state for one pending job.</summary>
-internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
+internal sealed class DispatchedJob
 {
-    private readonly (Digest512 Digest, ulong Done) _origin = (job.Digest, job.Done);
+    private (Digest512 Digest, ulong Done) _origin;
     private string[] _computedBy = [];
     private RunnerState? _lastComputedBy;
     private ulong _doneWhenAssigned;
     private RunQueue? _readyQueue;
 
-    public JobId Id { get; } = new(job.Id);
+    public JobId Id { get; private set; }
 
     /// <summary>
     /// The ID that runners see. A restart assigns a new one, so late reports about the discarded chain are ignored.
     /// </summary>
-    public JobId ChainId { get; private set; } = new(job.Id);
+    public JobId ChainId { get; private set; }
 
-    public ulong Iterations { get; } = job.Iterations;
+    public ulong Iterations { get; private set; }
 
-    public ClientQueues Client => client;
+    public ClientQueues Client { get; private set; } = null!;
 
-    public HashFunction Function => client.Function;
+    public HashFunction Function => Client.Function;
 
     /// <summary>Priority within the client's own jobs.</summary>
-    public int Priority { get; private set; } = job.Priority;
+    public int Priority { get; private set; }
 
     /// <summary>Priority across clients; 0 unless the job's priority is global.</summary>
-    public int Rank { get; private set; } = job.GlobalPriority;
+    public int Rank { get; private set; }
 
-    public bool IsPaused { get; private set; } = job.IsPaused;
+    public bool IsPaused { get; private set; }
 
-    public Digest512 Digest { get; private set; } = job.Digest;
+    public Digest512 Digest { get; private set; }
 
-    public ulong Done { get; private set; } = job.Done;
+    public ulong Done { get; private set; }
 
     /// <summary>Iterations done at the last proposed checkpoint.</summary>
-    public ulong Checkpointed { get; private set; } = job.Done;
+    public ulong Checkpointed { get; private set; }
 
     /// <summary>Iterations done since the last checkpoint.</summary>
-    public double SinceCheckpoint => (double)(IsFinished ? Iterations : Done) - Checkpointed;
+    public ulong SinceCheckpoint => Done - Checkpointed;
 
     /// <summary>Maximum iterations between checkpoints, so that a proof has enough pieces to fill all lanes.</summary>
-    public ulong CheckpointInterval { get; } = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
+    public ulong CheckpointInterval { get; private set; }
 
-    public bool HasProof { get; } = job.HasProof;
+    public bool HasProof { get; private set; }
 
     /// <summary>Owned by <see cref="Lookahead"/>.</summary>
     public LanePhase Phase { get; set; }
@@ -68,10 +68,16 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Iterations done when this leader loaded the job.</summary>
     public ulong InitialDone => _origin.Done;
 
-    /// <summary>The result and the runner that computed it, or null.</summary>
-    public (ChainState Message, RunnerState By)? Result { get; set; }
+    /// <summary>Whether the assignment to <see cref="Runner"/> has yet to be sent.</summary>
+    public bool IsUnsent { get; set; }
 
-    public bool IsFinished => Result is not null;
+    /// <summary>The runner that computed the result, or null.</summary>
+    public RunnerState? FinishedBy { get; private set; }
+
+    public bool IsFinished => FinishedBy is not null;
+
+    /// <summary>Valid only if the job is finished.</summary>
+    public JobResult Result => new(Id, Digest, FinishedBy!);
 
     /// <summary>The piece that must pass a spot check before the result is proposed, or null.</summary>
     public ComputedPiece? Piece { get; set; }
@@ -79,7 +85,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>The number of pieces that <see cref="Piece"/> was sampled from.</summary>
     public int Pieces { get; set; }
 
-    public bool IsShort => client.IsShort;
+    public bool IsShort => Client.IsShort;
 
     public ulong Left => Iterations - Done;
 
@@ -87,7 +93,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     public bool HasUsedSlice => !IsShort && Done - _doneWhenAssigned >= SchedulingPolicy.SliceOf(Function);
 
     /// <summary>Sequence number in the replicated queue for its client and priority.</summary>
-    public ulong Sequence { get; private set; } = job.Sequence;
+    public ulong Sequence { get; private set; }
 
     /// <summary>Whether <see cref="Aging"/> has moved the job to the front of its <see cref="RunQueue"/>.</summary>
     public bool IsOverdue { get; private set; }
@@ -99,10 +105,10 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// </summary>
     public SortKey ReadyKey { get; private set; }
 
-    public RunQueue Queue => client.QueueOf(Priority);
+    public RunQueue Queue => Client.QueueOf(Priority);
 
     /// <summary>Whether the job has no state beyond its replicated record, so that unloading it loses nothing.</summary>
-    public bool IsUnstarted => Done == InitialDone && ChainId == Id && !IsOverdue && !IsFinished;
+    public bool IsUnstarted => Done == InitialDone && ChainId == Id && !IsOverdue;
 
     /// <summary>The tick of the last revocation.</summary>
     public long RevokedAt { get; private set; }
@@ -110,11 +116,32 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>The tick at which the migration cooldown ends.</summary>
     public long PinnedUntil { get; set; }
 
+    /// <summary>Initializes a new object, or one whose job has been evicted (<see cref="LoadedJobs.Recycle"/>).</summary>
+    public void Load(in JobRecord job, ClientQueues client)
+    {
+        Client = client;
+        Id = new(job.Id);
+        ChainId = new(job.Id);
+        Iterations = job.Iterations;
+        Priority = job.Priority;
+        Rank = job.GlobalPriority;
+        IsPaused = job.IsPaused;
+        CheckpointInterval = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
+        HasProof = job.HasProof;
+        Sequence = job.Sequence;
+        IsOverdue = false;
+        PinnedUntil = 0;
+        RecordedNode = null;
+        _origin = (job.Digest, job.Done);
+        ResetProgress();
+    }
+
     public void AssignTo(RunnerState? runner)
     {
-        client.UpdateAssigned((runner is null ? 0 : 1) - (Runner is null ? 0 : 1));
-        client.Shares.Preemption.Remove(this);
+        Client.UpdateAssigned((runner is null ? 0 : 1) - (Runner is null ? 0 : 1));
+        Client.Shares.Preemption.Remove(this);
         Runner = runner;
+        IsUnsent = false;
         _doneWhenAssigned = Done;
     }
 
@@ -125,13 +152,13 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         Rank = pending.GlobalPriority;
         IsPaused = pending.IsPaused;
         Sequence = pending.Sequence;
-        client.Shares.Preemption.Refresh(this);
+        Client.Shares.Preemption.Refresh(this);
     }
 
     public void MakeOverdue()
     {
         IsOverdue = true;
-        client.Shares.Preemption.Refresh(this);
+        Client.Shares.Preemption.Refresh(this);
         if (_readyQueue is not null)
         {
             MakeReady();
@@ -173,7 +200,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
             return false;
         }
 
-        Queue.OnProgress(this, message.Done - Done);
+        OnProgress(message.Done - Done);
         (Digest, Done) = (Digest512.From(message.Digest.Span), message.Done);
         if (by != _lastComputedBy)
         {
@@ -184,30 +211,51 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         return true;
     }
 
+    public void Finish(Digest512 result, RunnerState by)
+    {
+        Withdraw();
+        OnProgress(Left);
+        Digest = result;
+        Done = Iterations;
+        FinishedBy = by;
+    }
+
     /// <summary>Whether the runner holds the job or has computed any part of it.</summary>
     public bool DependsOn(RunnerState runner) =>
-        Runner == runner || RevokedFrom == runner || Result?.By == runner || _computedBy.Contains(runner.Member.Id);
+        Runner == runner || RevokedFrom == runner || FinishedBy == runner || _computedBy.Contains(runner.Member.Id);
 
     /// <summary>Rolls the job back to the state in which this leader loaded it.</summary>
     public void Restart()
     {
         ChainId = JobId.Create(DateTimeOffset.UnixEpoch);
-        (Digest, Done) = _origin;
-        Checkpointed = Done;
-        Result = null;
-        Piece = null;
-        Pieces = 0;
-        _computedBy = [];
-        _lastComputedBy = null;
+        ResetProgress();
     }
 
     /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
     public Command Checkpoint()
     {
+        Client.UnsavedIterations -= SinceCheckpoint;
         Checkpointed = Done;
         return new Command { Checkpoint = ToMessage(Id) };
     }
 
     /// <summary>Returns the current progress as a message, under either <see cref="Id"/> or <see cref="ChainId"/>.</summary>
     public ChainState ToMessage(JobId id) => new ChainPiece(Digest, Done, Iterations, Function.Kind).ToMessage(id);
+
+    private void ResetProgress()
+    {
+        (Digest, Done) = _origin;
+        Checkpointed = Done;
+        FinishedBy = null;
+        Piece = null;
+        Pieces = 0;
+        _computedBy = [];
+        _lastComputedBy = null;
+    }
+
+    private void OnProgress(ulong iterations)
+    {
+        Queue.OnProgress(this, iterations);
+        Client.UnsavedIterations += iterations;
+    }
 }

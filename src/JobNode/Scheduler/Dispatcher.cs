@@ -48,7 +48,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 || message.Done < job.Done
                 || (message.Done == job.Done && (job.Runner is not null || message.Digest != job.Digest.ToBytes())))
             {
-                runner.Reject(message.Id);
+                runner.Outbox.Drop(id);
                 if (job is { IsFinished: false, Runner: null, RevokedFrom: null })
                 {
                     job.MakeReady();
@@ -125,7 +125,13 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
         if (change.Kind == JobEventKind.Finished)
         {
+            // A spot check or a dispute may outlive its job.
+            bool mayBeChecked = job.Piece is not null || job.ChainId != job.Id;
             Evict(job);
+            if (!mayBeChecked)
+            {
+                Jobs.Recycle(job);
+            }
         }
         else if (change.Kind == JobEventKind.Recalled
             && findPending(change.Id) is { } pending
@@ -184,7 +190,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             DispatchedJob? job = Jobs.Find(id);
             if (runner.SpotChecks.Remove(id, out ComputedPiece? piece))
             {
-                runner.Acknowledge(message.Id);
+                runner.Outbox.Acknowledge(id);
                 if (result == piece.End)
                 {
                     Accept(piece);
@@ -196,18 +202,18 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             }
             else if (runner.IsQuarantined || (job is not null && job.ChainId != id))
             {
-                runner.Reject(message.Id);
+                runner.Outbox.Drop(id);
             }
             else if (job is null)
             {
                 // Assigned by an earlier leader. The state machine decides whether this result is still needed.
-                _decisions.Results.Add((message, runner));
+                _decisions.Results.Add(new JobResult(id, result, runner));
             }
             else if (job.IsFinished)
             {
-                if (job.Result!.Value.By != runner)
+                if (job.FinishedBy != runner)
                 {
-                    runner.Reject(message.Id);
+                    runner.Outbox.Drop(id);
                 }
             }
             else
@@ -224,9 +230,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 }
 
                 job.Runner?.Revoke(job);
-                job.Withdraw();
-                job.Queue.OnProgress(job, job.Left);
-                job.Result = (job.Id == id ? message : new ChainState(message) { Id = job.Id.ToBytes() }, runner);
+                job.Finish(result, runner);
                 AcceptOrCheck(job);
             }
         }
@@ -455,7 +459,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     private void Restart(DispatchedJob job)
     {
-        job.Result?.By.Drop(job.ChainId);
+        job.FinishedBy?.Outbox.Drop(job.ChainId);
         Evict(job);
         Jobs.Restart(job);
         _decisions.Commands.Add(new Command { Recall = job.ToMessage(job.Id) });
@@ -492,7 +496,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
         else
         {
-            _decisions.Results.Add(job.Result!.Value);
+            _decisions.Results.Add(job.Result);
         }
     }
 
@@ -509,7 +513,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         if (piece.IsCurrent)
         {
-            _decisions.Results.Add(piece.Job.Result!.Value);
+            _decisions.Results.Add(piece.Job.Result);
         }
     }
 }

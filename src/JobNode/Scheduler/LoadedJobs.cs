@@ -11,6 +11,7 @@ internal sealed class LoadedJobs
     private const int BlocksPerLoad = 128;
     private const int QueuesPerRefill = 256;
     private const int JobsPerRefill = 4 * SchedulingPolicy.JobsPerRead;
+    private const int MaxRecycled = 32_768;
 
     /// <summary>By <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
     private readonly Dictionary<JobId, DispatchedJob> _jobs = [];
@@ -23,6 +24,7 @@ internal sealed class LoadedJobs
     private readonly Dictionary<int, ClientQueues> _clients = [];
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
+    private readonly Stack<DispatchedJob> _recycled = new();
 
     /// <summary>The replicated queues that may have jobs beyond <see cref="_indexed"/>, in turn order and as a set.</summary>
     private readonly (Queue<int> Order, HashSet<int> Members) _unindexed = ([], []);
@@ -38,6 +40,9 @@ internal sealed class LoadedJobs
     /// <summary>The number of unfinished jobs that are not paused, whether loaded or not, as of the last refill.</summary>
     public int Runnable { get; private set; }
 
+    /// <summary>The iterations that runners have reported, but that are not in the log yet.</summary>
+    public double UnsavedIterations => _clients.Values.Sum(client => (double)client.UnsavedIterations);
+
     /// <summary>The job that would get the next free capacity for this function and length, or null.</summary>
     public DispatchedJob? Next(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)].Peek();
 
@@ -48,17 +53,31 @@ internal sealed class LoadedJobs
     /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
-        var job = new DispatchedJob(pending, ClientOf(pending));
+        DispatchedJob job = _recycled.Count > 0 ? _recycled.Pop() : new DispatchedJob();
+        job.Load(pending, ClientOf(pending));
         _jobs.Add(job.Id, job);
         return job;
     }
 
     public void Remove(DispatchedJob job)
     {
+        job.Client.UnsavedIterations -= job.SinceCheckpoint;
         _jobs.Remove(job.Id);
         if (job.ChainId != job.Id)
         {
             _jobs.Remove(job.ChainId);
+        }
+    }
+
+    /// <summary>
+    /// Keeps the object of a removed job for the next one. A job lives just long enough for the garbage collector to promote it,
+    /// so new objects would double the pauses of a busy leader.
+    /// </summary>
+    public void Recycle(DispatchedJob job)
+    {
+        if (_recycled.Count < MaxRecycled)
+        {
+            _recycled.Push(job);
         }
     }
 

@@ -33,7 +33,7 @@ internal readonly record struct Pacing(TimeSpan MessageInterval, int HeartbeatsP
 
     public TimeSpan ReportInterval => HeartbeatsPerReport * SchedulingPolicy.HeartbeatInterval;
 
-    /// <summary>How long a runner may have to wait for the successor of a job: an interval and a tick in each direction.</summary>
+    /// <summary>How long a runner may wait for the successor of a job: an interval and a tick in each direction.</summary>
     public double LookaheadSeconds { get; } =
         MessageInterval > TimeSpan.Zero ? 2 * (MessageInterval + SchedulingPolicy.Tick).TotalSeconds : 0;
 

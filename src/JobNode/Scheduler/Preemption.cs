@@ -88,10 +88,15 @@ internal sealed class Preemption(FairShares shares)
             bool isKeyRecent = victim.Key.Left <= KeyTolerance * running.Left;
             if (isKeyRecent && MayLoseLane(running) && FindPreemptor(running, running.Left) is { } next)
             {
-                RunnerState runner = running.Runner!;
-                shares.Take(next);
+                RunnerLanes lanes = running.Runner!.LanesOf(running.Function);
                 revoke(running);
-                runner.Assign(next);
+
+                // A job that an earlier leader has sent ahead may take the lane, and this one would then stand by forever.
+                if (lanes.HasRoom(isShort: false))
+                {
+                    shares.Take(next);
+                    lanes.Runner.Assign(next);
+                }
             }
             else
             {

@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
@@ -9,21 +8,15 @@ namespace JobNode.Scheduler;
 /// <summary>The dispatcher's view of a connected runner: its assigned jobs and its outbox.</summary>
 internal sealed class RunnerState
 {
-    private const int JobsPerMessage = 4_096;
-
-    private readonly Dictionary<JobId, ChainState> _unsent = [];
     private readonly RunnerLanes[] _lanes;
     private double[] _shares = [];
-
-    /// <summary>The next message, without its assignments; null if there is nothing else to send.</summary>
-    private FromLeader? _outbox;
-    private bool _isOutboxUrgent;
     private bool _hasChanged;
 
     public RunnerState(Member member)
     {
         _lanes = [.. HashFunction.All.Select(function => new RunnerLanes(this, function))];
         Member = member;
+        Outbox = new RunnerOutbox(this);
     }
 
     /// <summary>The runner's description from its last heartbeat.</summary>
@@ -45,9 +38,6 @@ internal sealed class RunnerState
 
     /// <summary>Identifies the load by which <see cref="Placement"/> has ranked the runner.</summary>
     public int Version { get; private set; }
-
-    /// <summary>When the last message was sent to the runner, in monotonic time.</summary>
-    public TimeSpan SentAt { get; set; }
 
     public HashSet<DispatchedJob> Jobs { get; } = [];
 
@@ -77,7 +67,7 @@ internal sealed class RunnerState
 
     public bool AcceptsJobs => CanWork && !IsStraggler;
 
-    private FromLeader Outbox => _outbox ??= new FromLeader();
+    public RunnerOutbox Outbox { get; }
 
     public RunnerLanes LanesOf(HashFunction function) => _lanes[function.Index];
 
@@ -100,7 +90,7 @@ internal sealed class RunnerState
     {
         if (pacing.MessageInterval != Pacing.MessageInterval || pacing.HeartbeatsPerReport != Pacing.HeartbeatsPerReport)
         {
-            Outbox.Pace = pacing.ToMessage();
+            Outbox.SetPace(pacing.ToMessage());
         }
 
         Pacing = pacing;
@@ -108,21 +98,11 @@ internal sealed class RunnerState
 
     public void OnResultProposed() => Unacked++;
 
-    public void OnResultCommitted(ChainState result)
+    public void OnResultCommitted(JobId id)
     {
         Unacked--;
         _hasChanged = true;
-        Acknowledge(result.Id);
-    }
-
-    /// <summary>Tells the runner that it may forget a result.</summary>
-    public void Acknowledge(ByteString id) => Outbox.Acked.Add(id);
-
-    /// <summary>Tells the runner to discard a job or a result that it holds.</summary>
-    public void Reject(ByteString id)
-    {
-        Outbox.Dropped.Add(id);
-        _isOutboxUrgent = true;
+        Outbox.Acknowledge(id);
     }
 
     /// <summary>Tells the runner how to divide its CPU time, if it has several functions and does not know yet.</summary>
@@ -131,8 +111,7 @@ internal sealed class RunnerState
         if (Member.Speeds.Count > 0 && !shares.SequenceEqual(_shares))
         {
             _shares = shares;
-            Outbox.FunctionShares.Clear();
-            Outbox.FunctionShares.Add(shares);
+            Outbox.SetShares(shares);
         }
     }
 
@@ -148,10 +127,7 @@ internal sealed class RunnerState
     public void Assign(DispatchedJob job)
     {
         Add(job);
-        ChainState message = job.ToMessage(job.ChainId);
-        message.HasProof = job.HasProof;
-        message.IsStandby = job.Phase == LanePhase.Standby;
-        Send(job.ChainId, message);
+        Outbox.Assign(job);
     }
 
     /// <summary>Removes a job without notifying the runner.</summary>
@@ -167,8 +143,14 @@ internal sealed class RunnerState
     /// <returns>False if the assignment had not been sent yet.</returns>
     public bool Revoke(DispatchedJob job)
     {
+        bool wasSent = !job.IsUnsent;
         Remove(job);
-        return Drop(job.ChainId);
+        if (wasSent)
+        {
+            Outbox.Drop(job.ChainId);
+        }
+
+        return wasSent;
     }
 
     /// <summary>Assigns a spot check of another runner's piece.</summary>
@@ -176,7 +158,8 @@ internal sealed class RunnerState
     {
         JobId id = JobId.Create(DateTimeOffset.UnixEpoch);
         SpotChecks.Add(id, check);
-        Send(id, new ChainPiece(check.Start, check.StartDone, check.EndDone, check.Job.Function.Kind).ToMessage(id));
+        var piece = new ChainPiece(check.Start, check.StartDone, check.EndDone, check.Job.Function.Kind);
+        Outbox.AssignSpotCheck(piece.ToMessage(id));
     }
 
     /// <summary>Revokes all spot checks and returns those that are still needed.</summary>
@@ -185,67 +168,11 @@ internal sealed class RunnerState
         ComputedPiece[] wanted = [.. SpotChecks.Values.Where(check => check.IsCurrent)];
         foreach (JobId id in SpotChecks.Keys)
         {
-            Drop(id);
+            Outbox.Drop(id);
         }
 
+        Outbox.RemoveSpotChecks();
         SpotChecks.Clear();
         return wanted;
-    }
-
-    /// <summary>
-    /// Returns the next message, or null if it would be empty. The runner processes drops before assignments. Assignments may
-    /// span several messages, so call this until it returns null.
-    /// </summary>
-    /// <param name="urgentOnly">If true, only assignments and drops trigger a message.</param>
-    public FromLeader? TakeOutbox(bool urgentOnly = false)
-    {
-        if (!_isOutboxUrgent && (urgentOnly || _outbox is null))
-        {
-            return null;
-        }
-
-        if (_outbox is null && _unsent.Count == 0)
-        {
-            // The assignments were revoked before they were sent.
-            _isOutboxUrgent = false;
-            return null;
-        }
-
-        FromLeader message = Outbox;
-        message.Assigned.Add(_unsent.Values.Take(JobsPerMessage));
-        if (message.Assigned.Count == _unsent.Count)
-        {
-            // Unlike removing each job, this makes the dictionary list the next ones in the order of their assignment.
-            _unsent.Clear();
-        }
-        else
-        {
-            foreach (ChainState job in message.Assigned)
-            {
-                _unsent.Remove(JobId.From(job.Id));
-            }
-        }
-
-        _outbox = null;
-        _isOutboxUrgent = _unsent.Count > 0;
-        return message;
-    }
-
-    /// <returns>False if the assignment had not been sent yet.</returns>
-    public bool Drop(JobId id)
-    {
-        if (_unsent.Remove(id))
-        {
-            return false;
-        }
-
-        Reject(id.ToBytes());
-        return true;
-    }
-
-    private void Send(JobId id, ChainState assignment)
-    {
-        _unsent.Add(id, assignment);
-        _isOutboxUrgent = true;
     }
 }

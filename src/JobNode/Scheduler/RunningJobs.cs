@@ -10,8 +10,7 @@ internal static class RunningJobs
         .Select(dispatcher.FindRunning)
         .OfType<DispatchedJob>()
         .ToDictionary(job => job.Id, job => new JobProgress(
-            job.IsFinished ? job.Iterations : job.Done,
-            (job.Result?.By ?? job.Runner ?? job.RevokedFrom)?.Member.ApiAddress));
+            job.Done, (job.FinishedBy ?? job.Runner ?? job.RevokedFrom)?.Member.ApiAddress));
 
     /// <summary>Returns the assigned jobs, ordered by ID.</summary>
     public static JobId[] ListRunning(this Dispatcher dispatcher) =>
@@ -23,7 +22,7 @@ internal static class RunningJobs
 
     /// <summary>Iterations done since the last checkpoint, for each job that has any.</summary>
     public static IReadOnlyCollection<(JobId Id, double Iterations)> SinceCheckpoints(this Dispatcher dispatcher) =>
-        [.. dispatcher.Jobs.All.Where(job => job.SinceCheckpoint > 0).Select(job => (job.Id, job.SinceCheckpoint))];
+        [.. dispatcher.Jobs.All.Where(job => job.SinceCheckpoint > 0).Select(job => (job.Id, (double)job.SinceCheckpoint))];
 }
 
 /// <summary>The progress of a running job.</summary>

@@ -38,9 +38,10 @@ internal sealed class SaturationMeter
     {
         RunnerState[] working = [.. runners.Where(runner => runner.AcceptsJobs)];
         long lanes = working.Sum(runner => runner.Member.Lanes);
+        bool hasBacklog = runnableJobs > Math.Max(lanes, working.Sum(runner => runner.Jobs.Count));
 
         // A node that works alone is limited by its one machine, whichever part of it is the busiest.
-        if (runnableJobs < lanes || Array.TrueForAll(working, runner => runner.IsLocal))
+        if (!hasBacklog || Array.TrueForAll(working, runner => runner.IsLocal))
         {
             FedShare = 0;
             BeginWindow();

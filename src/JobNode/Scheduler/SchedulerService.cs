@@ -80,7 +80,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(
         dispatcher => new AssignedWork(
             dispatcher.Runners.ToDictionary(runner => VoterName.Of(runner.Member), runner => runner.Jobs.Count),
-            dispatcher.Jobs.All.Sum(job => job.SinceCheckpoint),
+            dispatcher.Jobs.UnsavedIterations,
             dispatcher.Saturation.FedShare),
         token);
 

@@ -118,7 +118,7 @@ internal sealed class JournalBlock
         _bytes.ResetWrittenCount();
     }
 
-    /// <summary>Returns the size that a block's header states, or 0 if it does not belong at this position of a segment.</summary>
+    /// <summary>Returns the size that a block's header states, or 0 if it does not belong at this position.</summary>
     public static long SizeOf(ReadOnlySpan<byte> header, long position, long segment)
     {
         bool belongsHere = header.Length >= HeaderSize

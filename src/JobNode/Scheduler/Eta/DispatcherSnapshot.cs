@@ -20,7 +20,7 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
         return new(
             nodes,
             dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsUnstarted).ToDictionary(
-                job => job.Id, job => new StartedJob(job.IsFinished ? 0 : job.Left, job.IsOverdue, SlowdownOf(job))));
+                job => job.Id, job => new StartedJob(job.Left, job.IsOverdue, SlowdownOf(job))));
 
         double SlowdownOf(DispatchedJob job) => job.Runner?.LanesOf(job.Function) is { Runner.AcceptsJobs: true } lanes
             ? laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.LongJobs.Count)

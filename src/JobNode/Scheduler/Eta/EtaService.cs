@@ -13,21 +13,28 @@ internal sealed partial class EtaService(
     /// <summary>Seconds of idle time per second of work, which limits the service to 3% of a core.</summary>
     private const double IdleFactor = 30;
 
+    /// <summary>A queue is steady while its length changes by at most this fraction.</summary>
+    private const double SteadyFraction = 0.05;
+
     private static readonly TimeSpan MinInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan SteadyInterval = TimeSpan.FromSeconds(30);
 
     /// <summary>The delay between batches, which lets other threads take the state lock.</summary>
     private static readonly TimeSpan YieldDelay = TimeSpan.FromMilliseconds(1);
 
     private readonly JobOverhead _overhead = new();
 
+    /// <summary>Whether the estimate of a job, batch or client has been read since the last refresh.</summary>
+    private volatile bool _isWatched;
+
     /// <summary>Estimates when a pending job starts and ends, in seconds from now.</summary>
-    public JobEta OfJob(in JobRecord job) => scheduler.Eta?.OfJob(job, Now) ?? JobEta.Unknown;
+    public JobEta OfJob(in JobRecord job) => Consult()?.OfJob(job, Now) ?? JobEta.Unknown;
 
     /// <summary>Estimates the seconds until a batch, or one client's part of it, completes.</summary>
-    public double? OfBatch(UInt128 key, int? client) => (scheduler.Eta?.OfBatch(key, Now, client) ?? JobEta.Unknown).SecondsToEnd;
+    public double? OfBatch(UInt128 key, int? client) => (Consult()?.OfBatch(key, Now, client) ?? JobEta.Unknown).SecondsToEnd;
 
     /// <summary>Estimates the seconds until all of a client's jobs complete.</summary>
-    public double? OfClient(int client) => (scheduler.Eta?.OfClient(client, Now) ?? JobEta.Unknown).SecondsToEnd;
+    public double? OfClient(int client) => (Consult()?.OfClient(client, Now) ?? JobEta.Unknown).SecondsToEnd;
 
     public async Task RunAsync(CancellationToken leading)
     {
@@ -35,6 +42,7 @@ internal sealed partial class EtaService(
         {
             while (true)
             {
+                Load load = await scheduler.QueryAsync(Load.Of, leading);
                 TimeSpan work = TimeSpan.Zero;
                 try
                 {
@@ -47,7 +55,7 @@ internal sealed partial class EtaService(
                     LogFailed(logger, error);
                 }
 
-                await IdleAsync(work * IdleFactor, leading);
+                await IdleAsync(work * IdleFactor, load, leading);
             }
         }
         finally
@@ -63,7 +71,7 @@ internal sealed partial class EtaService(
     {
         TimeSpan work = TimeSpan.Zero;
         if (jobs.Read(tables => tables.Queues.Pending.Count) == 0
-            || await scheduler.QueryAsync(dispatcher => Measure(() => DispatcherSnapshot.Of(dispatcher)), leading) is not { } state)
+            || await scheduler.QueryAsync(ReadDispatcher, leading) is not { } state)
         {
             scheduler.Eta = null;
             return TimeSpan.Zero;
@@ -88,6 +96,8 @@ internal sealed partial class EtaService(
         _overhead.Update(now, finished, snapshot.ShortJobsPerSecond);
         return work;
 
+        DispatcherSnapshot ReadDispatcher(Dispatcher dispatcher) => Measure(() => DispatcherSnapshot.Of(dispatcher));
+
         T Measure<T>(Func<T> part)
         {
             long startedAt = time.GetTimestamp();
@@ -97,21 +107,39 @@ internal sealed partial class EtaService(
         }
     }
 
-    /// <summary>Waits out the idle time, but returns early if the number of available runners changes.</summary>
-    private async Task IdleAsync(TimeSpan idle, CancellationToken leading)
+    private EtaSnapshot? Consult()
+    {
+        _isWatched = true;
+        return scheduler.Eta;
+    }
+
+    /// <summary>
+    /// Waits out the idle time, but returns early if the number of available runners changes. A large cluster waits longer while
+    /// its queue is steady and only the estimate for all of it is read.
+    /// </summary>
+    private async Task IdleAsync(TimeSpan idle, Load before, CancellationToken leading)
     {
         TimeSpan begin = Now;
-        int nodes = await CountNodesAsync();
-        do
+        _isWatched = false;
+        while (true)
         {
             await Task.Delay(MinInterval, time, leading);
+            Load load = await scheduler.QueryAsync(Load.Of, leading);
+            bool isSteady = Math.Abs(load.Jobs - before.Jobs) <= SteadyFraction * before.Jobs;
+            bool canWait = load.IsLarge && isSteady && !_isWatched && Now - begin < SteadyInterval;
+            if (load.Nodes != before.Nodes || (Now - begin >= idle && !canWait))
+            {
+                return;
+            }
         }
-        while (Now - begin < idle && await CountNodesAsync() == nodes);
-
-        async Task<int> CountNodesAsync() => await scheduler.QueryAsync(
-            dispatcher => dispatcher.Runners.Count(runner => runner.AcceptsJobs), leading);
     }
 
     [LoggerMessage(1, LogLevel.Error, "Failed to compute ETAs", EventName = "LogFailed")]
     private static partial void LogFailed(ILogger logger, Exception error);
+
+    private readonly record struct Load(int Nodes, int Jobs, bool IsLarge)
+    {
+        public static Load Of(Dispatcher dispatcher) =>
+            new(dispatcher.Runners.Count(runner => runner.AcceptsJobs), dispatcher.Jobs.Runnable, dispatcher.Pacing.IsBatching);
+    }
 }

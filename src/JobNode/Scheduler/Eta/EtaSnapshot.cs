@@ -22,6 +22,9 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     private readonly double _end =
         backlog.Groups.Select(group => group.End).Where(end => !double.IsNaN(end)).DefaultIfEmpty(double.NaN).Max();
 
+    /// <summary>Cached, because every status needs it, and it takes a pass over all groups.</summary>
+    private volatile Demand? _demand;
+
     /// <summary>The cursor of <see cref="ReadBatches"/>.</summary>
     private (int Slot, ulong Sequence) _next;
 
@@ -69,11 +72,18 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     /// <summary>Sets the rates from which every node derives the scale target. The job counts must already be set.</summary>
     public void AddDemand(Report report, TimeSpan drainTarget)
     {
-        // This snapshot may predate a cancellation. Half the time and whole rounds each at most double the work.
-        report.IterationsDue = Math.Min(4 * report.IterationsLeft, WorkWithin(drainTarget));
+        Demand? demand = _demand;
+        if (demand?.DrainTarget != drainTarget)
+        {
+            // Lanes come free at different times, so the last job may end up to a round later than the average one.
+            double rateToKeep = RateToFinish(drainTarget, minTimeLeft: TimeSpan.Zero, spareRounds: 1);
+            demand = new Demand(drainTarget, WorkWithin(drainTarget), rateToKeep);
+            _demand = demand;
+        }
 
-        // Lanes come free at different times, so the last job may end up to a round later than the average one.
-        report.RateToKeep = RateToFinish(drainTarget, minTimeLeft: TimeSpan.Zero, spareRounds: 1);
+        // This snapshot may predate a cancellation. Half the time and whole rounds each at most double the work.
+        report.IterationsDue = Math.Min(4 * report.IterationsLeft, demand.Work);
+        report.RateToKeep = demand.RateToKeep;
     }
 
     /// <summary>
@@ -143,4 +153,6 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     private JobEta Until(double end, TimeSpan now) => new JobEta(0, end).After(SecondsTo(now));
 
     private double SecondsTo(TimeSpan now) => (now - at).TotalSeconds;
+
+    private sealed record Demand(TimeSpan DrainTarget, double Work, double RateToKeep);
 }
