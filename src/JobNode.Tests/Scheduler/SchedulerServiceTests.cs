@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Grpc.Core;
 using JobNode.Api;
+using JobNode.Bench.Fleet;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
@@ -202,6 +203,54 @@ public sealed class SchedulerServiceTests
 
         JobRecord last = cluster.JobsOf(0).Read(tables => tables.Jobs.Find(JobId.From(chunks[^1][0].Enqueue.Id)))!.Value;
         Assert.InRange((int)last.Sequence, 0, (2 * Proposer.BackgroundCommandsPerEntry) + 1);
+    }
+
+    [Fact]
+    public async Task Many_runners_with_a_backlog_are_paced_until_it_is_done()
+    {
+        const int Jobs = 2_000;
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 0 });
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        await cluster.Get<Proposer>(0).ProposeAsync(
+            [.. Enumerable.Range(1, Jobs).Select(id => LogProtocol.ToEnqueue(
+                new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(id), Iterations = 2_000_000 }))],
+            default);
+        var scheduler = cluster.Get<SchedulerService>(0);
+        var leaving = new TaskCompletionSource();
+        int seconds = 0;
+        TimedJobs[] workers = [.. Enumerable.Range(0, 16).Select(_ => new TimedJobs(lanes: 16, laneRate: 1e7, () => seconds))];
+        Task sessions = Task.WhenAll(workers.Select(WorkAsync));
+        await ClusterUnderTest.UntilAsync(IsBatchingAsync, () => "the leader batches its messages");
+
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                seconds++;
+                Array.ForEach(workers, worker => worker.Advance());
+                return cluster.JobsOf(0).Read(tables => tables.Queues.Completed.Count) == Jobs && !await IsBatchingAsync();
+            },
+            () => "all jobs are completed, and the leader answers at once again");
+        leaving.SetResult();
+        await sessions;
+
+        Task<bool> IsBatchingAsync() => scheduler.QueryAsync(dispatcher => dispatcher.Pacing.IsBatching, default);
+
+        async Task WorkAsync(TimedJobs worker, int number)
+        {
+            var member = new Member
+            {
+                Id = $"{number:x16}",
+                Address = $"worker{number}:5001",
+                ComputeOnly = true,
+                Threads = 1,
+                Lanes = 16,
+                FullRate = 16e7,
+                ChainRate = 1e7,
+            };
+            using var session = new RunnerSession(worker, () => member, _ => { }, cluster.Clock);
+            await session.RunAsync(scheduler.Connect, leaving.Task, default);
+        }
     }
 
     private static string Hash(string text, int iterations)

@@ -60,26 +60,10 @@ internal sealed partial class DispatchLoop(
         {
             while (await _actions.Reader.WaitToReadAsync(leading))
             {
-                long startedAt = time.GetTimestamp();
-                bool canWait = true;
-                for (int left = _actions.Reader.Count; left > 0; left--)
-                {
-                    _actions.Reader.TryRead(out (Action<Dispatcher> Action, bool CanWait) next);
-                    next.Action(dispatcher);
-                    canWait &= next.CanWait;
-                }
-
-                if (!canWait)
-                {
-                    Dispatch();
-                }
-
+                RunPass();
                 if (dispatcher.Pacing.IsBatching)
                 {
-                    // Even without time to spare, the loop yields its thread to the requests that are queued behind it.
-                    TimeSpan rest = MinBatchInterval - time.GetElapsedTime(startedAt);
-                    await Task.Delay(rest > TimeSpan.Zero ? rest : TimeSpan.Zero, time, leading);
-                    await Task.Yield();
+                    await DedicatedThread.RunAsync(() => RunBatches(leading));
                 }
             }
         }
@@ -147,6 +131,33 @@ internal sealed partial class DispatchLoop(
     public Task FlushAsync(CancellationToken token) => QueryAsync(_ => true, token);
 
     public void Leave(NodeSession session) => Post(_ => Remove(session));
+
+    private void RunPass()
+    {
+        bool canWait = true;
+        for (int left = _actions.Reader.Count; left > 0; left--)
+        {
+            _actions.Reader.TryRead(out (Action<Dispatcher> Action, bool CanWait) next);
+            next.Action(dispatcher);
+            canWait &= next.CanWait;
+        }
+
+        if (!canWait)
+        {
+            Dispatch();
+        }
+    }
+
+    /// <summary>A large cluster can keep the loop busy for hours. On the thread pool, requests would queue behind it.</summary>
+    private void RunBatches(CancellationToken leading)
+    {
+        while (dispatcher.Pacing.IsBatching && !leading.IsCancellationRequested)
+        {
+            Task interval = Task.Delay(MinBatchInterval, time, leading);
+            RunPass();
+            Task.WaitAny([interval], CancellationToken.None);
+        }
+    }
 
     private void Remove(NodeSession session)
     {
