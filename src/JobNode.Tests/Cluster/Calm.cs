@@ -66,7 +66,16 @@ internal sealed class Calm(ClusterUnderTest cluster)
             }
 
             await HoldAsync(cancellationToken);
-            HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
+            HttpResponseMessage response;
+            try
+            {
+                response = await base.SendAsync(request, cancellationToken);
+            }
+            catch (ObjectDisposedException removed)
+            {
+                // A real request would have been on its way, and would have lost its connection.
+                throw new HttpRequestException("the voter was removed while its pre-vote was held", removed);
+            }
 
             // Another candidate may have won meanwhile.
             await HoldAsync(cancellationToken);
