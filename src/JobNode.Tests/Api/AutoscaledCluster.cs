@@ -147,7 +147,9 @@ internal sealed class AutoscaledCluster
         // In a real cluster, checkpoints and probes advance the log's clock every few seconds.
         Apply([new Command { Release = "probe" }]);
         var state = new DispatcherSnapshot(
-            members, _chains.ToDictionary(chain => chain.Id, chain => new StartedJob((ulong)chain.Left, IsOverdue: false, 1)));
+            members,
+            _chains.ToDictionary(
+                chain => chain.Id, chain => new StartedJob(ulong.MaxValue, (ulong)chain.Left, IsOverdue: false, 1)));
         var backlog = new Backlog(state.LongJobs);
         while (backlog.Read(_machine.Tables))
         {

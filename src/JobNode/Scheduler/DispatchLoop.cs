@@ -153,9 +153,15 @@ internal sealed partial class DispatchLoop(
     {
         while (dispatcher.Pacing.IsBatching && !leading.IsCancellationRequested)
         {
-            Task interval = Task.Delay(MinBatchInterval, time, leading);
+            long startedAt = time.GetTimestamp();
             RunPass();
-            Task.WaitAny([interval], CancellationToken.None);
+
+            // A timer would wake two more threads for every pass.
+            TimeSpan rest = MinBatchInterval - time.GetElapsedTime(startedAt);
+            if (rest > TimeSpan.Zero)
+            {
+                leading.WaitHandle.WaitOne(rest);
+            }
         }
     }
 
@@ -218,17 +224,17 @@ internal sealed partial class DispatchLoop(
 
     private void Refill()
     {
-        int reads = dispatcher.Pacing.IsBatching ? RefillsPerBatch : 1;
-        for (int i = 0; i < reads; i++)
+        bool isDone = jobs.Read(dispatcher.Jobs.Refill);
+        for (int reads = 1; !isDone && dispatcher.Pacing.IsBatching && reads < RefillsPerBatch; reads++)
         {
-            if (jobs.ReadAfterOthers(dispatcher.Jobs.Refill))
-            {
-                return;
-            }
+            isDone = jobs.ReadAfterOthers(dispatcher.Jobs.Refill);
         }
 
-        // Resume the refill after the actions that were posted meanwhile.
-        Post(_ => { });
+        if (!isDone)
+        {
+            // Resume the refill after the actions that were posted meanwhile.
+            Post(_ => { });
+        }
     }
 
     private void Execute(Decisions decisions)

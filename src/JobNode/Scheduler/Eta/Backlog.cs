@@ -20,6 +20,9 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
 
     private readonly Dictionary<(int Queue, int Size), List<JobGroup>> _groups = [];
 
+    /// <summary>Shorter jobs start first, so this spares most of a long queue the lookup among the started ones.</summary>
+    private readonly ulong _longestStarted = startedJobs.Values.Select(job => job.Iterations).DefaultIfEmpty().Max();
+
     /// <summary>The indexes of the queues that have jobs, among the first <see cref="_listed"/>.</summary>
     private readonly List<int> _queues = [];
     private int _listed;
@@ -124,6 +127,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
 
         StartedJob started = default;
         bool isStarted = !SchedulingPolicy.IsShort(job.Iterations, job.Function)
+            && job.Iterations <= _longestStarted
             && startedJobs.TryGetValue(new JobId(job.Id), out started);
         bool isUnstarted = !isStarted && job.Done == 1;
         List<JobGroup> groups = _last.Groups;

@@ -20,7 +20,7 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
         return new(
             nodes,
             dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsUnstarted).ToDictionary(
-                job => job.Id, job => new StartedJob(job.Left, job.IsOverdue, SlowdownOf(job))));
+                job => job.Id, job => new StartedJob(job.Iterations, job.Left, job.IsOverdue, SlowdownOf(job))));
 
         double SlowdownOf(DispatchedJob job) => job.Runner?.LanesOf(job.Function) is { Runner.AcceptsJobs: true } lanes
             ? laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.LongJobs.Count)
@@ -29,7 +29,8 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
 }
 
 /// <summary>A long job that the dispatcher has started.</summary>
+/// <param name="Iterations">The length of the whole chain.</param>
 /// <param name="Left">Iterations left.</param>
 /// <param name="IsOverdue">See <see cref="Aging"/>.</param>
 /// <param name="Slowdown">The mean lane speed divided by the speed of this job's lane.</param>
-internal readonly record struct StartedJob(ulong Left, bool IsOverdue, double Slowdown);
+internal readonly record struct StartedJob(ulong Iterations, ulong Left, bool IsOverdue, double Slowdown);
