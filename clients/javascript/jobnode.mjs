@@ -415,6 +415,156 @@ async function send(fetcher, url, timeoutMs, { blocks, isText, ...options }) {
   }
 }
 
+/** The transport of a `Cluster`: it chooses the node, authenticates, and retries. */
+class Connection {
+  /** The addresses passed to the constructor. */
+  #seeds;
+  /** The addresses that the nodes advertise. */
+  #advertised = [];
+  /** All known addresses. The next request goes to the first. */
+  #nodes;
+  /** The options that `#configure` needs. @type {{ token?: string, caFile?: string | URL }} */
+  #credentials;
+  /** @type {Promise<void> | undefined} */
+  #configured;
+  #headers = new Headers();
+  /** @type {string | undefined} */
+  #ca;
+  /** @type {(url: string, options: RequestInit) => Promise<Response>} */
+  #fetch = (url, options) => fetch(url, options);
+  #retryTimeoutMs;
+  #discoverAt = 0;
+  /** The discovery in progress. @type {Promise<void> | undefined} */
+  #discovery;
+  #isSupported = false;
+  #hasWarned = false;
+  /** @type {Set<string>} */
+  #warnings = new Set();
+
+  /**
+   * @param {string | string[]} nodes @param {string | undefined} token @param {string | URL | undefined} caFile
+   * @param {number} retryTimeout in seconds
+   */
+  constructor(nodes, token, caFile, retryTimeout) {
+    if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
+    const names = [nodes].flat().flatMap(node => node.split(/[\s,]+/)).filter(node => node);
+    if (names.length === 0) throw new TypeError("The node address is empty: specify one, such as 127.0.0.1:5000.");
+    // Before any other check, whose error would quote a part of the password.
+    if (names.some(node => CREDENTIALS.test(node.replace(/^\w+:\/\//, "")))) {
+      throw new TypeError("A node's address cannot have a user or password: remove them, and pass a token.");
+    }
+    const urls = names.map(node => urlOf(node, caFile ? "https:" : "http:"));
+    // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
+    this.#nodes = this.#seeds = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
+    this.#credentials = { token, caFile };
+    this.#retryTimeoutMs = 1000 * retryTimeout;
+  }
+
+  /** Reads the token and the CA before the first request, since a constructor cannot await files. */
+  async #configure() {
+    const { caFile } = this.#credentials, token = this.#credentials.token ?? await findToken();
+    // The error for an invalid header would quote it.
+    if (token && /[^ -~]/.test(token.trim())) throw new TypeError("The token has a character that no token has: copy it again.");
+    if (token) this.#headers.set("Authorization", `Bearer ${token.trim()}`);
+    if (!caFile) return;
+    this.#ca = await readText(caFile);
+    if (!this.#ca.includes("CERTIFICATE-----")) throw new TypeError(`${caFile} is not a certificate in PEM format.`);
+    this.#fetch = await fetchTrusting(this.#ca);
+  }
+
+  /** What a worker thread needs to send requests of its own. */
+  getTarget() {
+    return { nodes: this.#nodes, headers: [...this.#headers], ca: this.#ca };
+  }
+
+  /** @param {string} message */
+  warnOnce(message) {
+    if (this.#warnings.has(message)) return;
+    this.#warnings.add(message);
+    warn(message);
+  }
+
+  async status(limit) {
+    const found = await this.call("GET", "/status", {}, { limit });
+    const scheme = new URL(this.#nodes[0]).protocol;
+    this.#advertised = found.nodes.filter(node => node.apiAddress).map(node => urlOf(node.apiAddress, scheme));
+    this.#nodes = [...new Set([...this.#nodes, ...this.#advertised])];
+    return found;
+  }
+
+  /** Learns the nodes' addresses, and throws Refused if one of them is too old. @param {number} [limit] */
+  async #discover(limit) {
+    const old = (await this.status(limit)).nodes.find(node => node.alive && OUTDATED.test(node.version));
+    this.#isSupported = !old;
+    if (!old) return;
+    throw new Refused(501, "node-outdated", `${old.apiAddress ?? old.address} runs jobnode ${old.version}, and this library `
+      + "needs 0.14 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first.");
+  }
+
+  /**
+   * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
+   * successful response; a Refused that it returns is handled like an error response.
+   */
+  async call(method, path, query, settings = {}) {
+    const { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, onSuccess, ...body } = settings;
+    await (this.#configured ??= this.#configure());
+    if (path !== "/status" && (!this.#isSupported || performance.now() >= this.#discoverAt)) {
+      // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
+      this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
+      // Concurrent requests share one discovery, unless they have a deadline of their own.
+      if (limit < Infinity) await this.#discover(limit);
+      else await (this.#discovery ??= this.#discover().finally(() => { this.#discovery = undefined; }));
+    }
+    const headers = new Headers(this.#headers);
+    headers.set("Accept", "application/json");
+    if (ownJobs) headers.set("Prefer", "own-jobs");
+    if (type) headers.set("Content-Type", type);
+    // fetch accepts only Latin-1 header values, but nodes decode them as UTF-8.
+    if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
+    for (let end, node; ;) {
+      const { response, json, error } = await (query.wait ? longPollSlots : requestSlots).run(() => {
+        const now = performance.now();
+        end ??= Math.min(limit, now + 1000 * wait + this.#retryTimeoutMs);
+        [node] = this.#nodes;
+        // Uploads get an extra second per 16 kB.
+        const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.ceil(Math.max(100, limit - now)));
+        return send(this.#fetch, `${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
+      }).catch(error => ({ error }));
+      const failure = error ?? (response.ok ? findRejection?.(json) : toRefused(response.status, json));
+      if (!failure) {
+        onSuccess?.(response);
+        return json;
+      }
+      // 501 means that the cluster has an older node, so retrying does not help.
+      if (response && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
+      if (error && this.#advertised.length === 0 && !this.#hasWarned) {
+        this.#hasWarned = true;
+        const { message, code = "" } = error.cause ?? error;
+        const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
+        warn(`${node} is unreachable (${message.trim()}).${hint} Retrying.`);
+      }
+      if (performance.now() > end) {
+        throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
+      }
+      this.#failOver(node, Boolean(response));
+      const delayMs = response ? retryDelayMs(response.headers.get("Retry-After") ?? "1") : 200;
+      await sleep(Math.min(delayMs * (0.5 + Math.random() / 2), Math.max(0, limit - performance.now())));
+    }
+  }
+
+  /**
+   * Fails over to the next address, unless a concurrent request already has. A seed that no node advertises may be a load
+   * balancer, and the nodes behind it may not be routable. They are therefore tried only after the balancer fails to respond.
+   */
+  #failOver(failed, responded) {
+    const [first, ...others] = this.#nodes;
+    if (first !== failed) return;
+    this.#nodes = [...others, failed];
+    const balancers = this.#nodes.filter(node => this.#seeds.includes(node) && !this.#advertised.includes(node));
+    if (responded || !balancers.includes(failed)) this.#nodes = [...new Set([...balancers, ...this.#nodes])];
+  }
+}
+
 /** Stands in for a file: URL, which cannot hold a name that is not UTF-8. @param {Uint8Array} rawPath */
 const fileAt = rawPath => ({ protocol: "file:", rawPath });
 
@@ -853,7 +1003,9 @@ class Submission {
     const jobs = this.#chunk;
     [this.#chunk, this.#chunkBytes] = [[], 0];
     for (const run of runsOf(jobs, job => Boolean(job.digest))) {
-      if (!run[0].digest && !isNode) this.#connection.warnOfUploads();
+      if (!run[0].digest && !isNode) {
+        this.#connection.warnOnce("this browser cannot hash all of the data, so the data is uploaded instead of its digests.");
+      }
       await (run[0].digest && this.#knowsFunction ? this.#sendLines(run, false) : this.#sendData(run));
     }
     this.#flushAt = performance.now() + 1000;
@@ -994,43 +1146,11 @@ class SenderLease {
 }
 
 export class Cluster {
-  /** The addresses passed to the constructor. */
-  #seeds;
-  /** The addresses that the nodes advertise. */
-  #advertised = [];
-  /** All known addresses. The next request goes to the first. */
-  #nodes;
-  /** The options that `#configure` needs. @type {{ token?: string, caFile?: string | URL }} */
-  #credentials;
-  /** @type {Promise<void> | undefined} */
-  #configured;
-  #headers = new Headers();
-  /** @type {string | undefined} */
-  #ca;
-  /** @type {(url: string, options: RequestInit) => Promise<Response>} */
-  #fetch = (url, options) => fetch(url, options);
-  #retryTimeoutMs;
-  #discoverAt = 0;
-  /** The discovery in progress. @type {Promise<void> | undefined} */
-  #discovery;
-  #isSupported = false;
-  #hasWarned = false;
+  #connection;
   /** Failed pulls that may have removed results. @type {{ batch: string, client?: string, key: string }[]} */
   #unresolvedPulls = [];
   /** Failed `enqueueMany` calls without a key. @type {{ batch: string, source: string }[]} */
   #stoppedSenders = [];
-  #hasWarnedOfUploads = false;
-  /** What the other classes of this module may use. */
-  #connection = {
-    call: (...request) => this.#call(...request),
-    listUnfinished: owner => this.#listBatches({ unfinished: true }, owner, scopeOf(owner)),
-    getTarget: () => ({ nodes: this.#nodes, headers: [...this.#headers], ca: this.#ca }),
-    warnOfUploads: () => {
-      if (this.#hasWarnedOfUploads) return;
-      this.#hasWarnedOfUploads = true;
-      warn("this browser cannot hash all of the data, so the data is uploaded instead of its digests.");
-    },
-  };
 
   /**
    * `nodes`: one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
@@ -1045,30 +1165,7 @@ export class Cluster {
     if (patience !== undefined && variable("NODE_PENDING_DEPRECATION") === "1") {
       warn("the option patience is now called retryTimeout.");
     }
-    if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
-    const names = [nodes].flat().flatMap(node => node.split(/[\s,]+/)).filter(node => node);
-    if (names.length === 0) throw new TypeError("The node address is empty: specify one, such as 127.0.0.1:5000.");
-    // Before any other check, whose error would quote a part of the password.
-    if (names.some(node => CREDENTIALS.test(node.replace(/^\w+:\/\//, "")))) {
-      throw new TypeError("A node's address cannot have a user or password: remove them, and pass a token.");
-    }
-    const urls = names.map(node => urlOf(node, caFile ? "https:" : "http:"));
-    // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
-    this.#nodes = this.#seeds = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
-    this.#credentials = { token, caFile };
-    this.#retryTimeoutMs = 1000 * retryTimeout;
-  }
-
-  /** Reads the token and the CA before the first request, since a constructor cannot await files. */
-  async #configure() {
-    const { caFile } = this.#credentials, token = this.#credentials.token ?? await findToken();
-    // The error for an invalid header would quote it.
-    if (token && /[^ -~]/.test(token.trim())) throw new TypeError("The token has a character that no token has: copy it again.");
-    if (token) this.#headers.set("Authorization", `Bearer ${token.trim()}`);
-    if (!caFile) return;
-    this.#ca = await readText(caFile);
-    if (!this.#ca.includes("CERTIFICATE-----")) throw new TypeError(`${caFile} is not a certificate in PEM format.`);
-    this.#fetch = await fetchTrusting(this.#ca);
+    this.#connection = new Connection(nodes, token, caFile, retryTimeout);
   }
 
   /**
@@ -1083,7 +1180,8 @@ export class Cluster {
     const settings = settingsOf(iterations, options);
     if ((typeof data === "string" ? data.length : data?.byteLength) <= TINY_BYTES) {
       const query = { ...settings, name: name ?? "" };
-      return withBody(data, async body => (await this.#call("PUT", "/enqueue", query, { key: key || newKey(), ...body })).id);
+      const put = body => this.#connection.call("PUT", "/enqueue", query, { key: key || newKey(), ...body });
+      return (await withBody(data, put)).id;
     }
     // As a header, which is how uploads send it, the key loses surrounding white space.
     const keys = async () => `${await key || await newKey()}`.replace(/^[ \t]+|[ \t]+$/g, "");
@@ -1171,7 +1269,7 @@ export class Cluster {
       if (errors.length > 0) throw errors[0];
       isAllSent = true;
       // Up to 0.17, a wildcard's sender was named after its paths.
-      if (batch && listSource !== source) await this.#call("DELETE", "/senders", { batch, source: listSource });
+      if (batch && listSource !== source) await this.#connection.call("DELETE", "/senders", { batch, source: listSource });
       reportRun(await sender.finish(), batch);
       return submission.ids;
     } catch (error) {
@@ -1212,7 +1310,7 @@ export class Cluster {
 
   #pull(top, source, lease, wait, key) {
     const query = { top, ...source, ...lease != null && { lease: time(lease) }, ...wait > 0 && { wait: time(wait) } };
-    return this.#call("POST", "/pullCompleted", query, { key, wait });
+    return this.#connection.call("POST", "/pullCompleted", query, { key, wait });
   }
 
   /**
@@ -1224,7 +1322,7 @@ export class Cluster {
     const done = [];
     while (left.length > 0) {
       const body = JSON.stringify(left.splice(0, 4096));
-      done.push(...await this.#call("POST", "/ack", {}, { key: newKey(), body, type: "application/json" }));
+      done.push(...await this.#connection.call("POST", "/ack", {}, { key: newKey(), body, type: "application/json" }));
     }
     return done;
   }
@@ -1242,7 +1340,8 @@ export class Cluster {
   async * results(count, options = {}) {
     const { lease = 60 } = checked("results", options, ["batch", "client", "lease"]);
     const source = sourceOf(options);
-    const held = new LeasedResults(this, source, lease, this.#connection);
+    const listUnfinished = owner => this.#listBatches({ unfinished: true }, owner, scopeOf(owner));
+    const held = new LeasedResults(this, source, lease, this.#connection, listUnfinished);
     try {
       for (; count > 0; count--) {
         const result = await held.next(count);
@@ -1261,7 +1360,7 @@ export class Cluster {
 
   /** Returns a job's state without pulling its result. */
   read(job) {
-    return this.#call("GET", `/jobs/${encodeURIComponent(job)}`, {});
+    return this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}`, {});
   }
 
   /** Waits until the job is finished, and warns if it is paused. After `timeout` seconds, throws a TimeoutError. */
@@ -1272,7 +1371,7 @@ export class Cluster {
     for (let poll = 2, wasPaused = false; ; poll = 20) {
       const left = Math.max(0, end - performance.now());
       const wait = time(Math.min(longPollSlots.isFull ? 1 : poll, left / 1000));
-      const found = await this.#call("GET", `/jobs/${encodeURIComponent(job)}`, { wait }, { limit: end + 1000 });
+      const found = await this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}`, { wait }, { limit: end + 1000 });
       if (found.state !== "pending" && found.state !== "running") return found;
       if (found.paused && !wasPaused) warnOfPause(`job ${job}`);
       wasPaused = found.paused;
@@ -1285,7 +1384,7 @@ export class Cluster {
    * @param {string} job @returns {Promise<string>}
    */
   proof(job) {
-    return this.#call("GET", `/jobs/${encodeURIComponent(job)}/proof`, {}, { isText: true });
+    return this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}/proof`, {}, { isText: true });
   }
 
   /**
@@ -1312,12 +1411,12 @@ export class Cluster {
    * @param {string} path @param {Record<string, unknown>} query @param {Scope} scope
    */
   async #read(path, query, scope, limit = Infinity) {
-    if (scope.isOwn) scope.client ??= (await this.#call("GET", "/caller", {}, { limit })).name;
+    if (scope.isOwn) scope.client ??= (await this.#connection.call("GET", "/caller", {}, { limit })).name;
     const onSuccess = response => {
       scope.isOwn ??= response.headers.has("Preference-Applied");
     };
     const settings = { limit, ownJobs: scope.isOwn === undefined, onSuccess };
-    return this.#call("GET", path, { ...query, ...scope.client && { client: scope.client } }, settings);
+    return this.#connection.call("GET", path, { ...query, ...scope.client && { client: scope.client } }, settings);
   }
 
   /**
@@ -1424,7 +1523,7 @@ export class Cluster {
    * @param {string} batch
    */
   async dismissSenders(batch) {
-    await this.#call("DELETE", "/senders", { batch: required("batch", batch) });
+    await this.#connection.call("DELETE", "/senders", { batch: required("batch", batch) });
   }
 
   /** @param {string} name @param {Record<string, string>} query @param {Scope} scope */
@@ -1441,7 +1540,7 @@ export class Cluster {
   /** Cancels an unfinished job. */
   async cancel(job, options) {
     if (options?.dryRun) throw new TypeError("cancel has no dry run: use cancelJobs({ ids, dryRun: true }).");
-    await this.#call("DELETE", `/jobs/${encodeURIComponent(job)}`, {});
+    await this.#connection.call("DELETE", `/jobs/${encodeURIComponent(job)}`, {});
   }
 
   /**
@@ -1509,97 +1608,17 @@ export class Cluster {
 
   /** @param {string} path @param {Record<string, string>} query @param {boolean} [allClients] */
   #sendChange(path, query, allClients) {
-    return this.#call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs: true });
+    return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs: true });
   }
 
   /** Returns the name by which the cluster knows this caller: its token's name, or else its address. */
   async clientName() {
-    return (await this.#call("GET", "/caller", {})).name;
+    return (await this.#connection.call("GET", "/caller", {})).name;
   }
 
   /** Returns the response of GET /status. Its `verdict` is a human-readable health summary. */
   status() {
-    return this.#status();
-  }
-
-  async #status(limit) {
-    const found = await this.#call("GET", "/status", {}, { limit });
-    const scheme = new URL(this.#nodes[0]).protocol;
-    this.#advertised = found.nodes.filter(node => node.apiAddress).map(node => urlOf(node.apiAddress, scheme));
-    this.#nodes = [...new Set([...this.#nodes, ...this.#advertised])];
-    return found;
-  }
-
-  /** Learns the nodes' addresses, and throws Refused if one of them is too old. @param {number} [limit] */
-  async #discover(limit) {
-    const old = (await this.#status(limit)).nodes.find(node => node.alive && OUTDATED.test(node.version));
-    this.#isSupported = !old;
-    if (!old) return;
-    throw new Refused(501, "node-outdated", `${old.apiAddress ?? old.address} runs jobnode ${old.version}, and this library `
-      + "needs 0.14 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first.");
-  }
-
-  /**
-   * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
-   * successful response; a Refused that it returns is handled like an error response.
-   */
-  async #call(method, path, query, settings = {}) {
-    const { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, onSuccess, ...body } = settings;
-    await (this.#configured ??= this.#configure());
-    if (path !== "/status" && (!this.#isSupported || performance.now() >= this.#discoverAt)) {
-      // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
-      this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
-      // Concurrent requests share one discovery, unless they have a deadline of their own.
-      if (limit < Infinity) await this.#discover(limit);
-      else await (this.#discovery ??= this.#discover().finally(() => { this.#discovery = undefined; }));
-    }
-    const headers = new Headers(this.#headers);
-    headers.set("Accept", "application/json");
-    if (ownJobs) headers.set("Prefer", "own-jobs");
-    if (type) headers.set("Content-Type", type);
-    // fetch accepts only Latin-1 header values, but nodes decode them as UTF-8.
-    if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
-    for (let end, node; ;) {
-      const { response, json, error } = await (query.wait ? longPollSlots : requestSlots).run(() => {
-        const now = performance.now();
-        end ??= Math.min(limit, now + 1000 * wait + this.#retryTimeoutMs);
-        [node] = this.#nodes;
-        // Uploads get an extra second per 16 kB.
-        const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.ceil(Math.max(100, limit - now)));
-        return send(this.#fetch, `${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
-      }).catch(error => ({ error }));
-      const failure = error ?? (response.ok ? findRejection?.(json) : toRefused(response.status, json));
-      if (!failure) {
-        onSuccess?.(response);
-        return json;
-      }
-      // 501 means that the cluster has an older node, so retrying does not help.
-      if (response && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
-      if (error && this.#advertised.length === 0 && !this.#hasWarned) {
-        this.#hasWarned = true;
-        const { message, code = "" } = error.cause ?? error;
-        const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
-        warn(`${node} is unreachable (${message.trim()}).${hint} Retrying.`);
-      }
-      if (performance.now() > end) {
-        throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
-      }
-      this.#failOver(node, Boolean(response));
-      const delayMs = response ? retryDelayMs(response.headers.get("Retry-After") ?? "1") : 200;
-      await sleep(Math.min(delayMs * (0.5 + Math.random() / 2), Math.max(0, limit - performance.now())));
-    }
-  }
-
-  /**
-   * Fails over to the next address, unless a concurrent request already has. A seed that no node advertises may be a load
-   * balancer, and the nodes behind it may not be routable. They are therefore tried only after the balancer fails to respond.
-   */
-  #failOver(failed, responded) {
-    const [first, ...others] = this.#nodes;
-    if (first !== failed) return;
-    this.#nodes = [...others, failed];
-    const balancers = this.#nodes.filter(node => this.#seeds.includes(node) && !this.#advertised.includes(node));
-    if (responded || !balancers.includes(failed)) this.#nodes = [...new Set([...balancers, ...this.#nodes])];
+    return this.#connection.status();
   }
 }
 
@@ -1612,6 +1631,7 @@ class LeasedResults {
   #timer;
   #renewer;
   #connection;
+  #listUnfinished;
   #finished = [];
   #acknowledgedAt = performance.now();
   #pulledAt = performance.now();
@@ -1621,7 +1641,8 @@ class LeasedResults {
   #ready = [];
   #started = new Set();
 
-  constructor(cluster, source, lease, connection) {
+  constructor(cluster, source, lease, connection, listUnfinished) {
+    this.#listUnfinished = listUnfinished;
     this.#cluster = cluster;
     this.#source = source;
     this.#lease = lease;
@@ -1672,7 +1693,7 @@ class LeasedResults {
   async #findStall() {
     const { batch, client } = this.#source, owner = client ? { client } : {};
     const batches = batch ? [await this.#cluster.batch(batch, { ...owner, allClients: true })]
-      : await this.#connection.listUnfinished(owner);
+      : await this.#listUnfinished(owner);
     if (batch && batches[0].state === "paused") return `batch ${batch} is paused. Waiting until it is resumed.`;
     const incomplete = batches.find(({ state }) => state === "incomplete");
     if (incomplete) return `${describeIncomplete(incomplete)} Still waiting for results.`;

@@ -225,44 +225,12 @@ class Change:
     dry_run_id: str | None = None
 
 
-class _Scope:
-    """Whose jobs a series of reads is about. A node decides "your own, if any" per request, so the first answer is kept."""
-
-    def __init__(self, cluster: Cluster, client: str, all_clients: bool) -> None:
-        self._cluster = cluster
-        self._client = _to_query(client=client)
-        self.is_own: bool | None = False if all_clients or self._client else None
-
-    def get(self, path: str, query: dict[str, str], limit: float = math.inf) -> Any:
-        def parse(response: Any) -> Any:
-            found = json.load(response)
-            if self.is_own is None:
-                self.is_own = "Preference-Applied" in response.headers
-            return found
-
-        if self.is_own and not self._client:
-            self._client = {"client": self._cluster._call("GET", "/caller", {}, limit=limit)["name"]}
-        query = {**query, **self._client}
-        return self._cluster._call("GET", path, query, limit=limit, own_jobs=self.is_own is None, parse=parse)
-
-
-class Cluster:
-    """A client for one cluster.
-
-    `node` is one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
-    `token` is an API token, and `ca_file` the certificate of a private CA, which also makes HTTPS the default.
-    Where these are None, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, as in the CLI.
-    `retry_timeout` is how many seconds to keep retrying a request before raising an error; `patience` is its old name.
-    The client is thread-safe, and can be pickled for use in other processes.
-    """
+class _Connection:
+    """The transport of a `Cluster`: it chooses the node, authenticates, and retries."""
 
     def __init__(
-        self, node: str | Iterable[str] | None = None, *, token: str | None = None,
-        ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60, patience: float | None = None,
+        self, node: str | Iterable[str] | None, token: str | None, ca_file: str | os.PathLike[str] | None, retry_timeout: float,
     ) -> None:
-        if patience is not None:
-            warnings.warn("patience is now called retry_timeout.", PendingDeprecationWarning, stacklevel=2)
-            retry_timeout = patience
         node = _variable("JOBNODE_NODE") or "127.0.0.1:5000" if node is None else node
         token = _find_token() if token is None else token
         ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
@@ -288,411 +256,13 @@ class Cluster:
         self._ask_for_others_at = 0.0
         self._is_supported = False
         self._has_warned = False
-        # Keys of failed pulls that may have removed results, by process ID, batch and client.
-        self._unresolved_pulls: dict[tuple[int, str, str | None], list[str]] = {}
-        # Sources of failed `enqueue_many` calls without a key, by process ID and batch.
-        self._stopped_sources: dict[tuple[int, str | None], list[str]] = {}
 
     def __getstate__(self) -> dict[str, Any]:
-        """Drops per-process state when pickling: monotonic time is not comparable across machines."""
-        return {**vars(self), "_ask_for_others_at": 0.0, "_unresolved_pulls": {}, "_stopped_sources": {}}
+        """Monotonic time is not comparable across machines."""
+        return {**vars(self), "_ask_for_others_at": 0.0}
 
-    def enqueue(
-        self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
-        key: str | None = None, proof: bool = False, hash: str = _DEFAULT_HASH,
-    ) -> str:
-        """Enqueues a job and returns its ID. Repeating the call with the same `key`, even after a restart, creates no duplicate.
-
-        `data` is text or bytes, or for data of any size, a `pathlib.Path`, an open file or a generator of bytes.
-        Only its digest is sent, except for short text and bytes.
-        With `proof`, the cluster keeps the job's checkpoints, which the `proof` method returns. `hash` is sha512 or sha256.
-        """
-        settings, key = _to_settings(iterations, batch, priority, proof, hash), key or str(uuid.uuid4())
-        if isinstance(data, (str, bytes, bytearray)) and len(data) <= _TINY_BYTES:
-            return self._upload(data, {**settings, "name": name or ""}, key)
-        # As a header, which is how uploads send it, the key loses surrounding white space.
-        trimmed = key.strip(" \t")
-        with _Submission(self, settings, lambda index, size: trimmed) as submission:
-            submission.add(name or "", data, is_stable=False)
-        return str(submission.ids[0])
-
-    def enqueue_many(
-        self, jobs: Iterable[Data | tuple[str, Data]] | Mapping[str, Data], iterations: int | str, *,
-        batch: str | None = "", priority: int = 0, key: str | None = None, proof: bool = False, hash: str = _DEFAULT_HASH,
-    ) -> list[str]:
-        """Enqueues many jobs and returns their IDs in input order. Much faster than calling `enqueue` in a loop.
-
-        Each job is data as for `enqueue`, or a (name, data) pair. For a path, the name defaults to the file name.
-        The first failure raises EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
-
-        After a failure, the `batch` is incomplete until a call with the same `key` succeeds. Without a key, that is this
-        client's next call for the batch.
-        """
-        if isinstance(jobs, (str, bytes, bytearray, memoryview, os.PathLike)):
-            raise TypeError("enqueue_many takes a collection of jobs, such as a list or Path.iterdir(). For one, use enqueue.")
-        # A generator may change a file once it is resumed.
-        is_stable = isinstance(jobs, (list, tuple, set, dict))
-        run = uuid.uuid4().hex
-        keys = _JobKeys(self, key).next if key else lambda index, size: f"{run}-{index}"
-        submission = _Submission(self, _to_settings(iterations, batch, priority, proof, hash), keys)
-        source = f"enqueue_many with key {_short_hash(key)}" if key else f"enqueue_many without a key ({run[:12]})"
-        slot, is_new = (os.getpid(), batch), not key
-        if not key:
-            with contextlib.suppress(LookupError):
-                source, is_new = self._stopped_sources[slot].pop(), False
-        sender = _SenderLease(self, batch, source)
-        try:
-            sender.start(len(jobs) if isinstance(jobs, Sized) else 0)
-            with submission:
-                for job in jobs.items() if isinstance(jobs, Mapping) else jobs:
-                    name, data = job if isinstance(job, tuple) else (_name_of(job), job)
-                    submission.add(_to_name(name or ""), data, is_stable)
-            sender.finish()
-        except BaseException as error:
-            # A call that cannot be resumed and has created nothing should leave no trace in the batch.
-            is_void = is_new and not any(submission.ids)
-            sender.stop(withdraw=is_void)
-            if batch and not key and not is_void:
-                self._stopped_sources.setdefault(slot, []).append(source)
-            if isinstance(error, Exception):
-                raise submission.stopped_by(error) from error
-            raise
-        return [job for job in submission.ids if job]
-
-    def enqueue_files(
-        self, paths: _AnyPath | Iterable[_AnyPath], iterations: int | str, *, batch: str | None = "", priority: int = 0,
-        proof: bool = False, hash: str = _DEFAULT_HASH, exclude: _AnyPath | Iterable[_AnyPath] = (),
-    ) -> list[str]:
-        """Enqueues files, and directories recursively in sorted order, as `jobnode enqueue` does. Returns the IDs in that order.
-
-        A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed. Once
-        it succeeds, the `batch` lists these paths as it has sent them, and the other jobs of earlier calls are superseded.
-
-        `exclude` leaves out files and directories by name, or by whole path if a pattern has a slash. Only * and ? are special.
-        Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but
-        then EnqueueError is raised, and the `batch` is incomplete until a call with the same paths succeeds.
-        """
-        inputs = _InputFiles(_to_paths(paths), _to_paths(exclude))
-        if not inputs.source:
-            return []
-        submission = _Submission(self, _to_settings(iterations, batch, priority, proof, hash), None)
-        errors = submission.unreadable = inputs.errors
-        sender = _SenderLease(self, batch, inputs.source)
-        summary = "Stopped after {}"
-        try:
-            submission.origin = sender.start(len({path for _, path in inputs.files}), is_run=True)
-            with submission:
-                for file, path in inputs.files:
-                    submission.add(_to_name(file), _RawPath(file), is_stable=True, path=_escape(path))
-            if not errors:
-                summary = "Enqueued {}, but could not finish the run"
-                if batch and inputs.list_source != inputs.source:
-                    # Up to 0.17, a wildcard's sender was named after its paths.
-                    self._call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
-                _report_run(sender.finish(), batch)
-                return [job for job in submission.ids if job]
-        except Exception as error:
-            raise submission.stopped_by(error, summary) from error
-        finally:
-            sender.stop()
-        reasons = _enumerate([f"{_escape(os.fsencode(error.filename))} ({error.strerror})" for error in errors])
-        message = (f"Could not read {reasons}. Enqueued {_count(sum(map(bool, submission.ids)), 'other file')}. "
-                   "Repeat the call once the rest can be read, or with exclude to leave it out.")
-        raise EnqueueError(message, submission.ids, errors) from errors[0]
-
-    def pull(
-        self, top: int = 100, *, batch: str = "", lease: float | None = None, wait: float = 0, key: str | None = None,
-        client: str = _UNSET,
-    ) -> list[Result]:
-        """Pulls completed results, oldest first. If there are none, long-polls for up to `wait` seconds.
-
-        Takes the results of any client, unless `client` names one.
-
-        With a `lease`, results that are not acknowledged within that many seconds are redelivered. To renew the lease, pull
-        again with the same `key`, which returns the results still held.
-
-        A failed pull without a lease may already have removed results. The next pull of the same batch returns them, as does
-        a pull from any process with the exception's `key` attribute.
-        """
-        source = {"batch": batch, **_to_query(client=client)}
-        if key or lease is not None:
-            return self._pull(top, source, lease, wait, key or _new_pull_key())
-        slot = os.getpid(), batch, source.get("client")
-        while True:
-            try:
-                key, is_retry = self._unresolved_pulls[slot].pop(), True
-            except LookupError:
-                key, is_retry = _new_pull_key(), False
-            try:
-                found = self._pull(top, source, None, 0 if is_retry else wait, key)
-            except BaseException as error:
-                self._unresolved_pulls.setdefault(slot, []).append(key)
-                vars(error)["key"] = key
-                raise
-            if found or not is_retry:
-                return found
-
-    def ack(self, ids: str | Iterable[str]) -> list[str]:
-        """Acknowledges leased results, so that they are not redelivered.
-
-        Returns the IDs, omitting those that are unknown or were already acknowledged.
-        """
-        ids = [ids] if isinstance(ids, str) else list(ids)
-        done: list[str] = []
-        for begin in range(0, len(ids), 4096):
-            body = io.BytesIO(json.dumps(ids[begin:begin + 4096]).encode())
-            done += self._call("POST", "/ack", {}, body, str(uuid.uuid4()), media_type="application/json")
-        return done
-
-    def results(self, count: int, *, batch: str = "", lease: float = 60, client: str = _UNSET) -> Iterator[Result]:
-        """Waits for `count` results, and yields them as they complete.
-
-        Logs a warning if results may never come: the `batch` is paused, a sender has stopped, or jobs were cancelled and none
-        is left. The loop keeps waiting, because more jobs may be enqueued.
-
-        A result counts as processed when the loop asks for the next one. Processed results are acknowledged together: between two
-        results about once a second, before each pull, and when the loop ends. If the process dies, the unacknowledged ones are
-        redelivered after `lease` seconds. After a `break`, the current one is redelivered in a second, so `ack` it first.
-        """
-        process, held = os.getpid(), _LeasedResults(self, batch, client, lease)
-        try:
-            while count > 0:
-                if os.getpid() != process:
-                    # Results pulled before a fork belong to the parent.
-                    process, held = os.getpid(), _LeasedResults(self, batch, client, lease)
-                result = held.next(count)
-                # Acknowledge the last result even if the generator is never resumed, as in next(cluster.results(1)).
-                is_finished = count == 1
-                try:
-                    yield result
-                    is_finished = True
-                finally:
-                    if is_finished and os.getpid() == process:
-                        held.finish(result)
-                count -= 1
-        finally:
-            if os.getpid() == process:
-                held.close()
-
-    def read(self, job: str) -> Job:
-        """Returns a job's state without pulling its result."""
-        return self._job(job, 0)
-
-    def wait(self, job: str, timeout: float | None = None) -> Job:
-        """Waits until the job is finished. If that takes longer than `timeout` seconds, raises TimeoutError.
-
-        Logs a warning if the job is paused.
-        """
-        end = time.monotonic() + (math.inf if timeout is None else timeout)
-        # The first poll is short, so that a pause is reported early.
-        poll, was_paused = 2, False
-        while True:
-            left = max(0, end - time.monotonic())
-            found = self._job(job, min(poll, left), end + 1)
-            if found.state not in ("pending", "running"):
-                return found
-            if found.paused and not was_paused:
-                _warn_of_pause(f"job {job}")
-            if left == 0:
-                raise TimeoutError(f"The job is still {found.state} after {timeout} s. Wait for it again, or cancel it.")
-            poll, was_paused = 20, found.paused
-
-    def proof(self, job: str) -> str:
-        """Returns the proof of a completed job that was enqueued with `proof=True`, as `jobnode verify --proof-file` reads it."""
-        return str(self._call("GET", f"/jobs/{urllib.parse.quote(job)}/proof", {}, parse=lambda body: body.read().decode()))
-
-    def jobs(
-        self, *, batch: str = _UNSET, search: str = _UNSET, state: str = _UNSET, client: str = _UNSET, all_clients: bool = False,
-    ) -> Iterator[Job]:
-        """Lists the caller's jobs, or those of `client` or `all_clients`. The other filters are those of `cancel_jobs`."""
-        query = _to_query(batch=batch, search=search, state=state, limit=1000)
-        for page in self._pages("/jobs", query, _Scope(self, client, all_clients)):
-            yield from map(_to_job, page["jobs"])
-
-    def batches(self, *, client: str = _UNSET, all_clients: bool = False) -> list[Batch]:
-        """Lists the caller's batches, or those of `client` or `all_clients`, sorted by name."""
-        return self._list_batches({}, _Scope(self, client, all_clients), math.inf)
-
-    def batch(self, name: str, *, client: str = _UNSET, all_clients: bool = False) -> Batch:
-        """Returns the caller's part of a batch, or that of `client` or `all_clients`. An unknown batch raises Refused."""
-        return self._batch(name, _Scope(self, client, all_clients), math.inf)
-
-    def wait_batch(
-        self, name: str, timeout: float | None = None, *, on_progress: Callable[[Batch], object] | None = None,
-        client: str = _UNSET, all_clients: bool = False,
-    ) -> Batch:
-        """Waits until `batch(name)` has no unfinished jobs and no senders. Check its `cancelled`: those jobs have no result.
-
-        Raises IncompleteBatch if a sender has stopped, and TimeoutError after `timeout` seconds. Logs a warning if the batch is
-        paused. `on_progress` is called with the batch at least every two seconds; an exception from it ends the wait.
-        """
-        end = time.monotonic() + (math.inf if timeout is None else timeout)
-        delay, was_paused, scope = 0.05, False, _Scope(self, client, all_clients)
-        while True:
-            found = self._batch(name, scope, end + 1)
-            if on_progress:
-                on_progress(found)
-            if found.state == "incomplete":
-                raise IncompleteBatch(_describe_incomplete(found))
-            if found.pending == 0 and not found.senders:
-                return found
-            if found.state == "paused" and not was_paused:
-                _warn_of_pause(f"batch {name}")
-            left = end - time.monotonic()
-            if left <= 0:
-                raise TimeoutError(f"Batch {name} is still {found.state} after {timeout} s. Wait for it again, or cancel it.")
-            time.sleep(min(delay, left))
-            delay, was_paused = min(2, 1.5 * delay), found.state == "paused"
-
-    def batch_results(self, name: str, *, pull: bool = False, client: str = _UNSET, all_clients: bool = False) -> list[Result]:
-        """Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
-
-        Raises IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue. Logs a
-        warning if a name has different results or was shortened, and if other clients have jobs in the batch.
-        """
-        scope = _Scope(self, client, all_clients)
-        pages = list(self._pages("/results", _to_query(batch=name), scope))
-        jobs, expired = [job for page in pages for job in page["jobs"]], pages[-1]["expired"]
-        results = [_to_result(job) for job in jobs if job["result"]]
-        _warn_of_names(results)
-        # Without a token, a client is its address. If that changes, `enqueue_many` leaves its jobs with two clients.
-        whole = self.batch(name, all_clients=True) if scope.is_own else None
-        if whole and len(whole.owners) > 1 and whole.total > len(jobs) + expired:
-            _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
-                  "To include all, for example because your address has changed, pass all_clients=True.")
-        missing = [job for job in jobs if not job["result"]]
-        gaps = [_describe_sender(sender) for sender in _to_senders(pages[-1])]
-        for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
-            if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
-                gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
-        if expired:
-            gaps.append(f"{_count(expired, 'job')} expired.")
-        if expired or any(job["state"] == "cancelled" for job in missing):
-            gaps.append("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.")
-        # Nodes up to 0.17 give no verdict, only its reasons.
-        if not gaps and pages[-1].get("complete") is False:
-            gaps.append("It changed while it was read: repeat the call.")
-        if gaps:
-            raise IncompleteBatch(f"Batch {name} is incomplete. {' '.join(gaps)}", results, (job["id"] for job in missing))
-        if pull:
-            self.ack(job["id"] for job in jobs if job["state"] == "completed")
-        return results
-
-    def dismiss_senders(self, batch: str) -> None:
-        """Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's."""
-        self._call("DELETE", "/senders", _to_query(batch=batch))
-
-    def cancel(self, job: str) -> None:
-        """Cancels an unfinished job."""
-        self._call("DELETE", f"/jobs/{urllib.parse.quote(job)}", {})
-
-    def cancel_jobs(self, **selection: Any) -> Change:
-        """Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
-
-        At least one of these is required, and none may be empty or None. Without `ids`, `client` or `all_clients`, a caller that
-        has jobs selects only its own. `dry_run` only counts the jobs; repeat the call with its `dry_run_id` to change no others.
-        """
-        return self._change("cancel", {}, **selection)
-
-    def pause_jobs(self, **selection: Any) -> Change:
-        """Pauses jobs, selected as for `cancel_jobs`. Selecting only by batch or client also pauses jobs enqueued later."""
-        return self._change("pause", {}, **selection)
-
-    def resume_jobs(self, **selection: Any) -> Change:
-        """Resumes paused jobs, selected as for `cancel_jobs`."""
-        return self._change("resume", {}, **selection)
-
-    def prioritize_jobs(self, priority: int, **selection: Any) -> Change:
-        """Sets the priority of jobs, selected as for `cancel_jobs`: from 0 to 9, and higher runs first."""
-        return self._change("priority", _to_query(priority=priority), **selection)
-
-    def client_name(self) -> str:
-        """Returns the name by which the cluster knows this caller: its token's name, or else its address."""
-        return str(self._call("GET", "/caller", {})["name"])
-
-    def status(self) -> dict[str, Any]:
-        """Returns the response of GET /status. Its `verdict` is a human-readable health summary."""
-        return self._status(math.inf)
-
-    def _upload(self, data: Any, query: dict[str, Any], key: str) -> str:
-        with contextlib.ExitStack() as files:
-            body, media_type = _stream(data, files), "application/octet-stream"
-            if "\0" in key:
-                # A header cannot hold this key, but a form can. Only small jobs have such keys.
-                boundary = uuid.uuid4().hex
-                part = f'--{boundary}\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'.encode()
-                form = part % (b"idempotencyKey", key.encode()) + part % (b"data", body.read()) + f"--{boundary}--\r\n".encode()
-                body, media_type, key = io.BytesIO(form), f"multipart/form-data; boundary={boundary}", ""
-            response = self._call("PUT", "/enqueue", query, body, key, media_type=media_type)
-        return str(response["id"])
-
-    def _pages(self, path: str, query: dict[str, str], scope: _Scope, limit: float = math.inf) -> Iterator[Any]:
-        page = scope.get(path, query, limit)
-        yield page
-        while page["nextCursor"]:
-            page = scope.get(path, {**query, "cursor": page["nextCursor"]}, limit)
-            yield page
-
-    def _list_batches(self, filters: dict[str, str], scope: _Scope, limit: float) -> list[Batch]:
-        """May return more than `filters` select: nodes up to 0.16 can only list all batches at once."""
-        try:
-            pages = self._pages("/batches", {**filters, "limit": "1000"}, scope, limit)
-            batches = [_to_batch(found) for page in pages for found in page["batches"]]
-        except Refused as rejection:
-            if rejection.kind != "parameter-invalid":
-                raise
-            batches = list(map(_to_batch, scope.get("/batches", {}, limit)))
-        return sorted(batches, key=lambda batch: batch.name.encode("utf-16-be"))
-
-    def _batch(self, name: str, scope: _Scope, limit: float) -> Batch:
-        # A URL path cannot hold these two names.
-        if _require("name", name) not in (".", ".."):
-            return _to_batch(scope.get(f"/batches/{urllib.parse.quote(name, safe='')}", {}, limit))
-        for found in self._list_batches({"search": name}, scope, limit):
-            if found.name == name:
-                return found
-        raise Refused(404, "batch-unknown", f"There is no batch {name}.")
-
-    def _change(
-        self, action: str, settings: dict[str, str], *, ids: str | Iterable[str] = _UNSET, batch: str = _UNSET,
-        client: str = _UNSET, search: str = _UNSET, state: str = _UNSET, all_clients: bool = False, dry_run: bool = False,
-        dry_run_id: str = _UNSET,
-    ) -> Change:
-        query = _to_query(batch=batch, client=client, search=search, state=state)
-        if not query and ids is _UNSET:
-            raise ValueError('Select jobs with ids, batch, client, search or state. state="pending" is all unfinished jobs.')
-        query.update(settings, **_to_query(dryRun="true" if dry_run else _UNSET, dryRunId=dry_run_id))
-        if ids is _UNSET:
-            return self._send_change(action, query, all_clients)
-        ids = list(dict.fromkeys(_require("An ID", job) for job in ([ids] if isinstance(ids, str) else ids or [])))
-        _require("ids", ids or None)
-        parts = [{**query, "id": ",".join(ids[begin:begin + _MAX_IDS])} for begin in range(0, len(ids), _MAX_IDS)]
-        if "dryRunId" in query:
-            # Each request had its own dry run.
-            dry_runs = query["dryRunId"].split(" ")
-            if len(dry_runs) != len(parts):
-                raise ValueError("dry_run_id belongs to a dry run with other ids.")
-            parts = [{**part, "dryRunId": each} for part, each in zip(parts, dry_runs)]
-        changes = [self._send_change(action, part, all_clients) for part in parts]
-        return Change(
-            sum(change.jobs for change in changes), " ".join(change.detail for change in changes),
-            " ".join(change.dry_run_id for change in changes if change.dry_run_id) or None)
-
-    def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
-        query = {**query, "allClients": "true" if all_clients else "false"}
-        found = self._call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=True)
-        return Change(found["jobs"], found["detail"], found.get("dryRunId"))
-
-    def _pull(self, top: int, source: dict[str, str], lease: float | None, wait: float, key: str) -> list[Result]:
-        query: dict[str, Any] = {"top": top, **source}
-        if lease is not None:
-            query["lease"] = f"{round(1000 * lease)}ms"
-        if wait > 0:
-            query["wait"] = f"{round(1000 * wait)}ms"
-        return list(map(_to_result, self._call("POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait)))
-
-    def _status(self, limit: float) -> dict[str, Any]:
-        found: dict[str, Any] = self._call("GET", "/status", {}, limit=limit)
+    def status(self, limit: float) -> dict[str, Any]:
+        found: dict[str, Any] = self.call("GET", "/status", {}, limit=limit)
         scheme = self._nodes[0].split("://")[0]
         self._advertised = [_url(node["apiAddress"], scheme) for node in found["nodes"] if node["apiAddress"]]
         self._nodes = list(dict.fromkeys([*self._nodes, *self._advertised]))
@@ -700,7 +270,7 @@ class Cluster:
 
     def _discover(self, limit: float) -> None:
         """Learns the nodes' addresses, and raises Refused if one of them is too old."""
-        for node in self._status(limit)["nodes"]:
+        for node in self.status(limit)["nodes"]:
             if node.get("alive") and _OUTDATED.match(node["version"]):
                 self._is_supported = False
                 raise Refused(501, "node-outdated", (
@@ -708,11 +278,7 @@ class Cluster:
                     "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first."))
         self._is_supported = True
 
-    def _job(self, job: str, wait: float, limit: float = math.inf) -> Job:
-        query = {"wait": f"{round(1000 * wait)}ms"}
-        return _to_job(self._call("GET", f"/jobs/{urllib.parse.quote(job)}", query, limit=limit))
-
-    def _call(
+    def call(
         self, method: str, path: str, query: dict[str, Any], body: IO[bytes] | None = None, key: str | None = None, *,
         media_type: str = "application/octet-stream", wait: float = 0, limit: float = math.inf, own_jobs: bool = False,
         parse: Callable[[Any], Any] = json.load, read: Callable[[Any], Any] = lambda response: response,
@@ -788,6 +354,442 @@ class Cluster:
         self._nodes = list(dict.fromkeys([*balancers, *nodes])) if responded or failed not in balancers else nodes
 
 
+class _Scope:
+    """Whose jobs a series of reads is about. A node decides "your own, if any" per request, so the first answer is kept."""
+
+    def __init__(self, connection: _Connection, client: str, all_clients: bool) -> None:
+        self._connection = connection
+        self._client = _to_query(client=client)
+        self.is_own: bool | None = False if all_clients or self._client else None
+
+    def get(self, path: str, query: dict[str, str], limit: float = math.inf) -> Any:
+        def parse(response: Any) -> Any:
+            found = json.load(response)
+            if self.is_own is None:
+                self.is_own = "Preference-Applied" in response.headers
+            return found
+
+        if self.is_own and not self._client:
+            self._client = {"client": self._connection.call("GET", "/caller", {}, limit=limit)["name"]}
+        query = {**query, **self._client}
+        return self._connection.call("GET", path, query, limit=limit, own_jobs=self.is_own is None, parse=parse)
+
+
+class Cluster:
+    """A client for one cluster.
+
+    `node` is one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
+    `token` is an API token, and `ca_file` the certificate of a private CA, which also makes HTTPS the default.
+    Where these are None, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, as in the CLI.
+    `retry_timeout` is how many seconds to keep retrying a request before raising an error; `patience` is its old name.
+    The client is thread-safe, and can be pickled for use in other processes.
+    """
+
+    def __init__(
+        self, node: str | Iterable[str] | None = None, *, token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60, patience: float | None = None,
+    ) -> None:
+        if patience is not None:
+            warnings.warn("patience is now called retry_timeout.", PendingDeprecationWarning, stacklevel=2)
+            retry_timeout = patience
+        self._connection = _Connection(node, token, ca_file, retry_timeout)
+        # Keys of failed pulls that may have removed results, by process ID, batch and client.
+        self._unresolved_pulls: dict[tuple[int, str, str | None], list[str]] = {}
+        # Sources of failed `enqueue_many` calls without a key, by process ID and batch.
+        self._stopped_sources: dict[tuple[int, str | None], list[str]] = {}
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Drops per-process state when pickling."""
+        return {**vars(self), "_unresolved_pulls": {}, "_stopped_sources": {}}
+
+    def enqueue(
+        self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
+        key: str | None = None, proof: bool = False, hash: str = _DEFAULT_HASH,
+    ) -> str:
+        """Enqueues a job and returns its ID. Repeating the call with the same `key`, even after a restart, creates no duplicate.
+
+        `data` is text or bytes, or for data of any size, a `pathlib.Path`, an open file or a generator of bytes.
+        Only its digest is sent, except for short text and bytes.
+        With `proof`, the cluster keeps the job's checkpoints, which the `proof` method returns. `hash` is sha512 or sha256.
+        """
+        settings, key = _to_settings(iterations, batch, priority, proof, hash), key or str(uuid.uuid4())
+        if isinstance(data, (str, bytes, bytearray)) and len(data) <= _TINY_BYTES:
+            return _upload(self._connection, data, {**settings, "name": name or ""}, key)
+        # As a header, which is how uploads send it, the key loses surrounding white space.
+        trimmed = key.strip(" \t")
+        with _Submission(self._connection, settings, lambda index, size: trimmed) as submission:
+            submission.add(name or "", data, is_stable=False)
+        return str(submission.ids[0])
+
+    def enqueue_many(
+        self, jobs: Iterable[Data | tuple[str, Data]] | Mapping[str, Data], iterations: int | str, *,
+        batch: str | None = "", priority: int = 0, key: str | None = None, proof: bool = False, hash: str = _DEFAULT_HASH,
+    ) -> list[str]:
+        """Enqueues many jobs and returns their IDs in input order. Much faster than calling `enqueue` in a loop.
+
+        Each job is data as for `enqueue`, or a (name, data) pair. For a path, the name defaults to the file name.
+        The first failure raises EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
+
+        After a failure, the `batch` is incomplete until a call with the same `key` succeeds. Without a key, that is this
+        client's next call for the batch.
+        """
+        if isinstance(jobs, (str, bytes, bytearray, memoryview, os.PathLike)):
+            raise TypeError("enqueue_many takes a collection of jobs, such as a list or Path.iterdir(). For one, use enqueue.")
+        # A generator may change a file once it is resumed.
+        is_stable = isinstance(jobs, (list, tuple, set, dict))
+        run = uuid.uuid4().hex
+        keys = _JobKeys(self._connection, key).next if key else lambda index, size: f"{run}-{index}"
+        submission = _Submission(self._connection, _to_settings(iterations, batch, priority, proof, hash), keys)
+        source = f"enqueue_many with key {_short_hash(key)}" if key else f"enqueue_many without a key ({run[:12]})"
+        slot, is_new = (os.getpid(), batch), not key
+        if not key:
+            with contextlib.suppress(LookupError):
+                source, is_new = self._stopped_sources[slot].pop(), False
+        sender = _SenderLease(self._connection, batch, source)
+        try:
+            sender.start(len(jobs) if isinstance(jobs, Sized) else 0)
+            with submission:
+                for job in jobs.items() if isinstance(jobs, Mapping) else jobs:
+                    name, data = job if isinstance(job, tuple) else (_name_of(job), job)
+                    submission.add(_to_name(name or ""), data, is_stable)
+            sender.finish()
+        except BaseException as error:
+            # A call that cannot be resumed and has created nothing should leave no trace in the batch.
+            is_void = is_new and not any(submission.ids)
+            sender.stop(withdraw=is_void)
+            if batch and not key and not is_void:
+                self._stopped_sources.setdefault(slot, []).append(source)
+            if isinstance(error, Exception):
+                raise submission.stopped_by(error) from error
+            raise
+        return [job for job in submission.ids if job]
+
+    def enqueue_files(
+        self, paths: _AnyPath | Iterable[_AnyPath], iterations: int | str, *, batch: str | None = "", priority: int = 0,
+        proof: bool = False, hash: str = _DEFAULT_HASH, exclude: _AnyPath | Iterable[_AnyPath] = (),
+    ) -> list[str]:
+        """Enqueues files, and directories recursively in sorted order, as `jobnode enqueue` does. Returns the IDs in that order.
+
+        A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed. Once
+        it succeeds, the `batch` lists these paths as it has sent them, and the other jobs of earlier calls are superseded.
+
+        `exclude` leaves out files and directories by name, or by whole path if a pattern has a slash. Only * and ? are special.
+        Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but
+        then EnqueueError is raised, and the `batch` is incomplete until a call with the same paths succeeds.
+        """
+        inputs = _InputFiles(_to_paths(paths), _to_paths(exclude))
+        if not inputs.source:
+            return []
+        submission = _Submission(self._connection, _to_settings(iterations, batch, priority, proof, hash), None)
+        errors = submission.unreadable = inputs.errors
+        sender = _SenderLease(self._connection, batch, inputs.source)
+        summary = "Stopped after {}"
+        try:
+            submission.origin = sender.start(len({path for _, path in inputs.files}), is_run=True)
+            with submission:
+                for file, path in inputs.files:
+                    submission.add(_to_name(file), _RawPath(file), is_stable=True, path=_escape(path))
+            if not errors:
+                summary = "Enqueued {}, but could not finish the run"
+                if batch and inputs.list_source != inputs.source:
+                    # Up to 0.17, a wildcard's sender was named after its paths.
+                    self._connection.call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
+                _report_run(sender.finish(), batch)
+                return [job for job in submission.ids if job]
+        except Exception as error:
+            raise submission.stopped_by(error, summary) from error
+        finally:
+            sender.stop()
+        reasons = _enumerate([f"{_escape(os.fsencode(error.filename))} ({error.strerror})" for error in errors])
+        message = (f"Could not read {reasons}. Enqueued {_count(sum(map(bool, submission.ids)), 'other file')}. "
+                   "Repeat the call once the rest can be read, or with exclude to leave it out.")
+        raise EnqueueError(message, submission.ids, errors) from errors[0]
+
+    def pull(
+        self, top: int = 100, *, batch: str = "", lease: float | None = None, wait: float = 0, key: str | None = None,
+        client: str = _UNSET,
+    ) -> list[Result]:
+        """Pulls completed results, oldest first. If there are none, long-polls for up to `wait` seconds.
+
+        Takes the results of any client, unless `client` names one.
+
+        With a `lease`, results that are not acknowledged within that many seconds are redelivered. To renew the lease, pull
+        again with the same `key`, which returns the results still held.
+
+        A failed pull without a lease may already have removed results. The next pull of the same batch returns them, as does
+        a pull from any process with the exception's `key` attribute.
+        """
+        source = {"batch": batch, **_to_query(client=client)}
+        if key or lease is not None:
+            return self._pull(top, source, lease, wait, key or _new_pull_key())
+        slot = os.getpid(), batch, source.get("client")
+        while True:
+            try:
+                key, is_retry = self._unresolved_pulls[slot].pop(), True
+            except LookupError:
+                key, is_retry = _new_pull_key(), False
+            try:
+                found = self._pull(top, source, None, 0 if is_retry else wait, key)
+            except BaseException as error:
+                self._unresolved_pulls.setdefault(slot, []).append(key)
+                vars(error)["key"] = key
+                raise
+            if found or not is_retry:
+                return found
+
+    def ack(self, ids: str | Iterable[str]) -> list[str]:
+        """Acknowledges leased results, so that they are not redelivered.
+
+        Returns the IDs, omitting those that are unknown or were already acknowledged.
+        """
+        ids = [ids] if isinstance(ids, str) else list(ids)
+        done: list[str] = []
+        for begin in range(0, len(ids), 4096):
+            body = io.BytesIO(json.dumps(ids[begin:begin + 4096]).encode())
+            done += self._connection.call("POST", "/ack", {}, body, str(uuid.uuid4()), media_type="application/json")
+        return done
+
+    def results(self, count: int, *, batch: str = "", lease: float = 60, client: str = _UNSET) -> Iterator[Result]:
+        """Waits for `count` results, and yields them as they complete.
+
+        Logs a warning if results may never come: the `batch` is paused, a sender has stopped, or jobs were cancelled and none
+        is left. The loop keeps waiting, because more jobs may be enqueued.
+
+        A result counts as processed when the loop asks for the next one. Processed results are acknowledged together: between two
+        results about once a second, before each pull, and when the loop ends. If the process dies, the unacknowledged ones are
+        redelivered after `lease` seconds. After a `break`, the current one is redelivered in a second, so `ack` it first.
+        """
+        process, held = os.getpid(), _LeasedResults(self, batch, client, lease)
+        try:
+            while count > 0:
+                if os.getpid() != process:
+                    # Results pulled before a fork belong to the parent.
+                    process, held = os.getpid(), _LeasedResults(self, batch, client, lease)
+                result = held.next(count)
+                # Acknowledge the last result even if the generator is never resumed, as in next(cluster.results(1)).
+                is_finished = count == 1
+                try:
+                    yield result
+                    is_finished = True
+                finally:
+                    if is_finished and os.getpid() == process:
+                        held.finish(result)
+                count -= 1
+        finally:
+            if os.getpid() == process:
+                held.close()
+
+    def read(self, job: str) -> Job:
+        """Returns a job's state without pulling its result."""
+        return self._job(job, 0)
+
+    def wait(self, job: str, timeout: float | None = None) -> Job:
+        """Waits until the job is finished. If that takes longer than `timeout` seconds, raises TimeoutError.
+
+        Logs a warning if the job is paused.
+        """
+        end = time.monotonic() + (math.inf if timeout is None else timeout)
+        # The first poll is short, so that a pause is reported early.
+        poll, was_paused = 2, False
+        while True:
+            left = max(0, end - time.monotonic())
+            found = self._job(job, min(poll, left), end + 1)
+            if found.state not in ("pending", "running"):
+                return found
+            if found.paused and not was_paused:
+                _warn_of_pause(f"job {job}")
+            if left == 0:
+                raise TimeoutError(f"The job is still {found.state} after {timeout} s. Wait for it again, or cancel it.")
+            poll, was_paused = 20, found.paused
+
+    def proof(self, job: str) -> str:
+        """Returns the proof of a completed job that was enqueued with `proof=True`, as `jobnode verify --proof-file` reads it."""
+        path = f"/jobs/{urllib.parse.quote(job)}/proof"
+        return str(self._connection.call("GET", path, {}, parse=lambda body: body.read().decode()))
+
+    def jobs(
+        self, *, batch: str = _UNSET, search: str = _UNSET, state: str = _UNSET, client: str = _UNSET, all_clients: bool = False,
+    ) -> Iterator[Job]:
+        """Lists the caller's jobs, or those of `client` or `all_clients`. The other filters are those of `cancel_jobs`."""
+        query = _to_query(batch=batch, search=search, state=state, limit=1000)
+        for page in self._pages("/jobs", query, _Scope(self._connection, client, all_clients)):
+            yield from map(_to_job, page["jobs"])
+
+    def batches(self, *, client: str = _UNSET, all_clients: bool = False) -> list[Batch]:
+        """Lists the caller's batches, or those of `client` or `all_clients`, sorted by name."""
+        return self._list_batches({}, _Scope(self._connection, client, all_clients), math.inf)
+
+    def batch(self, name: str, *, client: str = _UNSET, all_clients: bool = False) -> Batch:
+        """Returns the caller's part of a batch, or that of `client` or `all_clients`. An unknown batch raises Refused."""
+        return self._batch(name, _Scope(self._connection, client, all_clients), math.inf)
+
+    def wait_batch(
+        self, name: str, timeout: float | None = None, *, on_progress: Callable[[Batch], object] | None = None,
+        client: str = _UNSET, all_clients: bool = False,
+    ) -> Batch:
+        """Waits until `batch(name)` has no unfinished jobs and no senders. Check its `cancelled`: those jobs have no result.
+
+        Raises IncompleteBatch if a sender has stopped, and TimeoutError after `timeout` seconds. Logs a warning if the batch is
+        paused. `on_progress` is called with the batch at least every two seconds; an exception from it ends the wait.
+        """
+        end = time.monotonic() + (math.inf if timeout is None else timeout)
+        delay, was_paused, scope = 0.05, False, _Scope(self._connection, client, all_clients)
+        while True:
+            found = self._batch(name, scope, end + 1)
+            if on_progress:
+                on_progress(found)
+            if found.state == "incomplete":
+                raise IncompleteBatch(_describe_incomplete(found))
+            if found.pending == 0 and not found.senders:
+                return found
+            if found.state == "paused" and not was_paused:
+                _warn_of_pause(f"batch {name}")
+            left = end - time.monotonic()
+            if left <= 0:
+                raise TimeoutError(f"Batch {name} is still {found.state} after {timeout} s. Wait for it again, or cancel it.")
+            time.sleep(min(delay, left))
+            delay, was_paused = min(2, 1.5 * delay), found.state == "paused"
+
+    def batch_results(self, name: str, *, pull: bool = False, client: str = _UNSET, all_clients: bool = False) -> list[Result]:
+        """Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
+
+        Raises IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue. Logs a
+        warning if a name has different results or was shortened, and if other clients have jobs in the batch.
+        """
+        scope = _Scope(self._connection, client, all_clients)
+        pages = list(self._pages("/results", _to_query(batch=name), scope))
+        jobs, expired = [job for page in pages for job in page["jobs"]], pages[-1]["expired"]
+        results = [_to_result(job) for job in jobs if job["result"]]
+        _warn_of_names(results)
+        # Without a token, a client is its address. If that changes, `enqueue_many` leaves its jobs with two clients.
+        whole = self.batch(name, all_clients=True) if scope.is_own else None
+        if whole and len(whole.owners) > 1 and whole.total > len(jobs) + expired:
+            _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
+                  "To include all, for example because your address has changed, pass all_clients=True.")
+        missing = [job for job in jobs if not job["result"]]
+        gaps = [_describe_sender(sender) for sender in _to_senders(pages[-1])]
+        for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
+            if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
+                gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
+        if expired:
+            gaps.append(f"{_count(expired, 'job')} expired.")
+        if expired or any(job["state"] == "cancelled" for job in missing):
+            gaps.append("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.")
+        # Nodes up to 0.17 give no verdict, only its reasons.
+        if not gaps and pages[-1].get("complete") is False:
+            gaps.append("It changed while it was read: repeat the call.")
+        if gaps:
+            raise IncompleteBatch(f"Batch {name} is incomplete. {' '.join(gaps)}", results, (job["id"] for job in missing))
+        if pull:
+            self.ack(job["id"] for job in jobs if job["state"] == "completed")
+        return results
+
+    def dismiss_senders(self, batch: str) -> None:
+        """Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's."""
+        self._connection.call("DELETE", "/senders", _to_query(batch=batch))
+
+    def cancel(self, job: str) -> None:
+        """Cancels an unfinished job."""
+        self._connection.call("DELETE", f"/jobs/{urllib.parse.quote(job)}", {})
+
+    def cancel_jobs(self, **selection: Any) -> Change:
+        """Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
+
+        At least one of these is required, and none may be empty or None. Without `ids`, `client` or `all_clients`, a caller that
+        has jobs selects only its own. `dry_run` only counts the jobs; repeat the call with its `dry_run_id` to change no others.
+        """
+        return self._change("cancel", {}, **selection)
+
+    def pause_jobs(self, **selection: Any) -> Change:
+        """Pauses jobs, selected as for `cancel_jobs`. Selecting only by batch or client also pauses jobs enqueued later."""
+        return self._change("pause", {}, **selection)
+
+    def resume_jobs(self, **selection: Any) -> Change:
+        """Resumes paused jobs, selected as for `cancel_jobs`."""
+        return self._change("resume", {}, **selection)
+
+    def prioritize_jobs(self, priority: int, **selection: Any) -> Change:
+        """Sets the priority of jobs, selected as for `cancel_jobs`: from 0 to 9, and higher runs first."""
+        return self._change("priority", _to_query(priority=priority), **selection)
+
+    def client_name(self) -> str:
+        """Returns the name by which the cluster knows this caller: its token's name, or else its address."""
+        return str(self._connection.call("GET", "/caller", {})["name"])
+
+    def status(self) -> dict[str, Any]:
+        """Returns the response of GET /status. Its `verdict` is a human-readable health summary."""
+        return self._connection.status(math.inf)
+
+    def _pages(self, path: str, query: dict[str, str], scope: _Scope, limit: float = math.inf) -> Iterator[Any]:
+        page = scope.get(path, query, limit)
+        yield page
+        while page["nextCursor"]:
+            page = scope.get(path, {**query, "cursor": page["nextCursor"]}, limit)
+            yield page
+
+    def _list_batches(self, filters: dict[str, str], scope: _Scope, limit: float) -> list[Batch]:
+        """May return more than `filters` select: nodes up to 0.16 can only list all batches at once."""
+        try:
+            pages = self._pages("/batches", {**filters, "limit": "1000"}, scope, limit)
+            batches = [_to_batch(found) for page in pages for found in page["batches"]]
+        except Refused as rejection:
+            if rejection.kind != "parameter-invalid":
+                raise
+            batches = list(map(_to_batch, scope.get("/batches", {}, limit)))
+        return sorted(batches, key=lambda batch: batch.name.encode("utf-16-be"))
+
+    def _batch(self, name: str, scope: _Scope, limit: float) -> Batch:
+        # A URL path cannot hold these two names.
+        if _require("name", name) not in (".", ".."):
+            return _to_batch(scope.get(f"/batches/{urllib.parse.quote(name, safe='')}", {}, limit))
+        for found in self._list_batches({"search": name}, scope, limit):
+            if found.name == name:
+                return found
+        raise Refused(404, "batch-unknown", f"There is no batch {name}.")
+
+    def _change(
+        self, action: str, settings: dict[str, str], *, ids: str | Iterable[str] = _UNSET, batch: str = _UNSET,
+        client: str = _UNSET, search: str = _UNSET, state: str = _UNSET, all_clients: bool = False, dry_run: bool = False,
+        dry_run_id: str = _UNSET,
+    ) -> Change:
+        query = _to_query(batch=batch, client=client, search=search, state=state)
+        if not query and ids is _UNSET:
+            raise ValueError('Select jobs with ids, batch, client, search or state. state="pending" is all unfinished jobs.')
+        query.update(settings, **_to_query(dryRun="true" if dry_run else _UNSET, dryRunId=dry_run_id))
+        if ids is _UNSET:
+            return self._send_change(action, query, all_clients)
+        ids = list(dict.fromkeys(_require("An ID", job) for job in ([ids] if isinstance(ids, str) else ids or [])))
+        _require("ids", ids or None)
+        parts = [{**query, "id": ",".join(ids[begin:begin + _MAX_IDS])} for begin in range(0, len(ids), _MAX_IDS)]
+        if "dryRunId" in query:
+            # Each request had its own dry run.
+            dry_runs = query["dryRunId"].split(" ")
+            if len(dry_runs) != len(parts):
+                raise ValueError("dry_run_id belongs to a dry run with other ids.")
+            parts = [{**part, "dryRunId": each} for part, each in zip(parts, dry_runs)]
+        changes = [self._send_change(action, part, all_clients) for part in parts]
+        return Change(
+            sum(change.jobs for change in changes), " ".join(change.detail for change in changes),
+            " ".join(change.dry_run_id for change in changes if change.dry_run_id) or None)
+
+    def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
+        query = {**query, "allClients": "true" if all_clients else "false"}
+        found = self._connection.call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=True)
+        return Change(found["jobs"], found["detail"], found.get("dryRunId"))
+
+    def _pull(self, top: int, source: dict[str, str], lease: float | None, wait: float, key: str) -> list[Result]:
+        query: dict[str, Any] = {"top": top, **source}
+        if lease is not None:
+            query["lease"] = f"{round(1000 * lease)}ms"
+        if wait > 0:
+            query["wait"] = f"{round(1000 * wait)}ms"
+        return list(map(_to_result, self._connection.call("POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait)))
+
+    def _job(self, job: str, wait: float, limit: float = math.inf) -> Job:
+        query = {"wait": f"{round(1000 * wait)}ms"}
+        return _to_job(self._connection.call("GET", f"/jobs/{urllib.parse.quote(job)}", query, limit=limit))
+
+
 @dataclass(eq=False)
 class _NewJob:
     """A job on its way to the cluster. `data` can be read again, and `size` is None unless the job is small."""
@@ -810,11 +812,11 @@ class _Submission:
     does not stop the others.
     """
 
-    def __init__(self, cluster: Cluster, settings: dict[str, Any], keys: Callable[[int, int | None], str] | None) -> None:
+    def __init__(self, connection: _Connection, settings: dict[str, Any], keys: Callable[[int, int | None], str] | None) -> None:
         self.origin: dict[str, str] = {}
         self.ids: list[str | None] = []
         self.unreadable: list[OSError] = []
-        self._cluster = cluster
+        self._connection = connection
         self._settings = settings
         self._keys = keys
         # Data for any other function is uploaded, and the node validates the name.
@@ -967,7 +969,7 @@ class _Submission:
                 self._fail(job.data, error)
                 return
             identity = {**self.origin, "path": job.path} if self.origin else {}
-            self.ids[job.index] = self._cluster._upload(stream, {**self._settings, "name": job.name, **identity}, job.key)
+            self.ids[job.index] = _upload(self._connection, stream, {**self._settings, "name": job.name, **identity}, job.key)
 
     def _send_lines(self, jobs: list[_NewJob], with_data: bool) -> None:
         def to_line(job: _NewJob) -> dict[str, str]:
@@ -985,7 +987,7 @@ class _Submission:
         query = {**self._settings, **self.origin}
         body = io.BytesIO(json.dumps([to_line(job) for job in jobs], separators=(",", ":")).encode())
         try:
-            self._cluster._call("POST", "/jobs", query, body, media_type="application/json", read=read_ids)
+            self._connection.call("POST", "/jobs", query, body, media_type="application/json", read=read_ids)
         except Refused as rejection:
             # A proxy may limit the request size.
             if rejection.status != 413 or (len(jobs) == 1 and not with_data):
@@ -1004,8 +1006,8 @@ class _JobKeys:
     form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as individual jobs.
     """
 
-    def __init__(self, cluster: Cluster, key: str) -> None:
-        self._cluster = cluster
+    def __init__(self, connection: _Connection, key: str) -> None:
+        self._connection = connection
         self._key = key.lstrip(" \t")
         self._first = self._jobs = self._bytes = 0
         self._was_split = False
@@ -1017,7 +1019,7 @@ class _JobKeys:
         if self._jobs in (0, 500) or self._bytes >= 8 << 20:
             self._first, self._jobs, self._bytes, self._was_split = index, 0, 0, False
             with contextlib.suppress(Refused):
-                self._was_split = bool(self._cluster._call("GET", f"/jobs/key:{urllib.parse.quote(individual, safe='')}", {}))
+                self._was_split = bool(self._connection.call("GET", f"/jobs/key:{urllib.parse.quote(individual, safe='')}", {}))
         self._jobs += 1
         self._bytes += size
         return individual if self._was_split else f"{self._key}-form-{self._first}\0{self._jobs}"
@@ -1026,8 +1028,8 @@ class _JobKeys:
 class _SenderLease:
     """Tells the cluster that a batch has more to come. Does nothing without a batch."""
 
-    def __init__(self, cluster: Cluster, batch: str | None, source: str) -> None:
-        self._cluster = cluster
+    def __init__(self, connection: _Connection, batch: str | None, source: str) -> None:
+        self._connection = connection
         self._batch = batch
         self._origin = {"source": source}
         self._is_registered = False
@@ -1079,7 +1081,7 @@ class _SenderLease:
 
     def _send(self, method: str, query: dict[str, Any], limit: float = math.inf) -> dict[str, Any]:
         query = {"batch": self._batch, **self._origin, **query}
-        return dict(self._cluster._call(method, "/senders", query, io.BytesIO(), limit=limit))
+        return dict(self._connection.call(method, "/senders", query, io.BytesIO(), limit=limit))
 
 
 class _InputFiles:
@@ -1182,6 +1184,7 @@ class _LeasedResults:
 
     def __init__(self, cluster: Cluster, batch: str, client: str, lease: float) -> None:
         self._cluster = cluster
+        self._connection = cluster._connection
         self._batch = batch
         self._client = client
         self._warning = ""
@@ -1238,14 +1241,14 @@ class _LeasedResults:
     def _find_stall(self, limit: float) -> str:
         """Says why results may never come, or returns an empty string."""
         query = _to_query(client=self._client)
-        get = functools.partial(self._cluster._call, "GET", limit=limit, own_jobs=not self._batch)
+        get = functools.partial(self._connection.call, "GET", limit=limit, own_jobs=not self._batch)
         if self._batch:
-            batches = [self._cluster._batch(self._batch, _Scope(self._cluster, self._client, True), limit)]
+            batches = [self._cluster._batch(self._batch, _Scope(self._connection, self._client, True), limit)]
             if batches[0].state == "paused":
                 return f"batch {self._batch} is paused. Waiting until it is resumed."
             query["batch"] = self._batch
         else:
-            batches = self._cluster._list_batches({"unfinished": "true"}, _Scope(self._cluster, self._client, False), limit)
+            batches = self._cluster._list_batches({"unfinished": "true"}, _Scope(self._connection, self._client, False), limit)
         for batch in batches:
             if batch.state == "incomplete":
                 return f"{_describe_incomplete(batch)} Still waiting for results."
@@ -1286,6 +1289,19 @@ class _LeasedResults:
                     # If the lease had already expired, another consumer may hold some of the results now.
                     if key == self._key:
                         self._ready = [result for result in held if result.id not in self._started]
+
+
+def _upload(connection: _Connection, data: Any, query: dict[str, Any], key: str) -> str:
+    with contextlib.ExitStack() as files:
+        body, media_type = _stream(data, files), "application/octet-stream"
+        if "\0" in key:
+            # A header cannot hold this key, but a form can. Only small jobs have such keys.
+            boundary = uuid.uuid4().hex
+            part = f'--{boundary}\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'.encode()
+            form = part % (b"idempotencyKey", key.encode()) + part % (b"data", body.read()) + f"--{boundary}--\r\n".encode()
+            body, media_type, key = io.BytesIO(form), f"multipart/form-data; boundary={boundary}", ""
+        response = connection.call("PUT", "/enqueue", query, body, key, media_type=media_type)
+    return str(response["id"])
 
 
 def _require(name: str, value: object) -> str:

@@ -86,7 +86,7 @@ public sealed class ClientConnectionTests : IAsyncLifetime
     [InlineData("py", """
         cluster = jobnode.Cluster()
         for count in 2.0**60, "2^60":
-            print(cluster._call("GET", "/jobs/" + cluster.enqueue("x", count), {})["iterations"] == 2**60)
+            print(cluster._connection.call("GET", "/jobs/" + cluster.enqueue("x", count), {})["iterations"] == 2**60)
         for call in lambda: cluster.batch("a\u202eb"), lambda: jobnode.Cluster(token="secret\nsecret"):
             try:
                 call()
