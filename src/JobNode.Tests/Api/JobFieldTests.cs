@@ -101,8 +101,8 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         using var bytes = new MemoryStream();
         snapshot.Write(bytes);
 
-        Assert.NotEqual(without.Tables.Digest, with.Tables.Digest);
-        Assert.Equal(with.Tables.Digest, JobSnapshot.Read(new MemoryStream(bytes.ToArray())).Digest);
+        Assert.NotEqual(without.Tables.Checksum, with.Tables.Checksum);
+        Assert.Equal(with.Tables.Checksum, JobSnapshot.Read(new MemoryStream(bytes.ToArray())).Checksum);
         foreach (JobStateMachine machine in (JobStateMachine[])[with, without])
         {
             // Only a named client is forgotten with its queues.
@@ -111,7 +111,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
             machine.Apply(new Command { Expire = new Expire { FinishedBeforeMs = 2, Max = 1 } }, 2);
         }
 
-        Assert.Equal(without.Tables.Digest, with.Tables.Digest);
+        Assert.Equal(without.Tables.Checksum, with.Tables.Checksum);
     }
 
     [Theory]

@@ -278,7 +278,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             () =>
             {
                 (long, UInt128)[] states = [.. Running.Select(node => JobsOf(node))
-                    .Select(jobs => jobs.Read(tables => (jobs.AppliedIndex, tables.Digest)))];
+                    .Select(jobs => jobs.Read(tables => (jobs.AppliedIndex, tables.Checksum)))];
                 seen = string.Join("; ", states.Select(state => $"{state.Item1}: {state.Item2:x}"));
                 return states.Distinct().Count() == 1;
             },

@@ -56,7 +56,7 @@ public sealed class ClientTests
         other.Apply(new Command { Enqueue = new Job { Id = Number(1), Digest = Digest(0), Iterations = 9, Client = 7 } }, 1);
         Enqueue("ana");
         other.Apply(NameClients(), 1);
-        Assert.Equal(Tables.Digest, other.Tables.Digest);
+        Assert.Equal(Tables.Checksum, other.Tables.Checksum);
     }
 
     [Fact]

@@ -24,7 +24,7 @@ public sealed class ConsumerTests
     {
         var legacy = new JobStateMachine();
         Assert.Equal(Deliver(legacy, readsClients: false), Deliver(_machine));
-        Assert.Equal(legacy.Tables.Digest, _machine.Tables.Digest);
+        Assert.Equal(legacy.Tables.Checksum, _machine.Tables.Checksum);
         Assert.All(NameConsumers(Restore(legacy.Tables)), name => Assert.Equal("unknown", name));
     }
 

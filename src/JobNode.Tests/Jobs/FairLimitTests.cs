@@ -80,11 +80,12 @@ public sealed class FairLimitTests
         Assert.Empty(Refusals.Of(_machine.Tables, Quota, MaxJobs));
         Assert.Equal(Code.Ok, Pause("ana", -2, byOperator));
 
-        // The digest does not visit the rules.
+        // The checksum does not visit the rules.
         long before = GC.GetAllocatedBytesForCurrentThread();
-        UInt128 digest = _machine.Tables.Digest;
+        UInt128 checksum = _machine.Tables.Checksum;
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 10_000);
-        Assert.Equal(digest, JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables)))).Digest);
+        using var snapshot = new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables)));
+        Assert.Equal(checksum, JobSnapshot.Read(snapshot).Checksum);
     }
 
     [Fact]

@@ -24,7 +24,7 @@ public sealed class FileJobsTests
                 ApplyResult one = together.Apply(new Entry { TimeMs = timeMs, Commands = { command } });
                 ApplyResult many = apart.Apply(new Entry { TimeMs = timeMs, Commands = { parts } });
 
-                Assert.Equal(apart.Tables.Digest, together.Tables.Digest);
+                Assert.Equal(apart.Tables.Checksum, together.Tables.Checksum);
                 Assert.Equal(many.Events, one.Events);
                 if (command.EnqueueFiles is { } files)
                 {

@@ -292,14 +292,14 @@ public sealed class JobStateMachineTests
             seen.Add($"{command.KindCase} {outcome.Code}");
             commands.LastEmptyPull = outcome.EmptyPull > 0 ? outcome.EmptyPull : commands.LastEmptyPull;
 
-            UInt128 digest = machine.Tables.Digest;
-            Assert.True(digest == machine.Tables.RecomputeDigest(), where);
+            UInt128 checksum = machine.Tables.Checksum;
+            Assert.True(checksum == machine.Tables.RecomputeChecksum(), where);
             bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.EvictCancelled
                 or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
             if (random.Next(3) == 0 && !isIncremental && outcome.Code != Code.DifferentResult)
             {
                 machine.Apply(command, timeMs);
-                Assert.True(digest == machine.Tables.Digest, $"a retry changed the state: {where}");
+                Assert.True(checksum == machine.Tables.Checksum, $"a retry changed the state: {where}");
             }
 
             FollowEvents(applied.Events, machine.Tables, cursor, unfinished);
@@ -312,7 +312,7 @@ public sealed class JobStateMachineTests
                 if (random.Next(2) == 0)
                 {
                     machine.Tables = JobSnapshot.Read(new MemoryStream(bytes));
-                    Assert.True(digest == machine.Tables.RecomputeDigest(), $"restored: {where}");
+                    Assert.True(checksum == machine.Tables.RecomputeChecksum(), $"restored: {where}");
                 }
             }
         }

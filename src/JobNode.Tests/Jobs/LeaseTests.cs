@@ -106,8 +106,8 @@ public sealed class LeaseTests
         AssertReadable();
 
         void AssertReadable() => Assert.Equal(
-            _machine.Tables.Digest,
-            JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables)))).Digest);
+            _machine.Tables.Checksum,
+            JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables)))).Checksum);
     }
 
     [Fact]

@@ -93,7 +93,7 @@ public sealed class ReplicaTests
         var report = new Report();
         report.SetCounts(tables, running: 0, quota: 9);
         yield return $"{report} {tables.Queues.Pending.IterationsLeft} {tables.Capacity.Load} "
-            + $"{LogProtocol.RequiredBy(tables)} {tables.Digest}";
+            + $"{LogProtocol.RequiredBy(tables)} {tables.Checksum}";
         yield return Join(tables.Quarantines.All) + Join(tables.Pauses.All);
         foreach (JobRecord job in JobStateMachineTests.ListAll(tables))
         {

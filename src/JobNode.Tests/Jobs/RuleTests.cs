@@ -92,7 +92,7 @@ public sealed partial class RuleTests
             outcomes.AppendData(Encoding.UTF8.GetBytes(string.Join(' ', machine.Tables.Clients.Buckets?.Of(client) ?? [])));
         }
 
-        return $" {machine.Tables.Digest:x32} {Convert.ToHexStringLower(outcomes.GetHashAndReset()[..8])}\n  "
+        return $" {machine.Tables.Checksum:x32} {Convert.ToHexStringLower(outcomes.GetHashAndReset()[..8])}\n  "
             + string.Join(' ', counts.Select(count => $"{count.Key}:{count.Value}"))
             + (CanBeRestored(machine.Tables) ? "" : " Unreadable");
     }
@@ -117,7 +117,7 @@ public sealed partial class RuleTests
     {
         try
         {
-            return JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(tables)))).Digest == tables.Digest;
+            return JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(tables)))).Checksum == tables.Checksum;
         }
         catch (Exception error) when (error is InvalidDataException or InvariantException)
         {

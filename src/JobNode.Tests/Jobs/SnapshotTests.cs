@@ -31,7 +31,7 @@ public sealed class SnapshotTests
                     }
                 }
 
-                Assert.True(original.Tables.Digest == restored.Tables.Digest, $"seed {seed}, step {step}");
+                Assert.True(original.Tables.Checksum == restored.Tables.Checksum, $"seed {seed}, step {step}");
                 if (random.Next(6) == 0)
                 {
                     restored.Tables = JobSnapshot.Read(new MemoryStream(Write(new JobSnapshot(restored.Tables))));
@@ -50,7 +50,7 @@ public sealed class SnapshotTests
         const int Jobs = 20_000;
         var machine = new JobStateMachine();
         JobStateMachineTests.Fill(machine, Jobs);
-        UInt128 digest = machine.Tables.Digest;
+        UInt128 checksum = machine.Tables.Checksum;
         var frozen = new JobSnapshot(machine.Tables);
         Task<byte[]> writing = Task.Run(() => Write(frozen));
         for (int id = 1; id <= Jobs; id++)
@@ -58,7 +58,7 @@ public sealed class SnapshotTests
             machine.Apply(new Command { Complete = new() { Id = Number(id), Digest = Digest(0) } }, 6);
         }
 
-        Assert.Equal(digest, JobSnapshot.Read(new MemoryStream(await writing)).Digest);
+        Assert.Equal(checksum, JobSnapshot.Read(new MemoryStream(await writing)).Checksum);
         Assert.Equal(Jobs, machine.Tables.Queues.Completed.Count);
     }
 
@@ -115,7 +115,7 @@ public sealed class SnapshotTests
 
         old.CopyTo(newer);
         newer.Position = 0;
-        Assert.Equal(header.Digest.ToUInt128(), JobSnapshot.Read(newer).Digest);
+        Assert.Equal(header.Digest.ToUInt128(), JobSnapshot.Read(newer).Checksum);
     }
 
     /// <summary>
@@ -139,7 +139,7 @@ public sealed class SnapshotTests
 
     [Fact]
     public void The_state_digest_is_stable_because_existing_snapshots_store_it() =>
-        Assert.Equal("37c57d35ed044028247f283fa5647194", WithOneOfEverything().Digest.ToString("x32", null));
+        Assert.Equal("37c57d35ed044028247f283fa5647194", WithOneOfEverything().Checksum.ToString("x32", null));
 
     [Fact]
     public void A_backup_with_impossible_times_is_rejected()

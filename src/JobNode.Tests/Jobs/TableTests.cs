@@ -33,7 +33,7 @@ public sealed class TableTests
                     Assert.Equal(-1, table.Find(key));
                 }
 
-                Assert.Equal((model.Count, table.RecomputeDigest()), (table.Count, table.Digest));
+                Assert.Equal((model.Count, table.RecomputeChecksum()), (table.Count, table.Checksum));
                 Assert.DoesNotContain(model, item => item.Value != table.Find(item.Key));
             }
         }

@@ -99,7 +99,7 @@ public sealed class StaleVoterTests
         leader.IsLeader = true;
         Member[] voters = [leader, VoterWith(version, names, appliedIndex), new() { IsVoter = true, Version = "0.16.0" }];
 
-        DigestCheck.Compare(voters);
+        StateCheck.Compare(voters);
 
         Assert.Equal([ofLeader, ofFollower, ""], voters.Select(voter => voter.Divergence));
     }

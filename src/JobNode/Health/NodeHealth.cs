@@ -121,7 +121,7 @@ internal sealed partial class NodeHealth(
         Failure = lifetime.Failure ?? "",
         Warnings = { Warnings },
         AuthFailures = { authFailures.Current },
-        StateDigests = { voters.IsVoter ? jobs.RecentDigests() : [] },
+        StateDigests = { voters.IsVoter ? jobs.RecentChecksums() : [] },
 
         // In this order, so that a change in between cannot make the configuration look stale.
         AppliedIndex = voters.IsVoter ? log.AppliedIndex : 0,

@@ -4,7 +4,7 @@ namespace JobNode.Jobs;
 
 /// <summary>
 /// Who cancelled which jobs, as runs of sequence numbers in <see cref="JobQueues.Cancelled"/>. Only displayed, so excluded from
-/// the state digest.
+/// the state checksum.
 /// </summary>
 internal sealed class Cancellations
 {

@@ -6,7 +6,7 @@ namespace JobNode.Jobs;
 
 /// <summary>
 /// The replicated state machine: applies log entries and returns outcomes and events. It uses no clock, randomness, I/O or locks,
-/// so the same log yields the same outcomes and the same <see cref="JobTables.Digest"/> on every node. Rejections are ordinary
+/// so the same log yields the same outcomes and the same <see cref="JobTables.Checksum"/> on every node. Rejections are ordinary
 /// outcomes; an invariant violation fails the log, which restarts the node.
 /// </summary>
 /// <param name="maxJobs">Capacity, including finished jobs that are still retained. Must be the same on all nodes.</param>

@@ -30,7 +30,7 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     /// <summary>The functions of the jobs, which a node must support to hold this state.</summary>
     public IEnumerable<HashKind> Functions => Enum.GetValues<HashKind>().Where(function => _jobsByFunction[(int)function] > 0);
 
-    public UInt128 Digest => records.Digest + Keys.Digest + Proofs.Points.Digest;
+    public UInt128 Checksum => records.Checksum + Keys.Checksum + Proofs.Points.Checksum;
 
     public long Bytes => records.Bytes + Keys.Bytes + Proofs.Points.Bytes;
 
@@ -38,7 +38,8 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
 
     public ref readonly JobRecord this[int slot] => ref records[slot];
 
-    public UInt128 RecomputeDigest() => records.RecomputeDigest() + Keys.RecomputeDigest() + Proofs.Points.RecomputeDigest();
+    public UInt128 RecomputeChecksum() =>
+        records.RecomputeChecksum() + Keys.RecomputeChecksum() + Proofs.Points.RecomputeChecksum();
 
     /// <summary>Returns null if the job never existed or has been evicted.</summary>
     public JobRecord? Find(JobId id) => records.Find(id.Value) is >= 0 and int slot ? records[slot] : null;

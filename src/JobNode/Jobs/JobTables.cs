@@ -52,11 +52,11 @@ internal sealed class JobTables
     public ulong DifferentResults { get; set; }
 
     /// <summary>
-    /// A hash of everything that affects future outcomes. It excludes the log index, so equal states have equal digests even if
+    /// A hash of everything that affects future outcomes. It excludes the log index, so equal states have equal checksums even if
     /// they were built from different logs.
     /// </summary>
-    public UInt128 Digest => Jobs.Digest + Labels.Digest + Deliveries.Digest + Clients.Digest + Senders.Digest
-        + HashScalars() + Queues.Pending.UpdateDigest() + HashQueues(UsedSharedQueues);
+    public UInt128 Checksum => Jobs.Checksum + Labels.Checksum + Deliveries.Checksum + Clients.Checksum + Senders.Checksum
+        + HashScalars() + Queues.Pending.UpdateChecksum() + HashQueues(UsedSharedQueues);
 
     /// <summary>The memory that the state takes. It is computed from counts, so it is the same on every voter.</summary>
     public long Bytes => Jobs.Bytes + Labels.Bytes + Deliveries.Bytes;
@@ -83,8 +83,8 @@ internal sealed class JobTables
     private IEnumerable<int> UsedSharedQueues =>
         Enumerable.Range(PendingQueue.QueueCount, QueueIndex.SharedCount).Where(index => QueueAt(index)!.Next > 0);
 
-    public UInt128 RecomputeDigest() => Jobs.RecomputeDigest() + Labels.RecomputeDigest() + Deliveries.RecomputeDigest()
-        + Clients.Digest + Senders.Digest + HashScalars() + HashQueues(UsedQueues);
+    public UInt128 RecomputeChecksum() => Jobs.RecomputeChecksum() + Labels.RecomputeChecksum() + Deliveries.RecomputeChecksum()
+        + Clients.Checksum + Senders.Checksum + HashScalars() + HashQueues(UsedQueues);
 
     /// <summary>Returns the queue at a <see cref="QueueIndex"/>, or null for a pending queue that does not exist.</summary>
     public SequenceQueue? QueueAt(int index) => (index - PendingQueue.QueueCount) switch
@@ -157,7 +157,7 @@ internal sealed class JobTables
     {
         StateHash hash = new StateHash(StateHash.ItemKind.Scalars).Add((ulong)LastTimeMs).Add(DifferentResults);
         hash = Quarantines.AddTo(Labels.Runs.LastNumber == 0 ? hash : hash.Add(Labels.Runs.LastNumber));
-        return LegacyRules.FinishScalars(hash) ?? hash.Add(Queues.Pending.FirstSequence).Add(Pauses.Digest).Finish();
+        return LegacyRules.FinishScalars(hash) ?? hash.Add(Queues.Pending.FirstSequence).Add(Pauses.Checksum).Finish();
     }
 
     private UInt128 HashQueues(IEnumerable<int> indexes) =>

@@ -20,7 +20,7 @@ internal sealed class PendingQueue
     private readonly LinkedList<Entry> _byVersion = [];
 
     /// <summary>The sum of <see cref="Entry.Hash"/>, and the <see cref="Version"/> up to which those are current.</summary>
-    private (UInt128 Sum, long Version) _digest;
+    private (UInt128 Sum, long Version) _checksum;
 
     public int Count { get; private set; }
 
@@ -64,17 +64,17 @@ internal sealed class PendingQueue
     }
 
     /// <summary>Returns the sum of the queues' hashes. Hashes only the queues that have changed since the last call.</summary>
-    public UInt128 UpdateDigest()
+    public UInt128 UpdateChecksum()
     {
-        foreach (int queue in ChangedSince(_digest.Version))
+        foreach (int queue in ChangedSince(_checksum.Version))
         {
             ref Entry entry = ref _byIndex[queue]!.ValueRef;
             UInt128 hash = QueueIndex.Hash(queue, entry.Jobs);
-            (_digest.Sum, entry.Hash) = (_digest.Sum + hash - entry.Hash, hash);
+            (_checksum.Sum, entry.Hash) = (_checksum.Sum + hash - entry.Hash, hash);
         }
 
-        _digest.Version = Version;
-        return _digest.Sum;
+        _checksum.Version = Version;
+        return _checksum.Sum;
     }
 
     public SequenceQueue GetOrCreate(int queue)
@@ -112,7 +112,7 @@ internal sealed class PendingQueue
             if (this[queue] is { } jobs)
             {
                 FirstSequence = Math.Max(FirstSequence, jobs.Next);
-                _digest.Sum -= _byIndex[queue]!.Value.Hash;
+                _checksum.Sum -= _byIndex[queue]!.Value.Hash;
                 _byVersion.Remove(_byIndex[queue]!);
                 _byIndex[queue] = null;
             }

@@ -4,7 +4,7 @@ using JobNode.Jobs.Snapshots;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// Identifies a queue in snapshots, digests and cursors. The pending queues come first, then those that all clients share:
+/// Identifies a queue in snapshots, checksums and cursors. The pending queues come first, then those that all clients share:
 /// completed, pulled and cancelled jobs, the two queues of pulls, and leased results.
 /// </summary>
 internal static class QueueIndex
@@ -19,7 +19,7 @@ internal static class QueueIndex
     /// <summary>In the stored numbers, the shared queues follow the queues of the first 1,024 clients.</summary>
     private const int FirstSharedNumber = 1_024 * PendingQueue.QueuesPerClient;
 
-    /// <summary>A queue's contribution to <see cref="JobTables.Digest"/>.</summary>
+    /// <summary>A queue's contribution to <see cref="JobTables.Checksum"/>.</summary>
     public static UInt128 Hash(int index, SequenceQueue queue) =>
         new StateHash(StateHash.ItemKind.Queue).Add((ulong)ToNumber(index)).Add(queue.Next).Finish();
 

@@ -203,7 +203,7 @@ internal sealed partial class ClusterMonitor(
             member.Quarantine = quarantined.GetValueOrDefault(member.Id, "");
         }
 
-        CheckDigests(report);
+        CheckDivergence(report);
         report.Totals = report.Members.ToTotals();
         report.SetFedRate(Report, SinceReport);
         (report.Totals.HasNamedClients, report.Totals.LacksOldKeys) =
@@ -212,9 +212,9 @@ internal sealed partial class ClusterMonitor(
         return report;
     }
 
-    private void CheckDigests(Report report)
+    private void CheckDivergence(Report report)
     {
-        DigestCheck.Compare(report.Members);
+        StateCheck.Compare(report.Members);
         string diverged = string.Join(
             ", ", report.Members.Where(member => member.Divergence.Length > 0).Select(member => member.Address));
         if (diverged.Length > 0 && diverged != _diverged)

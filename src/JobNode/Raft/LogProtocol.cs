@@ -15,7 +15,7 @@ namespace JobNode.Raft;
 /// </summary>
 /// <remarks>
 /// To add a command or a job field, increment <see cref="Current"/>, name the feature here, and add it to each RequiredBy that it
-/// concerns. Informational fields such as Pull.client need no gate, because neither outcomes nor the digest depend on them.
+/// concerns. Informational fields such as Pull.client need no gate, because neither outcomes nor the checksum depend on them.
 /// </remarks>
 internal static class LogProtocol
 {

@@ -22,23 +22,23 @@ internal sealed class ReplicatedJobs(
     /// <summary>A snapshot is due after max(this, size of the last snapshot) bytes of entries.</summary>
     private const long MinSnapshotBytes = 64 << 20;
 
-    private const int MaxRecentDigests = 8;
+    private const int MaxRecentChecksums = 8;
 
     private const int ClientsPerRead = 1_000;
 
     /// <summary>Freeing a state with fewer jobs is not worth a GC pause.</summary>
     private const int MinJobsForCollection = 10_000;
 
-    /// <summary>Guards the state machine, <see cref="AppliedIndex"/> and the digests. Queries run under it.</summary>
+    /// <summary>Guards the state machine, <see cref="AppliedIndex"/> and the checksums. Queries run under it.</summary>
     private readonly StateLock _lock = new(time);
     private readonly JobStateMachine _machine = new();
 
-    /// <summary>The state digest after the first entry of each recent second. Entries carry the leader's timestamps, so all
+    /// <summary>The state checksum after the first entry of each recent second. Entries carry the leader's timestamps, so all
     /// voters sample the same indexes.</summary>
-    private readonly Queue<(long Index, UInt128 Digest)> _recentDigests = new();
+    private readonly Queue<(long Index, UInt128 Checksum)> _recentChecksums = new();
 
-    /// <summary>The digest at <see cref="AppliedIndex"/>, cached until the next entry is applied.</summary>
-    private UInt128? _digest;
+    /// <summary>The checksum at <see cref="AppliedIndex"/>, cached until the next entry is applied.</summary>
+    private UInt128? _checksum;
     private volatile SnapshotFile? _snapshot;
     private volatile bool _isSnapshotNew = true;
     private Task _writing = Task.CompletedTask;
@@ -57,7 +57,7 @@ internal sealed class ReplicatedJobs(
     /// <summary>Where a snapshot from the leader is staged until it is verified.</summary>
     private string IncomingPath => Path.Combine(directory, "received");
 
-    private UInt128 Digest => _digest ??= _machine.Tables.Digest;
+    private UInt128 Checksum => _checksum ??= _machine.Tables.Checksum;
 
     /// <summary>Loads the newest snapshot, if there is one.</summary>
     /// <exception cref="InvalidDataException">The snapshot is corrupt.</exception>
@@ -118,22 +118,22 @@ internal sealed class ReplicatedJobs(
         Enumerable.Range(first, ClientsPerRead).Select(tables.Clients.Find).OfType<Client>().Select(each => query(tables, each)),
         first + ClientsPerRead < tables.Clients.NumberLimit ? first + ClientsPerRead : null));
 
-    /// <summary>Invariant: any two voters with the same applied index have the same digest.</summary>
-    public (long Index, UInt128 Digest) Fingerprint()
+    /// <summary>Invariant: any two voters with the same applied index have the same checksum.</summary>
+    public (long Index, UInt128 Checksum) Fingerprint()
     {
         using (_lock.Enter())
         {
-            return (AppliedIndex, Digest);
+            return (AppliedIndex, Checksum);
         }
     }
 
-    /// <summary>Recent digests by index, for comparison with other voters. Includes the latest, which all voters share when the
+    /// <summary>Recent checksums by index, for comparison with other voters. Includes the latest, which all voters share when the
     /// cluster is idle.</summary>
-    public Dictionary<long, ByteString> RecentDigests()
+    public Dictionary<long, ByteString> RecentChecksums()
     {
         using (_lock.Enter())
         {
-            return _recentDigests.Where(recent => recent.Index < AppliedIndex).Append((AppliedIndex, Digest))
+            return _recentChecksums.Where(recent => recent.Index < AppliedIndex).Append((AppliedIndex, Checksum))
                 .ToDictionary(recent => recent.Item1, recent => recent.Item2.ToBytes());
         }
     }
@@ -156,14 +156,14 @@ internal sealed class ReplicatedJobs(
         {
             long secondBefore = _machine.Tables.LastTimeMs / 1_000;
             applied = _machine.Apply(commands);
-            (AppliedIndex, _digest) = (entry.Index, null);
+            (AppliedIndex, _checksum) = (entry.Index, null);
             jobs = _machine.Tables.Jobs.Count;
             if (_machine.Tables.LastTimeMs / 1_000 != secondBefore)
             {
-                _recentDigests.Enqueue((AppliedIndex, Digest));
-                if (_recentDigests.Count > MaxRecentDigests)
+                _recentChecksums.Enqueue((AppliedIndex, Checksum));
+                if (_recentChecksums.Count > MaxRecentChecksums)
                 {
-                    _recentDigests.Dequeue();
+                    _recentChecksums.Dequeue();
                 }
             }
         }
@@ -302,8 +302,8 @@ internal sealed class ReplicatedJobs(
     {
         using (_lock.Enter())
         {
-            (_machine.Tables, AppliedIndex, _digest) = (tables, index, null);
-            _recentDigests.Clear();
+            (_machine.Tables, AppliedIndex, _checksum) = (tables, index, null);
+            _recentChecksums.Clear();
         }
     }
 }

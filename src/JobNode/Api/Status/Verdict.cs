@@ -224,7 +224,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         bool isClear = diverged.All(voter => voter.Differs != "fromOthers");
         string names = string.Join(" and ", diverged.Select(NameOf));
         string problem = !isClear ? $"The data of {names} differs, and it is not clear which is right."
-            : diverged.All(voter => voter.Differs == DigestCheck.Voters) ? $"The list of voters on {names} is not the cluster's."
+            : diverged.All(voter => voter.Differs == StateCheck.Voters) ? $"The list of voters on {names} is not the cluster's."
             : $"The data of {names} differs from that of most voters.";
         if (voters.Any(voter => !voter.Alive))
         {

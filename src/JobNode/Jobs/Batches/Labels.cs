@@ -29,15 +29,16 @@ internal sealed class Labels(Clients clients)
     /// <summary>The number of <see cref="Batch.Parts"/> in all batches.</summary>
     public int PartCount { get; private set; }
 
-    public UInt128 Digest => Records.Digest + LongNames.Digest + Batches.Digest + Runs.Records.Digest;
+    public UInt128 Checksum => Records.Checksum + LongNames.Checksum + Batches.Checksum + Runs.Records.Checksum;
 
     public long Bytes =>
         Records.Bytes + LongNames.Bytes + Runs.Records.Bytes + (PartCount * Table<JobRecord>.ItemBytes * Limits.BatchWeight);
 
     public long FreeBytes => Records.FreeBytes + LongNames.FreeBytes;
 
-    public UInt128 RecomputeDigest() =>
-        Records.RecomputeDigest() + LongNames.RecomputeDigest() + Batches.RecomputeDigest() + Runs.Records.RecomputeDigest();
+    public UInt128 RecomputeChecksum() =>
+        Records.RecomputeChecksum() + LongNames.RecomputeChecksum() + Batches.RecomputeChecksum()
+        + Runs.Records.RecomputeChecksum();
 
     public IReadOnlyDictionary<UInt128, Batch> BatchesByKey => _batches;
 

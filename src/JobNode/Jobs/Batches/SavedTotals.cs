@@ -35,7 +35,7 @@ internal readonly struct SavedTotals : ITableItem
     public static UInt128 KeyOf(UInt128 batch, int? client) =>
         new StateHash(StateHash.ItemKind.Batch).Add(batch).Add((ulong)(client + 1 ?? 0)).Finish();
 
-    /// <summary>Excluded from the state digest: a voter that has loaded an older version's snapshot knows less.</summary>
+    /// <summary>Excluded from the state checksum: a voter that has loaded an older version's snapshot knows less.</summary>
     public UInt128 Hash() => UInt128.Zero;
 
     public void AddTo(SnapshotBatch snapshot)

@@ -25,7 +25,7 @@ internal sealed class Senders
         || (Count >= Limits.MaxSendersPerClient && _countByClient.ContainsValue(Limits.MaxSendersPerClient));
 
     /// <summary>The sum of the senders' hashes.</summary>
-    public UInt128 Digest { get; private set; }
+    public UInt128 Checksum { get; private set; }
 
     /// <summary>The batches that have a sender, by client name.</summary>
     public BatchIndex<string> Batches { get; } = new();
@@ -60,7 +60,7 @@ internal sealed class Senders
         Batches.Add(sender.Client, batch);
         _countByClient[sender.Client] = _countByClient.GetValueOrDefault(sender.Client) + 1;
         Count++;
-        Digest += Hash(sender);
+        Checksum += Hash(sender);
         return Code.Ok;
     }
 
@@ -92,7 +92,7 @@ internal sealed class Senders
         }
 
         Count--;
-        Digest -= Hash(removed);
+        Checksum -= Hash(removed);
         return Code.Ok;
     }
 

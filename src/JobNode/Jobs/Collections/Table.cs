@@ -8,7 +8,7 @@ internal interface ITableItem
 {
     UInt128 Key { get; }
 
-    /// <summary>The item's contribution to the state digest.</summary>
+    /// <summary>The item's contribution to the state checksum.</summary>
     UInt128 Hash();
 }
 
@@ -49,7 +49,7 @@ internal sealed class Table<T>
 
     /// <summary>Leaves out the item that was replaced last, since that tends to be replaced again, like a batch is for each job.
     /// </summary>
-    private UInt128 _digest;
+    private UInt128 _checksum;
     private int _lastReplaced = -1;
 
     public Table() => _index = new SlotIndex(slot => this[slot].Key);
@@ -72,7 +72,7 @@ internal sealed class Table<T>
     /// <summary>The number of buckets in the index, at four bytes each.</summary>
     public int IndexCapacity => _index.Capacity;
 
-    public UInt128 Digest => _digest + (_lastReplaced < 0 ? 0 : this[_lastReplaced].Hash());
+    public UInt128 Checksum => _checksum + (_lastReplaced < 0 ? 0 : this[_lastReplaced].Hash());
 
     public ref readonly T this[int slot] => ref At(_chunks, slot);
 
@@ -102,7 +102,7 @@ internal sealed class Table<T>
     public int Restore(in T item)
     {
         Invariant.That(item.Key != UInt128.Zero, "a key is not zero");
-        _digest += item.Hash();
+        _checksum += item.Hash();
         int chunk = _nonFullChunks.Count > 0 ? _nonFullChunks.Peek() : AddChunk();
         int word = chunk * (ChunkSlots / SlotsPerWord);
         while (_usedBits[word] == ulong.MaxValue)
@@ -132,7 +132,7 @@ internal sealed class Table<T>
         Invariant.That(current.Key == item.Key, "an item keeps its key");
         if (slot != _lastReplaced)
         {
-            (_digest, _lastReplaced) = (Digest - current.Hash(), slot);
+            (_checksum, _lastReplaced) = (Checksum - current.Hash(), slot);
         }
 
         current = item;
@@ -142,7 +142,7 @@ internal sealed class Table<T>
     {
         ref readonly T item = ref this[slot];
         Invariant.That(item.Key != UInt128.Zero, "a removed item is in the table");
-        (_digest, _lastReplaced) = (Digest - item.Hash(), -1);
+        (_checksum, _lastReplaced) = (Checksum - item.Hash(), -1);
         _index.Remove(item.Key);
         _usedBits[slot / SlotsPerWord] &= ~(1UL << slot);
         Count--;
@@ -171,7 +171,7 @@ internal sealed class Table<T>
         return new FrozenChunks<T>(_chunks[..used], SlotCount, onDisposed: () => Interlocked.Decrement(ref _views));
     }
 
-    public UInt128 RecomputeDigest()
+    public UInt128 RecomputeChecksum()
     {
         UInt128 sum = 0;
         for (int slot = 0; slot < SlotCount; slot++)

@@ -18,13 +18,13 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, Labels labels)
 
     public Leases Leases { get; } = new();
 
-    public UInt128 Digest => Pulls.Records.Digest + Leases.Records.Digest;
+    public UInt128 Checksum => Pulls.Records.Checksum + Leases.Records.Checksum;
 
     public long Bytes => Pulls.Records.Bytes + Leases.Records.Bytes;
 
     public long FreeBytes => Pulls.Records.FreeBytes + Leases.Records.FreeBytes;
 
-    public UInt128 RecomputeDigest() => Pulls.Records.RecomputeDigest() + Leases.Records.RecomputeDigest();
+    public UInt128 RecomputeChecksum() => Pulls.Records.RecomputeChecksum() + Leases.Records.RecomputeChecksum();
 
     /// <summary>Resolves the owner that a logged pull asks for against the current state.</summary>
     public ResultFilter FilterOf(UInt128 batch, Owner? owner) =>

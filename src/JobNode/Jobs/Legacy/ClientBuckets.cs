@@ -7,7 +7,7 @@ namespace JobNode.Jobs.Legacy;
 
 /// <summary>
 /// Until the NameClients command, a client's number is a hash bucket that several names may share. The names seen in a bucket are
-/// only displayed, so they are excluded from the state digest.
+/// only displayed, so they are excluded from the state checksum.
 /// </summary>
 internal sealed class ClientBuckets
 {
@@ -42,7 +42,7 @@ internal sealed class ClientBuckets
         return KeyOf(command.Client);
     }
 
-    /// <summary>The command carries the leader's names, because they were not part of the digest and so might differ.</summary>
+    /// <summary>The command carries the leader's names, because they were not part of the checksum and so might differ.</summary>
     public Command ToCommand() => new()
     {
         NameClients = new NameClients

@@ -40,7 +40,7 @@ internal sealed class LegacyRules
 
     public bool HasFairLimits { get; private set; }
 
-    /// <summary>False once the state is known to hold none of the <see cref="LegacyKeys"/>. Not in the digest.</summary>
+    /// <summary>False once the state is known to hold none of the <see cref="LegacyKeys"/>. Not in the checksum.</summary>
     public bool MayHaveOldKeys { get; set; } = true;
 
     /// <summary>

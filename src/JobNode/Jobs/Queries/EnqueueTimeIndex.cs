@@ -4,7 +4,7 @@ namespace JobNode.Jobs.Queries;
 
 /// <summary>
 /// Orders all jobs by enqueue time, regardless of state. The index is derived from the job records, so it is excluded from
-/// snapshots and from the state digest.
+/// snapshots and from the state checksum.
 /// </summary>
 /// <remarks>
 /// Slots are kept in sorted blocks, like the leaves of a B+ tree. New jobs fill the last block, so the typical cost is 4 bytes

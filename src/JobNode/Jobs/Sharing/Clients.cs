@@ -28,7 +28,7 @@ internal sealed class Clients
     public int NumberLimit => _byNumber.Count;
 
     /// <summary>The sum of the named clients' hashes.</summary>
-    public UInt128 Digest { get; private set; }
+    public UInt128 Checksum { get; private set; }
 
     /// <summary>The client with a number that is in use.</summary>
     public Client this[int number] =>
@@ -65,7 +65,7 @@ internal sealed class Clients
         Client client = GetOrCreate(number);
         client.Name = name;
         Invariant.That(name.Length == 0 || _byName.TryAdd(name, client), "clients have distinct names");
-        Digest += Hash(client);
+        Checksum += Hash(client);
         return client;
     }
 
@@ -85,7 +85,7 @@ internal sealed class Clients
 
     public void Remove(Client client)
     {
-        Digest -= Hash(client);
+        Checksum -= Hash(client);
         _byName.Remove(client.Name);
         _byNumber[client.Number] = null;
         _free.Add(client.Number);

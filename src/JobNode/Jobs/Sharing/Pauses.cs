@@ -22,7 +22,7 @@ internal sealed class Pauses
     public IReadOnlyCollection<Pause> All => _rules;
 
     /// <summary>The sum of the rules' hashes.</summary>
-    public UInt128 Digest { get; private set; }
+    public UInt128 Checksum { get; private set; }
 
     /// <summary>Whether some new rule would be refused.</summary>
     public bool IsFull => _rules.Count >= MaxRules || _fullPools > 0;
@@ -84,7 +84,7 @@ internal sealed class Pauses
         var target = Target.Of(rule);
         UInt128 hash = Hash(new StateHash(StateHash.ItemKind.Pause), rule).Finish();
         Invariant.That(_byTarget.TryAdd(target, (_rules.AddLast(rule), hash)), "a target has one rule");
-        Digest += hash;
+        Checksum += hash;
         foreach (Target wider in target.Wider)
         {
             (CollectionsMarshal.GetValueRefOrAddDefault(_narrower, wider, out _) ??= []).Add(target);
@@ -122,13 +122,13 @@ internal sealed class Pauses
         _byTarget.Clear();
         _narrower.Clear();
         _counts.Clear();
-        (_fullPools, Digest) = (0, 0);
+        (_fullPools, Checksum) = (0, 0);
     }
 
     private void Unlink(LinkedListNode<Pause> node)
     {
         var target = Target.Of(node.Value);
-        Digest -= _byTarget[target].Hash;
+        Checksum -= _byTarget[target].Hash;
         _byTarget.Remove(target);
         _rules.Remove(node);
         foreach (Target wider in target.Wider)

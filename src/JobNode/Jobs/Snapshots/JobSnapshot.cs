@@ -27,7 +27,7 @@ internal sealed class JobSnapshot : IDisposable
         {
             LastTimeMs = tables.LastTimeMs,
             DifferentResults = tables.DifferentResults,
-            Digest = tables.Digest.ToBytes(),
+            Digest = tables.Checksum.ToBytes(),
             Jobs = (uint)tables.Jobs.Count,
             Pulls = (uint)tables.Deliveries.Pulls.Records.Count,
             Batches = (uint)tables.Labels.Batches.Count,
@@ -98,8 +98,8 @@ internal sealed class JobSnapshot : IDisposable
         ];
     }
 
-    /// <summary>The job count and the state digest.</summary>
-    public (int Jobs, UInt128 Digest) Summary => ((int)_header.Jobs, _header.Digest.ToUInt128());
+    /// <summary>The job count and the state checksum.</summary>
+    public (int Jobs, UInt128 Checksum) Summary => ((int)_header.Jobs, _header.Digest.ToUInt128());
 
     /// <summary>Can be called only once, because it releases the items as it writes them.</summary>
     public void Write(Stream destination)
@@ -235,7 +235,7 @@ internal sealed class JobSnapshot : IDisposable
         Require(
             tables.Labels.BatchesByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
             "an owner of a batch has no jobs in it");
-        Require(tables.Digest == header.Digest.ToUInt128(), "the digest does not match");
+        Require(tables.Checksum == header.Digest.ToUInt128(), "the digest does not match");
         return tables;
     }
 

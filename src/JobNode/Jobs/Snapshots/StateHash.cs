@@ -7,8 +7,8 @@ using JobNode.Jobs.Collections;
 namespace JobNode.Jobs.Snapshots;
 
 /// <summary>
-/// A 128-bit hash of one item. The state digest is the sum of all item hashes modulo 2^128, a multiset hash (Clarke et al.,
-/// "Incremental Multiset Hash Functions", 2003). An update therefore costs one subtraction and one addition, and the digest is
+/// A 128-bit hash of one item. The state checksum is the sum of all item hashes modulo 2^128, a multiset hash (Clarke et al.,
+/// "Incremental Multiset Hash Functions", 2003). An update therefore costs one subtraction and one addition, and the checksum is
 /// independent of item order and history.
 /// </summary>
 /// <remarks>

@@ -5,7 +5,7 @@ using JobNode.Tests.Cluster;
 namespace JobNode.Tests.Membership;
 
 /// <summary>Corrupts the in-memory state of voters, as a bug or faulty RAM would.</summary>
-public sealed class DigestCheckTests
+public sealed class StateCheckTests
 {
     [Fact]
     public async Task A_diverged_voter_is_reported_until_its_data_is_replaced()

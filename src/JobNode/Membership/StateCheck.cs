@@ -7,14 +7,14 @@ namespace JobNode.Membership;
 /// <summary>Detects voters whose state or configuration has diverged, which only a bug, faulty hardware or a modified file
 /// can cause.</summary>
 /// <remarks>A diverged state is reported, not repaired: during an upgrade, the majority may be wrong.</remarks>
-internal static class DigestCheck
+internal static class StateCheck
 {
     /// <summary>The <see cref="Member.Divergence"/> of a voter whose configuration differs.</summary>
     public const string Voters = "voters";
 
-    /// <summary>Compares the state digests of the reachable voters at the log index that the largest number of them have reported
-    /// (the latest, on a tie). Also compares their configurations. Sets <see cref="Member.Divergence"/> and clears what it has
-    /// compared.</summary>
+    /// <summary>Compares the state checksums of the reachable voters at the log index that the largest number of them have
+    /// reported (the latest, on a tie). Also compares their configurations. Sets <see cref="Member.Divergence"/> and clears what
+    /// it has compared.</summary>
     public static void Compare(IReadOnlyCollection<Member> members)
     {
         (KeyValuePair<long, ByteString> State, Member Voter)[] latest = members
