@@ -1,6 +1,6 @@
 """Like folder.sh, with the library. If it is interrupted, run it again.
 
-Usage: PYTHONPATH=clients/python python3 examples/folder.py FOLDER [NODE] >checksums; sha512sum -c checksums
+Usage: PYTHONPATH=clients/python python3 examples/folder.py FOLDER [NODE] >sums.new && mv sums.new sums
 """
 
 import sys

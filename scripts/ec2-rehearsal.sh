@@ -59,7 +59,7 @@ document() {
 
 # deploy SETTINGS...: creates a cluster of three instances.
 deploy() {
-    document "A cluster" | sed "s|^deploy/deploy.sh|& $*|; s/eu-central-1/$AWS_REGION/" >"$work/lines"
+    document "A cluster" | sed "s|deploy/deploy.sh|& $*|; s/eu-central-1/$AWS_REGION/" >"$work/lines"
     bash -eu "$work/lines" >"$work/deploy.log" 2>&1 &
     local deploying=$!
     until_true has_created_stack

@@ -26,7 +26,7 @@ internal static class LockVerb
         var verb = new Verb(
             "lock",
             "Time-lock a secret: opening it takes a given time.",
-            "jobnode lock --for 30d <key.txt >lock.json",
+            "(set -C; jobnode lock --for 30d <key.txt >lock.json)",
             "age -e -i key.txt -o big.age big.zip   # a whole file; then lock key.txt");
         Argument<string> file = verb.Define(new Argument<string>("FILE")
         {

@@ -19,7 +19,7 @@ internal static class UnlockVerb
         var verb = new Verb(
             "unlock",
             "Open a time lock, resuming if it was interrupted.",
-            "jobnode unlock lock.json >unlocked-key.txt");
+            "jobnode unlock lock.json >key.new && mv key.new unlocked-key.txt");
         Argument<string> file = verb.Define(
             new Argument<string>("FILE") { Description = "A lock from 'jobnode lock'; - is standard input." });
         return verb.WithAction((parsed, cancellation) => RunAsync(parsed, parsed.GetPath(file), cancellation));

@@ -40,10 +40,10 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             "pull",
             $"Pull results, in {HashSetting.SumPrograms} format.",
             "jobnode pull --top 100",
-            "jobnode pull --batch photos --all >sums         # every result that is ready",
+            "jobnode pull --batch photos --all >>sums        # every result that is ready",
             "jobnode pull --top 10 --order newest --json",
             "jobnode pull --follow                           # continuously, until Ctrl-C",
-            "jobnode pull --follow --count 1000 --json >results.ndjson",
+            "jobnode pull --follow --count 1000 --json >>results.ndjson",
             "jobnode pull --follow --exec 'echo \"$JOB_RESULT\" >\"$JOB_ID\"'");
         Option<int?> top = verb.Define(Flags.Number(
             "--top", $"Maximum results per pull (default {DefaultTop}; {DefaultFollowTop} with --follow).", 1, int.MaxValue));

@@ -41,7 +41,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             "results",
             "Print every result of a batch, as sha512sum would.",
             "jobnode results --batch photos >sums         # any number of times",
-            "jobnode wait --batch night && jobnode results --batch night --pull >sums");
+            "jobnode results --batch night --pull >sums.new && mv sums.new sums");
         SelectionFlags selection = new SelectionFlags(verb)
             .WithBatch(
                 "The batch. Its results are printed in the order sent, whether or not they were pulled. If any is missing, the "
