@@ -46,7 +46,7 @@ check_version() {
                 "nodes and start them with this version, or upgrade the cluster to 0.16 first.
   With downtime: save a backup with 'jobnode backup', create a stack with STACK=NAME deploy/deploy.sh, and restore it there.
   Without: run 'make deb' and deploy/deploy.sh in a checkout of 0.16, then run this again.
-See 'Updating' in docs/ec2.md."
+See 'Old EC2 stacks and Helm releases' in docs/upgrading.md."
     done
     fail "no node reported its version, see above, so the stack is unchanged. If it runs 0.14 or later, set CHECKS=no."
 }

@@ -60,8 +60,8 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             "tar c folder | jobnode enqueue - --iterations 3 --priority 5");
         Argument<string[]> files = verb.Define(new Argument<string[]>("FILE")
         {
-            Description = "Each file becomes a job. It is hashed here, and only its name and digest are sent. Directories are "
-                + "read recursively, skipping symlinks; - is standard input.",
+            Description = "Each file becomes a job. It is hashed here: its digest, name and absolute path are sent, but not its "
+                + "content. Directories are read recursively, skipping symlinks; - is standard input.",
             Arity = ArgumentArity.OneOrMore,
         });
         Func<ParseResult, JobOptions> readOptions = JobOptions.DefineFlags(verb);

@@ -35,7 +35,7 @@ internal static class DataVerbs
             "restore",
             "Create a single-node cluster from a backup.",
             "jobnode restore jobs.backup --data-dir /var/lib/jobnode &&",
-            "  jobnode serve --data-dir /var/lib/jobnode");
+            "    jobnode serve --data-dir /var/lib/jobnode");
         Argument<string> file = verb.Define(new Argument<string>("FILE")
         {
             Description = "A backup from any version of jobnode, or a directory to use its newest; - is standard input.",
