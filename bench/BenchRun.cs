@@ -11,6 +11,8 @@ internal sealed record BenchRun(
 {
     public string Binary => Binaries.Values.First();
 
+    public bool ComparesBuilds => Binaries.Count > 1;
+
     public bool IsQuick => Profile.IsQuick;
 
     /// <summary>Runs the workload against each build, and returns the method's description followed by the table.</summary>

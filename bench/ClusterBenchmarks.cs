@@ -21,8 +21,8 @@ internal sealed class ClusterBenchmarks(BenchRun run)
     public Task<string> EnqueueAsync() => run.MeasureAsync(
         $"""
         Three nodes with default settings. Each client sends a {SmallBody.Length}-byte job with `PUT /enqueue` and waits
-        for the response before sending the next. The baseline, write + fdatasync, overwrites 300 bytes of a preallocated
-        file on the same disk.
+        for the response before sending the next. The comparison with other queues has the throughput and latency of this load.
+        The baseline, write + fdatasync, overwrites 300 bytes of a preallocated file on the same disk.
         """,
         EnqueueAsync);
 
@@ -70,8 +70,14 @@ internal sealed class ClusterBenchmarks(BenchRun run)
                     clients, run.Profile.LoadTime, index => client.EnqueueAsync(index, SmallBody, 1));
                 double cpuTime = cluster.CpuMicroseconds - before;
                 string label = $"{LoadDriver.Label(clients)} at {(isLeader ? "the leader" : "a follower")}";
-                emit($"throughput (enqueues/s), {label}", report.Rate);
-                emit($"p99 latency (ms), {label}", report.P99Ms);
+
+                // The page has these figures once, beside other queues. A comparison of two builds is only printed.
+                if (run.ComparesBuilds)
+                {
+                    emit($"throughput (enqueues/s), {label}", report.Rate);
+                    emit($"p99 latency (ms), {label}", report.P99Ms);
+                }
+
                 emit($"CPU time per enqueue on all nodes (μs), {label}", cpuTime / report.Requests);
                 if (isLeader && clients == 1)
                 {

@@ -5,7 +5,8 @@ namespace JobNode.Bench.Peers;
 
 internal sealed class JobNodeQueue(PublishedCluster cluster) : IQueue
 {
-    public const string Description = "three nodes with default settings; fsyncs before acknowledging";
+    public const string Description =
+        "three nodes with default settings, and clients spread over them; fsyncs before acknowledging";
 
     private readonly JobClient _client = new(cluster.Urls);
 
