@@ -1,4 +1,6 @@
+using System.Text.Json;
 using JobNode.Api;
+using JobNode.Api.Status;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using static JobNode.Tests.Api.TestStatus;
@@ -14,20 +16,20 @@ public sealed class VerdictTests
     [Fact]
     public void An_idle_cluster_is_well() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c")),
-        "well",
+        ClusterHealth.Well,
         "All is well. No jobs to do. 3 nodes; any one of them can fail.");
 
     [Fact]
     public void A_cluster_that_lacks_a_voter_although_it_has_a_worker_is_not_well() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c", "worker")),
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The cluster has 2 voters, and should have 3. A node becomes a "
         + "voter once it has copied the jobs. If this lasts, the leader's log says why.");
 
     [Fact]
     public void A_node_that_is_too_old_for_this_version_is_named() => AssertVerdict(
         StatusOf(Node("a", "leader") with { Version = "0.13.0" }),
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. a is too old: it runs jobnode 0.13.0, which is older than "
         + "0.14. Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.");
 
@@ -38,30 +40,30 @@ public sealed class VerdictTests
             + "longer jobs or a second cluster: see docs/operations.md#large-clusters.";
         AssertVerdict(
             StatusOf(Node("a", "leader")) with { FedShare = 0.25, Queue = new(90, 4, 0, 0, 0) },
-            "concern",
+            ClusterHealth.Concern,
             $"The leader is the limit. 94 jobs to do. {Advice}");
         AssertVerdict(
             StatusOf(Node("a", "leader"), Node("b"), Unreachable("c")) with { FedShare = 0.25 },
-            "concern",
+            ClusterHealth.Concern,
             $"{AtRisk}{CIsUnreachable} The leader is the limit. {Advice}");
     }
 
     [Fact]
     public void Five_voters_can_lose_two() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c"), Node("d"), Node("e")),
-        "well",
+        ClusterHealth.Well,
         "All is well. No jobs to do. 5 nodes; any two of them can fail at once.");
 
     [Fact]
     public void A_node_that_has_just_started_does_not_claim_that_all_is_well() => AssertVerdict(
         StatusOf(Node("a", "leader")) with { Nodes = [] },
-        "concern",
+        ClusterHealth.Concern,
         "Starting. This node accepts no jobs until it hears from a leader.");
 
     [Fact]
     public void The_cluster_is_not_well_until_all_nodes_have_reported() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { ApiAddress = null }),
-        "concern",
+        ClusterHealth.Concern,
         "Starting. No jobs to do. Not all nodes have reported to the leader yet.");
 
     [Fact]
@@ -71,18 +73,18 @@ public sealed class VerdictTests
         status = status with { Node = status.Node with { Refusal = "A voter is short of memory." } };
         AssertVerdict(
             status,
-            "concern",
+            ClusterHealth.Concern,
             "New jobs are refused, and one more failure stops the cluster. No jobs to do. A voter is short of memory."
             + CIsUnreachable);
 
         status = status with { Node = status.Node with { State = "starting", Warnings = ["A voter is short of memory."] } };
-        AssertVerdict(status, "concern", "New jobs are refused. A voter is short of memory.");
+        AssertVerdict(status, ClusterHealth.Concern, "New jobs are refused. A voter is short of memory.");
     }
 
     [Fact]
     public void The_remaining_time_is_part_of_the_verdict() => AssertVerdict(
         StatusOf(Node("a", "leader")) with { Queue = new(40, 2, 7, 0, 0), EtaSeconds = 51.3 },
-        "well",
+        ClusterHealth.Well,
         "All is well. About 50 s left. 1 node.");
 
     [Theory]
@@ -95,34 +97,43 @@ public sealed class VerdictTests
             .Verdict.Headline);
 
     [Fact]
+    public void The_JSON_has_the_health_as_a_word_and_the_headline_in_parts()
+    {
+        ClusterStatus status = StatusOf(Node("a", "leader")) with { Queue = new(40, 0, 0, 0, 0, Paused: 5), EtaSeconds = 11_111 };
+        string json = JsonSerializer.Serialize(status, ApiJson.Default.ClusterStatus);
+        Assert.Contains("\"health\":\"well\"", json);
+        Assert.Contains("""{"summary":"All is well","work":"About 3 h left","remark":"5 jobs paused"}""", json);
+    }
+
+    [Fact]
     public void Without_an_estimate_the_jobs_are_counted() => AssertVerdict(
         StatusOf(Node("a", "leader")) with { Queue = new(40, 2, 7, 0, 0) },
-        "well",
+        ClusterHealth.Well,
         "All is well. 42 jobs to do. 1 node.");
 
     [Fact]
     public void Without_one_voter_of_three_one_more_failure_stops_the_cluster() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Unreachable("c")),
-        "concern",
+        ClusterHealth.Concern,
         AtRisk + CIsUnreachable);
 
     [Fact]
     public void A_voter_that_is_behind_counts_as_lost() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { EntriesBehind = 93 }),
-        "concern",
+        ClusterHealth.Concern,
         AtRisk + " c is 93 log entries behind and not catching "
         + "up. Check its disk and network.");
 
     [Fact]
     public void A_busy_CPU_is_not_urgent_even_without_a_voter_to_spare() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b") with { Warnings = ["The CPU is busy."] }),
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. b: The CPU is busy.");
 
     [Fact]
     public void Without_one_voter_of_five_there_is_a_margin() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Unreachable("c"), Node("d"), Node("e")),
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available and can lose another voter." + CIsUnreachable);
 
     [Fact]
@@ -131,15 +142,16 @@ public sealed class VerdictTests
         MemberStatus[] voters = [Node("a", "leader"), Node("b"), Node("d")];
         AssertVerdict(
             StatusOf([.. voters, Unreachable("c") with { Role = "worker" }]),
-            "concern",
+            ClusterHealth.Concern,
             "Needs attention. No jobs to do. The cluster is available." + CIsUnreachable);
-        Assert.Equal("well", StatusOf([.. voters, Unreachable("c") with { Role = "worker", Draining = true }]).Verdict.Health);
+        MemberStatus drained = Unreachable("c") with { Role = "worker", Draining = true };
+        Assert.Equal(ClusterHealth.Well, StatusOf([.. voters, drained]).Verdict.Health);
     }
 
     [Fact]
     public void A_voter_that_was_shut_down_is_not_reported_as_lost() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true }),
-        "concern",
+        ClusterHealth.Concern,
         AtRisk + " c was shut down. Restart it when the maintenance is "
         + "finished.");
 
@@ -153,7 +165,7 @@ public sealed class VerdictTests
         {
             Node = new("a", "a:5001", "a", "leader", "ready", "1", "avx2", ["The certificate ends."]),
         },
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. c is quarantined because it computed wrong results. Its "
         + "result for job 1 was wrong. Test its memory, then run 'jobnode members release c'. a: The certificate ends. b: The "
         + "disk is low.");
@@ -161,27 +173,27 @@ public sealed class VerdictTests
     [Fact]
     public void A_problem_that_several_nodes_report_is_one_finding() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b") with { Warnings = ["Refused d."] }, Node("c") with { Warnings = ["Refused d."] }),
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. b and c: Refused d.");
 
     [Fact]
     public void A_rejected_node_is_reported_with_the_reason_instead_of_the_advice_to_restart_it() => AssertVerdict(
         StatusOf(
             Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true, Refusal = "its certificate has expired." }),
-        "concern",
+        ClusterHealth.Concern,
         AtRisk + " c is unreachable: its certificate has expired.");
 
     [Fact]
     public void A_crash_looping_voter_counts_as_lost() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Failure = "the log failed: No space left on device" }),
-        "concern",
+        ClusterHealth.Concern,
         AtRisk + " c restarted after a failure, and will keep restarting "
         + "until this is fixed: the log failed: No space left on device");
 
     [Fact]
     public void A_diverged_voter_is_named() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Differs = "fromMost" }),
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of c differs from that of most voters. On c, stop "
         + "jobnode, move its data directory away, and start it again: it will resync from the other voters.");
 
@@ -191,7 +203,7 @@ public sealed class VerdictTests
             Node("a", "leader") with { Differs = "fromOthers" },
             Node("b") with { Differs = "fromOthers" },
             Node("c") with { Differs = "fromOthers" }),
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of a and b and c differs, and it is not clear which "
         + "is right. Clients have seen the leader's responses, so keep its data. On b, stop jobnode, move its data directory "
         + "away, and start it again: it will resync from the other voters.");
@@ -200,28 +212,28 @@ public sealed class VerdictTests
     public void No_repair_is_advised_while_another_voter_is_down() => AssertVerdict(
         StatusOf(
             Node("a", "leader") with { Differs = "fromOthers" }, Node("b") with { Differs = "fromOthers" }, Unreachable("c")),
-        "concern",
+        ClusterHealth.Concern,
         AtRisk + CIsUnreachable
         + " The data of a and b differs, and it is not clear which is right. First, start the voters that are down.");
 
     [Fact]
     public void Jobs_that_no_node_computes_are_a_concern() => AssertVerdict(
         StatusOf(Node("a", "leader") with { HashThreads = 0 }) with { Queue = new(1, 0, 0, 0, 0) },
-        "concern",
+        ClusterHealth.Concern,
         "Needs attention. 1 job to do. The cluster is available. No node is computing, so jobs make no progress. Start one "
         + "without --threads 0.");
 
     [Fact]
     public void Without_a_majority_the_unreachable_voters_are_named() => AssertVerdict(
         StatusOf(Node("a"), Unreachable("b"), Unreachable("c")) with { Leader = null },
-        "down",
+        ClusterHealth.Down,
         "Stopped. Only 1 of 3 voters are reachable, and 2 are needed. Accepted jobs are safe, but no job can be accepted or "
         + "completed now. b and c are unreachable. Restart jobnode there.");
 
     [Fact]
     public void An_election_is_not_an_outage() => AssertVerdict(
         StatusOf(Node("a"), Node("b"), Unreachable("c")) with { Leader = null },
-        "concern",
+        ClusterHealth.Concern,
         "Electing a leader. This takes a second or two." + CIsUnreachable);
 
     [Fact]
@@ -244,10 +256,10 @@ public sealed class VerdictTests
     [Fact]
     public void A_limit_that_is_reached_replaces_all_is_well() => AssertVerdict(
         StatusOf(Node("a", "leader")) with { Refusals = ["First.", "Second."] },
-        "concern",
+        ClusterHealth.Concern,
         "Some work is refused. No jobs to do. First. Second.");
 
-    private static void AssertVerdict(ClusterStatus status, string health, string text)
+    private static void AssertVerdict(ClusterStatus status, ClusterHealth health, string text)
     {
         Assert.Equal(text, status.Verdict.ToString());
         Assert.Equal(health, status.Verdict.Health);

@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
@@ -240,7 +241,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         foreach (int node in Running)
         {
             await UntilAsync(
-                async () => await StatusAsync(node) is { Verdict.Health: "well" } status
+                async () => await StatusAsync(node) is { Verdict.Health: ClusterHealth.Well } status
                     && status.Nodes.All(known => known.ApiAddress is not null),
                 () => $"all is well\n{Describe()}");
         }

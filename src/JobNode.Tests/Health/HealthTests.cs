@@ -48,7 +48,7 @@ public sealed class HealthTests
             foreach ((int node, HashSet<Report?> seen) in nodes.Zip(reports))
             {
                 seen.Add(cluster.Get<ClusterMonitor>(node).Report);
-                Assert.NotEqual("well", (await cluster.StatusAsync(node)).Verdict.Health);
+                Assert.NotEqual(ClusterHealth.Well, (await cluster.StatusAsync(node)).Verdict.Health);
             }
         }
     }

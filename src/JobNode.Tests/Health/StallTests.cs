@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Api;
+using JobNode.Api.Status;
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Raft;
@@ -44,7 +45,7 @@ public sealed class StallTests
         cluster.DiskOf(0).Hang();
         await UntilReadyzAsync(cluster, 0, HttpStatusCode.ServiceUnavailable);
         ClusterStatus status = await cluster.StatusAsync(0);
-        Assert.Equal(("stalled", "down"), (status.Node.State, status.Verdict.Health));
+        Assert.Equal(("stalled", ClusterHealth.Down), (status.Node.State, status.Verdict.Health));
 
         cluster.DiskOf(0).Release();
         await UntilReadyzAsync(cluster, 0, HttpStatusCode.OK);
@@ -91,7 +92,7 @@ public sealed class StallTests
     {
         ClusterStatus status = TestStatus.StatusOf(TestStatus.Node("a", "leader"), TestStatus.Node("b"), TestStatus.Node("c"));
         status = status with { Node = status.Node with { Stalled = true }, Leader = hasLeader ? "a" : null };
-        Assert.Equal(("down", "Stalled"), (status.Verdict.Health, status.Verdict.Headline));
+        Assert.Equal((ClusterHealth.Down, "Stalled"), (status.Verdict.Health, status.Verdict.Headline));
     }
 
     private static Task UntilReadyzAsync(ClusterUnderTest cluster, int node, HttpStatusCode expected) =>

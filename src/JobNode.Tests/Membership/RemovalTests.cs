@@ -1,4 +1,5 @@
 using System.Net;
+using JobNode.Api.Status;
 using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
@@ -67,7 +68,7 @@ public sealed class RemovalTests
         Assert.Equal(HttpStatusCode.OK, await RemoveAsync(cluster, 2));
 
         await ClusterUnderTest.UntilAsync(
-            async () => await cluster.StatusAsync(0) is { Verdict: { Health: "concern" } verdict }
+            async () => await cluster.StatusAsync(0) is { Verdict: { Health: ClusterHealth.Concern } verdict }
                 && verdict.Findings.Any(finding => finding.Contains("has 2 voters, and should have 3", StringComparison.Ordinal)),
             () => $"the status misses a voter\n{cluster.Describe()}");
         Assert.True(cluster.Get<VoterSet>(3).IsEmpty);

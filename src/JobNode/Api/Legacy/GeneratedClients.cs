@@ -1,5 +1,6 @@
 // Needed for programs whose client was first generated from the /openapi.json of versions up to 0.14.
 using JobNode.Api.Endpoints;
+using JobNode.Api.Status;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 
@@ -13,9 +14,24 @@ internal static class GeneratedClients
 
     public static void KeepCompatible(OpenApiOptions options)
     {
-        options.CreateSchemaReferenceId = json => json.Type == typeof(JobHistoryEntry) ? "PastStep"
-            : json.Type == typeof(EventHistoryView) ? "PastDay"
-            : OpenApiOptions.CreateDefaultSchemaReferenceId(json);
+        options.CreateSchemaReferenceId = json => json.Type switch
+        {
+            Type type when type == typeof(JobHistoryEntry) => "PastStep",
+            Type type when type == typeof(EventHistoryView) => "PastDay",
+            Type type when type == typeof(ClusterHealth) => null,
+            _ => OpenApiOptions.CreateDefaultSchemaReferenceId(json),
+        };
+        options.AddSchemaTransformer((schema, context, _) =>
+        {
+            // Generated clients have the health as a string, which an enumeration would not convert to.
+            if (context.JsonTypeInfo.Type == typeof(ClusterHealth))
+            {
+                schema.Type = JsonSchemaType.String;
+                schema.Enum = null;
+            }
+
+            return Task.CompletedTask;
+        });
         options.AddOperationTransformer((operation, context, _) =>
         {
             if (context.Description.RelativePath == "enqueue")

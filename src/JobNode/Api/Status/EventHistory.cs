@@ -29,7 +29,9 @@ internal sealed partial class EventHistory
 
     public EventHistory(DataDirectory directory, TimeProvider time, ILogger<EventHistory> logger)
     {
-        (_file, _time, _logger) = (directory.EventHistory, time, logger);
+        _file = directory.EventHistory;
+        _time = time;
+        _logger = logger;
         try
         {
             if (File.Exists(_file))
@@ -74,7 +76,10 @@ internal sealed partial class EventHistory
                 _minutes.Remove(old);
             }
 
-            _version += hasChanged ? 1 : 0;
+            if (hasChanged)
+            {
+                _version++;
+            }
         }
     }
 
@@ -131,7 +136,9 @@ internal sealed partial class EventHistory
             bool isDuplicate = seen.TryGetValue((entry.Topic, text), out HistoryEvent? before)
                 && before.SeenBy != entry.SeenBy
                 && entry.TimeMs - before.TimeMs < MaxClockSkewMs;
-            if (entry.Topic.Length == 0 || (last.GetValueOrDefault(entry.Topic) != text && !isDuplicate))
+            bool isLocal = entry.Topic.Length == 0;
+            bool isChange = last.GetValueOrDefault(entry.Topic) != text;
+            if (isLocal || (isChange && !isDuplicate))
             {
                 last[entry.Topic] = text;
                 seen[(entry.Topic, text)] = entry;

@@ -28,10 +28,9 @@ internal sealed class EventHistorySync(
     {
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long sinceMs = isFull ? 0 : Math.Max(0, Interlocked.Read(ref _syncedMs) - RecentMs);
-        if (await leaderClient.TryCallAsync(
-            (rpc, abort) => rpc.ShareLogbookAsync(history.Read(sinceMs), cancellationToken: abort),
-            SyncTimeout,
-            token) is { } data)
+        EventHistoryData? data = await leaderClient.TryCallAsync(
+            (rpc, abort) => rpc.ShareLogbookAsync(history.Read(sinceMs), cancellationToken: abort), SyncTimeout, token);
+        if (data is not null)
         {
             history.Add(data);
             Interlocked.Exchange(ref _syncedMs, nowMs);
@@ -46,7 +45,7 @@ internal sealed class EventHistorySync(
         int samples = 0;
         try
         {
-            for (; ; await Task.Delay(SampleInterval, time, stoppingToken))
+            while (true)
             {
                 ClusterStatus status = view.Describe();
                 long now = time.GetUtcNow().ToUnixTimeSeconds() / 60;
@@ -57,7 +56,8 @@ internal sealed class EventHistorySync(
                         history.Add(new EventHistoryData { Minutes = { minute } });
                     }
 
-                    (minute, samples) = (new HistoryMinute { Minute = now }, 0);
+                    minute = new HistoryMinute { Minute = now };
+                    samples = 0;
                 }
 
                 // Without a leader, the counts are stale.
@@ -67,15 +67,21 @@ internal sealed class EventHistorySync(
                     minute.Running = (ulong)status.Queue.Running;
                     minute.Completed = (ulong)status.Queue.Completed;
                     minute.Nodes = view.Totals?.Alive ?? 0;
-                    minute.Rate += (status.IterationsPerSecondNow - minute.Rate) / ++samples;
+
+                    // The rate is the running mean of the minute's samples.
+                    samples++;
+                    minute.Rate += (status.IterationsPerSecondNow - minute.Rate) / samples;
                 }
 
                 if (history.Version != saved || leaderClient.Address != leader)
                 {
-                    (saved, leader) = (history.Version, leaderClient.Address);
+                    saved = history.Version;
+                    leader = leaderClient.Address;
                     await SyncAsync(isFull: false, stoppingToken);
                     writer.Post(history, history.Save);
                 }
+
+                await Task.Delay(SampleInterval, time, stoppingToken);
             }
         }
         finally

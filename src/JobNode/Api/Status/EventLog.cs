@@ -51,13 +51,15 @@ internal sealed partial class EventLog(
         Add(new ClusterEvent(
             EventKind.Started, time.GetUtcNow(), local.Id, $"{local.ApiAddress} has started with jobnode {local.Version}"));
         StatusChangeDetector changes = new();
-        for (bool wasVoter = false; ; await Task.Delay(PollInterval, time, stoppingToken))
+        bool wasVoter = false;
+        while (true)
         {
             // Workers watch only the voters. Otherwise each node's overhead would grow with the size of the cluster.
             bool isVoter = voters.IsVoter;
             if (isVoter != wasVoter)
             {
-                (wasVoter, changes) = (isVoter, new StatusChangeDetector());
+                wasVoter = isVoter;
+                changes = new StatusChangeDetector();
             }
 
             ClusterStatus status = isVoter ? await view.DescribeAllAsync(stoppingToken) : view.Describe();
@@ -65,6 +67,8 @@ internal sealed partial class EventLog(
             {
                 Add(change);
             }
+
+            await Task.Delay(PollInterval, time, stoppingToken);
         }
     }
 

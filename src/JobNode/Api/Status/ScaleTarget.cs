@@ -21,7 +21,8 @@ internal readonly record struct ScaleTarget(int Nodes, int Workers)
         Member[] alive = [.. report.Members.Where(member => member is { IsVoter: true, IsUnreachable: false })];
         var voters = new Group(alive.Length, alive.Sum(voter => voter.Threads), alive.Sum(voter => voter.FullRate));
         var workers = new Group(totals.Workers, totals.Threads - voters.Threads, totals.FullRate - voters.Rate);
-        double rate = (report.HasIterationsDue ? report.IterationsDue : report.IterationsLeft) / drainTarget.TotalSeconds;
+        double iterations = report.HasIterationsDue ? report.IterationsDue : report.IterationsLeft;
+        double rate = iterations / drainTarget.TotalSeconds;
         double jobs = (double)report.Pending + report.Running - report.Paused;
 
         // Until a worker has been measured, assume that it is like a voter.
@@ -40,7 +41,11 @@ internal readonly record struct ScaleTarget(int Nodes, int Workers)
             needed = Math.Min(needed, (int)totals.Workers);
         }
 
-        needed = Math.Max(needed, jobs > 0 && !voters.Computes ? 1 : 0);
+        if (jobs > 0 && !voters.Computes)
+        {
+            needed = Math.Max(needed, 1);
+        }
+
         int votersNeeded = needed > 0 ? alive.Length : Math.Min(alive.Length, voters.CountFor(rate, jobs));
         return new(Math.Max(1, votersNeeded + needed), needed);
     }

@@ -27,15 +27,14 @@ internal sealed class StatusChangeDetector
         var events = new List<ClusterEvent>();
 
         // Neither does any node during an election.
-        if (status.Leader is not null || status.Verdict.Health == "down")
+        if (status.Leader is not null || status.Verdict.Health == ClusterHealth.Down)
         {
-            // Use the address as the topic, because after a restart no node knows the ID of an unreachable peer.
-            events.AddRange(CompareNodes(status.Nodes).Select(change => new ClusterEvent(
-                change.Kind,
-                now,
-                change.Node.Id,
-                change.Text,
-                change.Kind == EventKind.Voter ? $"vote of {change.Node.Address}" : change.Node.Address)));
+            foreach ((EventKind kind, MemberStatus node, string text) in CompareNodes(status.Nodes))
+            {
+                // The topic has the address, because after a restart no node knows the ID of an unreachable peer.
+                string topic = kind == EventKind.Voter ? $"vote of {node.Address}" : node.Address;
+                events.Add(new(kind, now, node.Id, text, topic));
+            }
         }
 
         if (status.Nodes.FirstOrDefault(node => node.Role == "leader") is { ApiAddress: not null } leader
@@ -72,7 +71,9 @@ internal sealed class StatusChangeDetector
         {
             if (!_nodes.TryGetValue(node.Address, out TrackedNode? tracked))
             {
-                tracked = TakeMoved(node, nodes) ?? new TrackedNode { Reported = isFirst ? node with { Alive = true } : null };
+                // The nodes of the first sample have not just joined, but one that is down is still reported.
+                MemberStatus? reported = isFirst ? node with { Alive = true } : null;
+                tracked = TakeMoved(node, nodes) ?? new TrackedNode { Reported = reported };
                 _nodes[node.Address] = tracked;
             }
 
@@ -131,18 +132,25 @@ internal sealed class StatusChangeDetector
 
         public IEnumerable<(EventKind Kind, string Text)> Compare()
         {
-            if (Current is null || Reported is null)
+            if (Reported is null)
             {
-                return Reported is not null ? [(EventKind.Left, $"{Verdict.NameOf(Reported)} is no longer a member")]
-                    : Current is { Alive: true } ? [(EventKind.Joined, $"{Verdict.NameOf(Current)} has joined")]
-                    : [];
+                return Current is { Alive: true } ? [(EventKind.Joined, $"{Verdict.NameOf(Current)} has joined")] : [];
+            }
+
+            if (Current is null)
+            {
+                return [(EventKind.Left, $"{Verdict.NameOf(Reported)} is no longer a member")];
             }
 
             // The ID is empty for a voter that the leader has never heard from.
+            bool areIdsKnown = Current.Id.Length > 0 && Reported.Id.Length > 0;
             string name = Verdict.NameOf(Current);
-            return Current.Id != Reported.Id && Current.Id.Length > 0 && Reported.Id.Length > 0
-                ? [(EventKind.Replaced, $"{name} is a new node, {Current.Id}. It replaces {Reported.Id}")]
-                : CompareStates(Reported, Current, name);
+            if (areIdsKnown && Current.Id != Reported.Id)
+            {
+                return [(EventKind.Replaced, $"{name} is a new node, {Current.Id}. It replaces {Reported.Id}")];
+            }
+
+            return CompareStates(Reported, Current, name);
         }
 
         private static IEnumerable<(EventKind Kind, string Text)> CompareStates(
@@ -155,14 +163,19 @@ internal sealed class StatusChangeDetector
 
             if (current.Alive != previous.Alive)
             {
-                yield return current.Alive ? (EventKind.Returned, $"{name} is back")
-                    : current.Draining ? (EventKind.Left, $"{name} has stopped")
-                    : (EventKind.Lost, $"{name} is unreachable");
+                yield return current switch
+                {
+                    { Alive: true } => (EventKind.Returned, $"{name} is back"),
+                    { Draining: true } => (EventKind.Left, $"{name} has stopped"),
+                    _ => (EventKind.Lost, $"{name} is unreachable"),
+                };
             }
 
-            if (current.Role == "worker" != (previous.Role == "worker"))
+            bool isVoter = current.Role != "worker";
+            bool wasVoter = previous.Role != "worker";
+            if (isVoter != wasVoter)
             {
-                yield return (EventKind.Voter, $"{name} is {(current.Role == "worker" ? "no longer" : "now")} a voter");
+                yield return (EventKind.Voter, isVoter ? $"{name} is now a voter" : $"{name} is no longer a voter");
             }
         }
     }

@@ -2,6 +2,7 @@ using System.Net;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
+using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -26,12 +27,7 @@ internal sealed class StatusView(
     KernelCatalog kernel,
     NodeOptions options)
 {
-    public string NotReadyReason => joiner.NotReadyReason ?? runner.NotReadyReason ?? (discovery.Current, health.Warnings) switch
-    {
-        ({ } leader, _) when IsStalled(leader) && !stalls.IsDiskHung => NodeHealth.CannotCommit,
-        (not null, [var first, ..]) => first,
-        _ => "There is no leader: a majority of the voters must be running. GET /status lists them.",
-    };
+    public string NotReadyReason => joiner.NotReadyReason ?? runner.NotReadyReason ?? DescribeClusterProblem();
 
     /// <summary>
     /// Whether a load balancer should send requests here. A voter that is low on memory or disk stays ready: it usually shares
@@ -64,6 +60,24 @@ internal sealed class StatusView(
     private bool IsInTouchWith(string? leader) =>
         leader is not null && !discovery.IsUnreachable(leader) && runner.NotReadyReason is null;
 
+    private string DescribeClusterProblem()
+    {
+        if (discovery.Current is { } leader)
+        {
+            if (IsStalled(leader) && !stalls.IsDiskHung)
+            {
+                return NodeHealth.CannotCommit;
+            }
+
+            if (health.Warnings is [var first, ..])
+            {
+                return first;
+            }
+        }
+
+        return "There is no leader: a majority of the voters must be running. GET /status lists them.";
+    }
+
     private ClusterStatus Describe(Report? report)
     {
         Member me = health.Describe();
@@ -73,140 +87,202 @@ internal sealed class StatusView(
         bool isCurrent = report is not null && IsInTouchWith(leader);
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
         (long index, UInt128 digest) = jobs.Fingerprint();
-        Member[] voting = [.. cluster.Members.Where(member => member.IsVoter)];
-        List<MemberStatus> nodes =
-            [.. cluster.Members.OrderBy(member => member.Address).Select(member => View(member, voting, cluster.QueueBytes))];
-        if (leader is null
-            || discovery.IsUnreachable(leader)
-            || (nodes.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader)))
-        {
-            // Without a report from the current leader, fall back to this node's own view of who is reachable.
-            IEnumerable<Member> unreported = joiner.VoterAddresses.Except(nodes.Select(node => node.Address))
-                .Select(address => new Member
-                {
-                    Address = address,
-                    ApiAddress = address == me.Address ? me.ApiAddress : "",
-                    IsVoter = true,
-                });
-            nodes =
-            [
-                .. nodes.Concat(unreported.Select(member => View(member, voting, cluster.QueueBytes))).Select(node => node with
-                {
-                    Role = node.Address == leader ? "leader" : node.Role == "worker" ? "worker" : "voter",
-                    Alive = !discovery.IsUnreachable(node.Address) && !joiner.IsReplaced(node.Address),
-                }),
-            ];
-        }
-
-        ILookup<string, string> authFailures = cluster.Members.Where(member => !member.IsUnreachable).Prepend(me)
+        Member[] reachable = [.. cluster.Members.Where(member => !member.IsUnreachable)];
+        ILookup<string, string> authFailures = reachable.Prepend(me)
             .SelectMany(member => member.AuthFailures)
             .ToLookup(failure => failure.Key, failure => failure.Value);
+        List<MemberStatus> nodes =
+            [.. ListNodes(cluster, me, leader).Select(node => node.Alive ? node : AsUnreachable(node, authFailures))];
 
         // The leader's totals still include the nodes that only this node knows to be unreachable, such as the leader itself.
-        Member[] lost = [.. cluster.Members.Where(member => !member.IsUnreachable)
-            .IntersectBy(nodes.Where(node => !node.Alive).Select(node => node.Address), member => member.Address)];
-        nodes =
-        [
-            .. nodes.Select(node => node.Alive ? node : node with
-            {
-                // An unreachable node's last heartbeat says nothing about its load now.
-                LanesBusy = 0,
-                JobsHeld = 0,
-                IterationsPerSecondNow = 0,
-                Stalled = false,
-                Refusal = joiner.IsReplaced(node.Address) && !authFailures[node.Address].Contains(ClusterIdentity.ForeignReason)
-                    ? "a node without its data now runs there, and will be resynced once there is a leader."
-                    : FindRejection(node.Address, authFailures),
-            }),
-        ];
+        Member[] lost =
+            [.. reachable.IntersectBy(nodes.Where(node => !node.Alive).Select(node => node.Address), member => member.Address)];
         return new ClusterStatus(
-            new NodeStatus(
-                me.Id,
-                me.Address,
-                me.ApiAddress,
-                discovery.IsSelf ? "leader" : me.IsVoter ? "voter" : "worker",
-                StateOf(me, leader),
-                me.Version,
-                kernel.Baseline.Name,
-                [.. me.Warnings, .. runner.NotReadyReason is { } reason ? [reason] : Array.Empty<string>(),
-                    .. DescribeRejectedNodes(authFailures, nodes)],
-                backpressure.FindRejection()?.Detail,
-                IsStalled(leader)),
-            leader is null ? null : nodes.Find(node => node.Address == leader)?.ApiAddress ?? leader,
+            DescribeSelf(me, leader, DescribeRejectedNodes(authFailures, nodes)),
+            Leader: leader is null ? null : nodes.Find(node => node.Address == leader)?.ApiAddress ?? leader,
             log.Term,
             log.CommitIndex,
-            index,
-            me.IsVoter ? digest.ToString("x32") : null,
+            AppliedIndex: index,
+            StateDigest: me.IsVoter ? digest.ToString("x32") : null,
             queue,
             nodes,
-            Math.Max(0, totals.FullRate - lost.Sum(member => member.FullRate)),
-            Math.Max(0, totals.Rate - lost.Sum(member => member.Rate)),
-            iterations,
-            cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft,
-            ScaleTarget.Of(cluster, options.DrainTarget).Nodes,
-            isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null,
-            isCurrent ? cluster.FedShare : 0);
+            IterationsPerSecond: Math.Max(0, totals.FullRate - lost.Sum(member => member.FullRate)),
+            IterationsPerSecondNow: Math.Max(0, totals.Rate - lost.Sum(member => member.Rate)),
+            IterationsRemaining: iterations,
+            EtaSeconds: cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft,
+            NodesWanted: ScaleTarget.Of(cluster, options.DrainTarget).Nodes,
+            Refusals: isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null,
+            FedShare: isCurrent ? cluster.FedShare : 0);
+    }
+
+    private NodeStatus DescribeSelf(Member me, string? leader, IEnumerable<string> rejectedNodes)
+    {
+        List<string> warnings = [.. me.Warnings];
+        if (runner.NotReadyReason is { } reason)
+        {
+            warnings.Add(reason);
+        }
+
+        warnings.AddRange(rejectedNodes);
+        return new NodeStatus(
+            me.Id,
+            me.Address,
+            me.ApiAddress,
+            RoleOf(discovery.IsSelf, me.IsVoter),
+            StateOf(me, leader),
+            me.Version,
+            kernel.Baseline.Name,
+            warnings,
+            backpressure.FindRejection()?.Detail,
+            IsStalled(leader));
+    }
+
+    /// <summary>Without a report from the current leader, this node's own view decides who leads and who is reachable.</summary>
+    private List<MemberStatus> ListNodes(Report cluster, Member me, string? leader)
+    {
+        Member[] voting = [.. cluster.Members.Where(member => member.IsVoter)];
+        List<MemberStatus> reported =
+            [.. cluster.Members.OrderBy(member => member.Address).Select(member => View(member, voting, cluster.QueueBytes))];
+        bool hasLeader = leader is not null && !discovery.IsUnreachable(leader);
+        bool isFromOldLeader = reported.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader);
+        if (hasLeader && !isFromOldLeader)
+        {
+            return reported;
+        }
+
+        IEnumerable<MemberStatus> unreported = joiner.VoterAddresses.Except(reported.Select(node => node.Address))
+            .Select(address => new Member
+            {
+                Address = address,
+                ApiAddress = address == me.Address ? me.ApiAddress : "",
+                IsVoter = true,
+            })
+            .Select(member => View(member, voting, cluster.QueueBytes));
+        return
+        [
+            .. reported.Concat(unreported).Select(node => node with
+            {
+                Role = RoleOf(isLeader: node.Address == leader, isVoter: node.Role != "worker"),
+                Alive = !discovery.IsUnreachable(node.Address) && !joiner.IsReplaced(node.Address),
+            }),
+        ];
+    }
+
+    private MemberStatus AsUnreachable(MemberStatus node, ILookup<string, string> authFailures)
+    {
+        bool hasLostData = joiner.IsReplaced(node.Address) && !authFailures[node.Address].Contains(ClusterIdentity.ForeignReason);
+        string? refusal = hasLostData
+            ? "a node without its data now runs there, and will be resynced once there is a leader."
+            : FindRejection(node.Address, authFailures);
+
+        // An unreachable node's last heartbeat says nothing about its load now.
+        return node with { LanesBusy = 0, JobsHeld = 0, IterationsPerSecondNow = 0, Stalled = false, Refusal = refusal };
     }
 
     /// <summary>
     /// Counts jobs and remaining iterations. Without a current report, a voter uses its own replica and other nodes use the last
     /// report.
     /// </summary>
-    private (QueueStatus Queue, double Iterations) FindWork(Report? report, bool isCurrent) =>
-        !isCurrent && voters.IsVoter && log.IsOpen ? jobs.Read(tables => (
-            new QueueStatus(
-                tables.Queues.Pending.Count, 0, tables.Queues.Completed.Count, tables.Queues.Pulled.Count,
-                tables.Queues.Cancelled.Count, LastKnown: true),
-            (double)tables.Queues.Pending.IterationsLeft))
-        : report is null ? (QueueStatus.Unknown, -1)
-        : (new QueueStatus(
-                (long)report.Pending,
-                (long)report.Running,
-                (long)report.Completed,
-                (long)report.Pulled,
-                (long)report.Cancelled,
-                LastKnown: !isCurrent,
-                (long)report.Paused,
-                report.PausedWork.Length > 0 ? report.PausedWork : null,
-                report.HistoryMs / 1e3,
-                report.QueueBytes,
-                QueueMemory.RoomOf(report)),
-            report.IterationsLeft);
+    private (QueueStatus Queue, double Iterations) FindWork(Report? report, bool isCurrent)
+    {
+        bool hasReplica = voters.IsVoter && log.IsOpen;
+        if (!isCurrent && hasReplica)
+        {
+            return jobs.Read(tables => (CountJobs(tables.Queues), (double)tables.Queues.Pending.IterationsLeft));
+        }
+
+        if (report is null)
+        {
+            return (QueueStatus.Unknown, -1);
+        }
+
+        var queue = new QueueStatus(
+            (long)report.Pending,
+            (long)report.Running,
+            (long)report.Completed,
+            (long)report.Pulled,
+            (long)report.Cancelled,
+            LastKnown: !isCurrent,
+            (long)report.Paused,
+            NullIfEmpty(report.PausedWork),
+            report.HistoryMs / 1e3,
+            report.QueueBytes,
+            QueueMemory.RoomOf(report));
+        return (queue, report.IterationsLeft);
+    }
+
+    /// <summary>A replica does not record which jobs are running.</summary>
+    private static QueueStatus CountJobs(JobQueues queues) => new(
+        queues.Pending.Count, Running: 0, queues.Completed.Count, queues.Pulled.Count, queues.Cancelled.Count, LastKnown: true);
 
     private static string? FindRejection(string address, ILookup<string, string> authFailures) =>
         authFailures[address].Concat(authFailures[HostOf(address)]).FirstOrDefault();
 
     /// <summary>Describes nodes whose attempts to join are rejected. Only their IP addresses are known.</summary>
-    private static IEnumerable<string> DescribeRejectedNodes(
-        ILookup<string, string> authFailures, List<MemberStatus> nodes) => authFailures
-        .Where(failure => IPAddress.TryParse(failure.Key, out IPAddress? address) && $"{address}" == failure.Key
-            && !nodes.Exists(node => node.Refusal is not null && HostOf(node.Address) == failure.Key))
-        .Select(failure => $"A node at {failure.Key} cannot join: {failure.First()}");
+    private static IEnumerable<string> DescribeRejectedNodes(ILookup<string, string> authFailures, List<MemberStatus> nodes)
+    {
+        foreach (IGrouping<string, string> reasons in authFailures)
+        {
+            string host = reasons.Key;
+            bool isBareAddress = IPAddress.TryParse(host, out IPAddress? address) && $"{address}" == host;
+            if (isBareAddress && !nodes.Exists(node => node.Refusal is not null && HostOf(node.Address) == host))
+            {
+                yield return $"A node at {host} cannot join: {reasons.First()}";
+            }
+        }
+    }
 
     private static string HostOf(string address) => new Uri($"http://{address}/").Host.Trim('[', ']');
 
     /// <summary>
     /// Whether this node cannot commit. A stalled leader implies that, without waiting for local commands to time out.
     /// </summary>
-    private bool IsStalled(string? leader) => stalls.CannotCommit || (discovery.IsSelf
-        ? stalls.IsDiskHung
-        : monitor.Report?.Members.FirstOrDefault(member => member.IsLeader) is { IsStalled: true } it && it.Address == leader);
+    private bool IsStalled(string? leader)
+    {
+        if (stalls.CannotCommit)
+        {
+            return true;
+        }
 
-    private string StateOf(Member me, string? leader) =>
-        me.Draining ? "draining"
-        : joiner.NotReadyReason is not null ? "starting"
-        : runner.NotReadyReason is not null ? "disconnected"
-        : leader is null ? (voters.IsEmpty && monitor.Report is null ? "starting" : "noQuorum")
-        : IsStalled(leader) ? "stalled"
-        : me is { DiskLow: true, IsVoter: true } ? "diskLow"
-        : me.MemoryLow ? "memoryLow"
-        : "ready";
+        if (discovery.IsSelf)
+        {
+            return stalls.IsDiskHung;
+        }
+
+        Member? reportedLeader = monitor.Report?.Members.FirstOrDefault(member => member.IsLeader);
+        return reportedLeader is { IsStalled: true } && reportedLeader.Address == leader;
+    }
+
+    private string StateOf(Member me, string? leader) => me switch
+    {
+        { Draining: true } => "draining",
+        _ when joiner.NotReadyReason is not null => "starting",
+        _ when runner.NotReadyReason is not null => "disconnected",
+        _ when leader is null && voters.IsEmpty && monitor.Report is null => "starting",
+        _ when leader is null => "noQuorum",
+        _ when IsStalled(leader) => "stalled",
+        { DiskLow: true, IsVoter: true } => "diskLow",
+        { MemoryLow: true } => "memoryLow",
+        _ => "ready",
+    };
+
+    private static string RoleOf(bool isLeader, bool isVoter)
+    {
+        if (isLeader)
+        {
+            return "leader";
+        }
+
+        return isVoter ? "voter" : "worker";
+    }
+
+    private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
 
     private static MemberStatus View(Member member, Member[] voting, long queueBytes) => new(
         member.Id,
         member.Address,
-        member.ApiAddress.Length == 0 ? null : member.ApiAddress,
-        member.IsLeader ? "leader" : member.IsVoter ? "voter" : "worker",
+        NullIfEmpty(member.ApiAddress),
+        RoleOf(member.IsLeader, member.IsVoter),
         !member.IsUnreachable,
         member.Draining,
         member.ComputeOnly,
@@ -220,10 +296,10 @@ internal sealed class StatusView(
         member.FullRate,
         member.Rate,
         member.IsVoter ? member.Lag : null,
-        member.Quarantine.Length == 0 ? null : member.Quarantine,
-        member.Failure.Length == 0 ? null : member.Failure,
+        NullIfEmpty(member.Quarantine),
+        NullIfEmpty(member.Failure),
         [.. member.Warnings],
-        Differs: member.Divergence.Length == 0 ? null : member.Divergence,
+        Differs: NullIfEmpty(member.Divergence),
         Stalled: member.IsStalled,
         CannotVote: member.IsVoter || member.ComputeOnly ? null : Candidates.FindDisqualification(member, voting, queueBytes));
 }

@@ -31,7 +31,8 @@ internal sealed class VoterReadiness(
             return "This node has not heard from the leader yet.";
         }
 
-        if (!voters.IsVoter || members.FirstOrDefault(member => VoterName.Of(member) == voters.Self) is not { } self)
+        Member? self = members.FirstOrDefault(member => VoterName.Of(member) == voters.Self);
+        if (!voters.IsVoter || self is null)
         {
             return FindReasonOfWorker(members);
         }

@@ -30,7 +30,9 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
         if (cluster.FullRate > 0)
         {
             int rest = (int)(jobs % (ulong)cluster.Lanes);
-            seconds = iterations * ((((double)jobs - rest) / cluster.FullRate) + (rest / cluster.RateOf(rest)));
+            double fullRounds = ((double)jobs - rest) / cluster.FullRate;
+            double lastRound = rest / cluster.RateOf(rest);
+            seconds = iterations * (fullRounds + lastRound);
         }
 
         return new($"{iterations}", seconds, IsBusy: report.Pending + report.Running > report.Paused);

@@ -113,7 +113,7 @@ internal static class StatusText
         string counts = string.Join(", ", all.Where(jobs => jobs.Count > 0).Select(jobs => $"{jobs.Count} {jobs.State}"));
         if (counts.Length > 0)
         {
-            yield return $"Jobs{(queue.LastKnown ? ", as last known" : "")}: {counts}.";
+            yield return queue.LastKnown ? $"Jobs, as last known: {counts}." : $"Jobs: {counts}.";
         }
 
         if (queue.HistorySeconds > 0 && queue.MemoryBytes > queue.RoomBytes / 2)
@@ -165,8 +165,8 @@ internal static class StatusText
 
     private static Style StyleOf(Verdict verdict) => verdict.Health switch
     {
-        "well" => Green,
-        "concern" when !verdict.Urgent => Yellow,
+        ClusterHealth.Well => Green,
+        ClusterHealth.Concern when !verdict.Urgent => Yellow,
         _ => Red,
     };
 
@@ -279,15 +279,25 @@ internal static class StatusText
                 client.Name ?? "unknown",
                 $"{client.Pending}",
                 $"{client.Completed}",
-                client.EtaSeconds switch
-                {
-                    _ when isSummary && client.Paused == client.Pending => "paused",
-                    { } seconds => isSummary ? HumanFormat.Estimate(seconds) : $"about {HumanFormat.Duration(seconds)}",
-                    null => "",
-                });
+                DescribeTimeLeft(client, isSummary));
         }
 
         return table;
+    }
+
+    private static string DescribeTimeLeft(ClientView client, bool isSummary)
+    {
+        if (isSummary && client.Paused == client.Pending)
+        {
+            return "paused";
+        }
+
+        if (client.EtaSeconds is not { } seconds)
+        {
+            return "";
+        }
+
+        return isSummary ? HumanFormat.Estimate(seconds) : $"about {HumanFormat.Duration(seconds)}";
     }
 
     private static ResponsiveTable JobTable(IReadOnlyList<JobView> jobs, bool isSummary)
@@ -295,20 +305,38 @@ internal static class StatusText
         var table = new ResponsiveTable("?JOB", "PROGRESS", isSummary ? ">ITERATIONS" : ">OF", ">LEFT", "+?BATCH", "+~/NAME");
         foreach (JobView job in jobs)
         {
-            int filled = (int)(job.Progress * BarWidth);
+            string id = isSummary ? ShortIds.Of(job.Id) : job.Id;
             table.AddRow(
                 Style.Plain,
-                isSummary ? ShortIds.Of(job.Id) : job.Id,
-                job.State == JobStates.Running
-                    ? $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}"
-                    : isSummary && job.Paused ? JobStates.Paused : job.State,
+                id,
+                DescribeProgress(job, isSummary),
                 HumanFormat.Compact(job.Iterations),
-                job.EtaSeconds is not { } seconds ? ""
-                    : isSummary ? HumanFormat.Estimate(seconds) : HumanFormat.Duration(seconds),
+                DescribeTimeLeft(job, isSummary),
                 job.Batch ?? "",
-                job.Name ?? (isSummary ? ShortIds.Of(job.Id) : job.Id));
+                job.Name ?? id);
         }
 
         return table;
+    }
+
+    private static string DescribeProgress(JobView job, bool isSummary)
+    {
+        if (job.State != JobStates.Running)
+        {
+            return isSummary && job.Paused ? JobStates.Paused : job.State;
+        }
+
+        int filled = (int)(job.Progress * BarWidth);
+        return $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}";
+    }
+
+    private static string DescribeTimeLeft(JobView job, bool isSummary)
+    {
+        if (job.EtaSeconds is not { } seconds)
+        {
+            return "";
+        }
+
+        return isSummary ? HumanFormat.Estimate(seconds) : HumanFormat.Duration(seconds);
     }
 }

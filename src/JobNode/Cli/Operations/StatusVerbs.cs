@@ -43,10 +43,16 @@ internal static class StatusVerbs
             implicitValue: DefaultRefreshSeconds));
         Option<bool> verbose = verb.Define(VerboseFlag());
         verb.DefineJson("Print the response of GET /status, a line of JSON; with --watch, a line each time.");
-        return verb.WithApiAction((parsed, client, cancellation) => parsed.GetValue(watch) is { } seconds
-            ? WatchAsync(
-                parsed, client, seconds, parsed.GetValue(verbose), () => FetchStatusAsync(client, cancellation), cancellation)
-            : ShowAsync(parsed, parsed.GetValue(verbose), FetchStatusAsync(client, cancellation)));
+        return verb.WithApiAction((parsed, client, cancellation) =>
+        {
+            bool isVerbose = parsed.GetValue(verbose);
+            if (parsed.GetValue(watch) is { } seconds)
+            {
+                return WatchAsync(parsed, client, seconds, isVerbose, () => FetchStatusAsync(client, cancellation), cancellation);
+            }
+
+            return ShowAsync(parsed, isVerbose, FetchStatusAsync(client, cancellation));
+        });
     }
 
     public static Verb CreateTop()
@@ -61,16 +67,22 @@ internal static class StatusVerbs
         Option<bool> verbose = verb.Define(VerboseFlag());
         verb.DefineJson("Print a single line of JSON: {\"status\": GET /status, \"jobs\": GET /jobs}.");
         return verb.WithApiAction((parsed, client, cancellation) =>
-            new AnsiConsoleOutput(parsed.Out) is { IsTerminal: true } terminal && !parsed.AsJson
-                ? WatchAsync(
-                    parsed,
-                    client,
-                    parsed.GetValue(every) ?? DefaultRefreshSeconds,
-                    parsed.GetValue(verbose),
-                    () => FetchTopAsync(client, terminal.Height, isSummary: !parsed.GetValue(verbose), cancellation),
-                    cancellation)
-                : ShowAsync(
-                    parsed, parsed.GetValue(verbose), FetchTopAsync(client, int.MaxValue, isSummary: false, cancellation)));
+        {
+            bool isVerbose = parsed.GetValue(verbose);
+            var output = new AnsiConsoleOutput(parsed.Out);
+            if (!output.IsTerminal || parsed.AsJson)
+            {
+                return ShowAsync(parsed, isVerbose, FetchTopAsync(client, int.MaxValue, isSummary: false, cancellation));
+            }
+
+            return WatchAsync(
+                parsed,
+                client,
+                parsed.GetValue(every) ?? DefaultRefreshSeconds,
+                isVerbose,
+                () => FetchTopAsync(client, output.Height, isSummary: !isVerbose, cancellation),
+                cancellation);
+        });
     }
 
     private static Option<bool> VerboseFlag() =>
@@ -105,12 +117,16 @@ internal static class StatusVerbs
     private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
         ApiClient client, ClusterStatus status, CancellationToken cancellation)
     {
+        bool hasUnfinishedJobs = status.Queue.Pending + status.Queue.Running > 0;
+        if (status.Leader is null || !hasUnfinishedJobs)
+        {
+            return [];
+        }
+
         using var timeout = new TimeoutTokenSource(TimeSpan.FromSeconds(1), client.Time, cancellation);
         try
         {
-            return status.Leader is null || status.Queue.Pending + status.Queue.Running <= 0
-                ? []
-                : await client.GetAsync("/clients", ApiJson.Default.ListClientView, timeout.Token);
+            return await client.GetAsync("/clients", ApiJson.Default.ListClientView, timeout.Token);
         }
         catch (Exception error) when (error is CliException or OperationCanceledException
             && !cancellation.IsCancellationRequested)
@@ -188,7 +204,8 @@ internal static class StatusVerbs
                 }
                 catch (CliException failure) when (last is not null && failure.Code != ExitCode.Failed)
                 {
-                    showError($"{now}  {node} is unreachable, trying {(client.Node == node ? "again" : $"{client.Node} next")}");
+                    string next = client.Node == node ? "again" : $"{client.Node} next";
+                    showError($"{now}  {node} is unreachable, trying {next}");
                 }
                 catch (OperationCanceledException)
                 {

@@ -1,0 +1,161 @@
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Settings;
+
+namespace JobNode.Api.Status;
+
+/// <summary>Lists the problems that a status shows, each with its remedy.</summary>
+internal static class StatusFindings
+{
+    /// <param name="status">The cluster.</param>
+    /// <param name="maxNames">A finding names this many of the nodes that it concerns, and counts the rest.</param>
+    public static List<string> Of(ClusterStatus status, int maxNames)
+    {
+        List<string> findings = [.. DescribeUnreachable(status.Nodes, maxNames)];
+
+        // Only a newer CLI sees this, since it words the verdict itself.
+        if (status.Nodes.FirstOrDefault(node => node.Alive && Upgrades.IsTooOld(node.Version)) is { } old)
+        {
+            findings.Add($"{Verdict.NameOf(old)} is too old: {Upgrades.DescribeOld(old.Version)}");
+        }
+
+        findings.AddRange(status.Nodes.SelectMany(DescribeNode));
+        if (DescribeDivergence([.. status.Nodes.Where(node => node.Role != "worker")]) is { } divergence)
+        {
+            findings.Add(divergence);
+        }
+
+        findings.AddRange(DescribeMissingVoters(status.Nodes));
+        findings.AddRange(DescribeWarnings(status, maxNames));
+
+        bool hasWork = status.Leader is not null && status.Queue.Pending + status.Queue.Running > 0;
+        if (hasWork && !status.Nodes.Any(node => node is { Alive: true, HashThreads: > 0, Quarantine: null }))
+        {
+            findings.Add("No node is computing, so jobs make no progress. Start one without --threads 0.");
+        }
+
+        if (status.FedShare > 0)
+        {
+            findings.Add($"The leader is the limit. {DescribeSaturation(status)}");
+        }
+
+        return findings;
+    }
+
+    public static string DescribeSaturation(ClusterStatus status) =>
+        $"It keeps only {HumanFormat.Percent(status.FedShare)} of the lanes busy, so more workers would not help. Use a faster "
+        + "leader, longer jobs or a second cluster: see docs/operations.md#large-clusters.";
+
+    /// <summary>Nodes that are unreachable for the same reason share a finding.</summary>
+    private static IEnumerable<string> DescribeUnreachable(IReadOnlyList<MemberStatus> nodes, int maxNames)
+    {
+        static bool WasShutDown(MemberStatus node) => node.Draining && node.Refusal is null;
+
+        IEnumerable<MemberStatus> unreachable = nodes.Where(node => !node.Alive && !WasShutDown(node));
+        foreach (IGrouping<string?, string> group in unreachable.GroupBy(node => node.Refusal, Verdict.NameOf))
+        {
+            string[] names = [.. group];
+            string verb = names.Length > 1 ? "are" : "is";
+            string advice = group.Key is { } refusal ? $": {refusal}" : ". Restart jobnode there.";
+            yield return $"{ListNames(names, maxNames)} {verb} unreachable{advice}";
+        }
+    }
+
+    private static IEnumerable<string> DescribeNode(MemberStatus node)
+    {
+        string name = Verdict.NameOf(node);
+        if (node is { Alive: false, Draining: true, Refusal: null, Role: not "worker" })
+        {
+            yield return $"{name} was shut down. Restart it when the maintenance is finished.";
+        }
+
+        if (node is { Alive: true, Failure: not null })
+        {
+            yield return $"{name} restarted after a failure, and will keep restarting until this is fixed: {node.Failure}";
+        }
+        else if (node is { Alive: true, EntriesBehind: > 0 })
+        {
+            yield return $"{name} is {HumanFormat.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and "
+                + "not catching up. Check its disk and network.";
+        }
+
+        if (node.Quarantine is not null)
+        {
+            yield return $"{name} is quarantined because it computed wrong results. {node.Quarantine} Test its memory, "
+                + $"then run 'jobnode members release {node.Id}'.";
+        }
+    }
+
+    /// <summary>Names the voters whose state has diverged and the one to repair first, or returns null if none has.</summary>
+    private static string? DescribeDivergence(MemberStatus[] voters)
+    {
+        MemberStatus[] diverged = [.. voters.Where(voter => voter is { Alive: true, Differs: not null })];
+        if (diverged.Length == 0)
+        {
+            return null;
+        }
+
+        bool hasMajority = diverged.All(voter => voter.Differs != "fromOthers");
+        bool differsOnlyInVoters = diverged.All(voter => voter.Differs == StateCheck.Voters);
+        string names = string.Join(" and ", diverged.Select(Verdict.NameOf));
+        string problem = hasMajority switch
+        {
+            false => $"The data of {names} differs, and it is not clear which is right.",
+            true when differsOnlyInVoters => $"The list of voters on {names} is not the cluster's.",
+            true => $"The data of {names} differs from that of most voters.",
+        };
+        if (voters.Any(voter => !voter.Alive))
+        {
+            return $"{problem} First, start the voters that are down.";
+        }
+
+        // Repair one voter at a time to preserve quorum.
+        MemberStatus next = diverged.First(voter => hasMajority || voter.Role != "leader");
+        string choice = hasMajority ? "" : " Clients have seen the leader's responses, so keep its data.";
+        return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move its data directory away, and start it again: it "
+            + "will resync from the other voters.";
+    }
+
+    /// <summary>Says if the cluster has too few voters, and which workers cannot take a voter's place.</summary>
+    private static IEnumerable<string> DescribeMissingVoters(IReadOnlyList<MemberStatus> nodes)
+    {
+        int voters = nodes.Count(node => node.Role != "worker");
+        int wanted = RaftSettings.VotersFor(nodes.Count(node => node is { Alive: true, ComputeOnly: false, Draining: false }));
+        if (voters < wanted)
+        {
+            yield return $"The cluster has {HumanFormat.Count(voters, "voter")}, and should have {wanted}. A node becomes a "
+                + "voter once it has copied the jobs. If this lasts, the leader's log says why.";
+        }
+
+        // During a rolling upgrade, old workers cannot vote. That is no cause for concern until a voter is needed.
+        bool hasLostVoter = nodes.Any(node => node is { Alive: false, Draining: false, Role: not "worker" });
+        if (voters < wanted || hasLostVoter)
+        {
+            foreach (MemberStatus node in nodes.Where(node => node is { Alive: true, CannotVote: not null }))
+            {
+                yield return $"{Verdict.NameOf(node)} cannot become a voter: {node.CannotVote}";
+            }
+        }
+    }
+
+    /// <summary>Nodes that report the same warning share a finding.</summary>
+    private static IEnumerable<string> DescribeWarnings(ClusterStatus status, int maxNames) => status.Nodes
+        .SelectMany(node => WarningsOf(node, status).Select(warning => (Warning: warning, Name: Verdict.NameOf(node))))
+        .GroupBy(found => found.Warning, found => found.Name)
+        .Select(names => $"{ListNames([.. names], maxNames)}: {names.Key}");
+
+    private static IReadOnlyList<string> WarningsOf(MemberStatus node, ClusterStatus status)
+    {
+        // The responding node knows its own warnings better than the leader's last report does.
+        if (node.Id == status.Node.Id)
+        {
+            return status.Node.Warnings;
+        }
+
+        return node.Alive ? node.Warnings : [];
+    }
+
+    private static string ListNames(string[] names, int max) =>
+        names.Length <= max ? string.Join(" and ", names) : $"{string.Join(", ", names[..max])} and {names.Length - max} more";
+}
