@@ -54,12 +54,7 @@ const show = () => {
 
 /** @param {Route} now */
 const showControls = now => {
-  for (const tab of tabs) {
-    const isShown = tab.dataset.view === now.view;
-    tab.ariaPressed = String(isShown);
-    if (!isShown) continue;
-    /** @type {HTMLElement} */ (tab.parentElement).scrollLeft = tab.offsetLeft - 50; // the tabs overflow on phones
-  }
+  for (const tab of tabs) tab.ariaPressed = String(tab.dataset.view === now.view);
   if (document.activeElement !== search) search.value = now.search;
   byId("download").hidden = !(now.view in statesOf) || isWholeBatch(now);
   byId("events").hidden = now.view !== "events";
@@ -157,7 +152,7 @@ export const refresh = async () => {
     if (current !== generation) return;
     batches = latest.batches;
     if (isBatchList && batches.length === 0 && isDefaultList()) {
-      setDefaultView("cluster", "active"); // a cluster without batches opens on its jobs
+      setDefaultView("cluster", "all"); // a cluster without batches opens on its jobs, finished or not
       return;
     }
     const found = isBatchList || (now.search && !now.batch) ? findBatches(now) : [];

@@ -17,9 +17,11 @@ import "./work.js";
 
 /**
  * @typedef {import("./nodes.js").Node} Node
+ * @typedef {{ summary: string, work?: string | null, remark?: string | null }} HeadlineParts
  * @typedef {object} Verdict
  * @property {"well" | "concern" | "down"} health
  * @property {string} headline
+ * @property {HeadlineParts} [headlineParts]
  * @property {string} detail
  * @property {string[]} findings
  * @property {boolean} [urgent] one more failure stops the cluster
@@ -45,54 +47,84 @@ let respondedAt = 0; // time of the last status response
 let latencyMs = 0; // latency of that response
 let hasFailed = false; // the last request failed, as opposed to merely being slow
 let isAvailable = true;
-let headline = "", headlineEta = 0;
+/** The work on display, and what it was worded for. */
+let heldWork = { key: "", text: "" };
 
 const staleMs = () => Date.now() - respondedAt;
 const isSlow = () => staleMs() > Math.max(graceMs, 2 * latencyMs);
 const isUnreachable = () => hasFailed && staleMs() > graceMs;
 
 /** The node's verdict, unless the node itself is unreachable or slow. @returns {Verdict} */
-const currentVerdict = () => isUnreachable() ? {
-  health: "down", headline: "Node unreachable",
-  findings: status.nodes.length > 1 ? ["The other nodes serve this page too: select one below."] : [],
-  detail: `${location.host} is unreachable from this browser. Showing the state as of ${formatTime(respondedAt)}.`,
-} : isSlow() ? {
-  health: "concern", headline: "Slow to respond", findings: [],
-  detail: `The last response arrived ${duration(staleMs() / 1000)} ago. The data below may be stale.`,
-} : status.verdict;
+const currentVerdict = () => {
+  if (isUnreachable()) {
+    return {
+      health: "down",
+      headline: "Node unreachable",
+      detail: `${location.host} is unreachable from this browser. Showing the state as of ${formatTime(respondedAt)}.`,
+      findings: status.nodes.length > 1 ? ["The other nodes serve this page too: select one below."] : [],
+    };
+  }
+  if (isSlow()) {
+    return {
+      health: "concern",
+      headline: "Slow to respond",
+      detail: `The last response arrived ${duration(staleMs() / 1000)} ago. The data below may be stale.`,
+      findings: [],
+    };
+  }
+  return status.verdict;
+};
 
-/** Holds the headline while only its estimate wavers. @param {string} latest */
-const steadyHeadline = latest => {
-  const eta = steady("queue", status.etaSeconds ?? 0);
-  const withoutEstimate = (/** @type {string} */ text) => text.replace(/(about|over) .*? left/i, "");
-  if (eta !== headlineEta || withoutEstimate(latest) !== withoutEstimate(headline)) [headline, headlineEta] = [latest, eta];
-  return headline;
+/** Keeps the previous text while only its estimate wavers. @param {string} summary @param {string} work */
+const steadyWork = (summary, work) => {
+  const { pending, running, paused = 0 } = status.queue;
+  const eta = pending + running > paused ? status.etaSeconds : null;
+  const key = eta === null ? work : `${summary} ${steady("queue", eta)}`;
+  if (key !== heldWork.key) heldWork = { key, text: work };
+  return heldWork.text;
+};
+
+/** @param {Verdict} verdict */
+const showVerdict = ({ health, headline, headlineParts, detail, findings, urgent }) => {
+  // The page's own verdicts have no parts, and neither have those of an older node behind the same load balancer.
+  const { summary, work, remark } = headlineParts ?? { summary: headline };
+  byId("verdict").className = tones[health];
+  byId("verdict").classList.toggle("urgent", urgent === true);
+  setText(byId("verdict-health"), `${summary}.`);
+  setText(byId("verdict-work"), work ? ` ${steadyWork(summary, work)}.` : "");
+  // The remark goes below the headline, which must fit one line on a phone.
+  setText(byId("reason"), remark ? `${remark}. ${detail}` : detail);
+  reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
+  byId("findings").className = health === "down" ? "bad" : "wait";
+  if (sectionOf(route()) !== "cluster") return;
+  if (health === "well") setTitle(status.node.apiAddress);
+  else setTitle(summary, status.node.apiAddress);
+};
+
+/** Counts as `jobnode status` does: paused jobs are not pending. @param {number | null} rate */
+const showFigures = rate => {
+  const { running, pending, paused = 0, completed, lastKnown } = status.queue;
+  // Without a leader, the node does not know which jobs are running or paused.
+  const waiting = lastKnown ? pending + running : pending - paused;
+  setText(byId("rate"), rate === null ? "–" : `${compact(rate)}/s`);
+  setText(byId("running"), lastKnown ? "–" : compact(running));
+  setText(byId("pending-label"), lastKnown ? "unfinished" : "pending");
+  setText(byId("pending"), pending < 0 ? "–" : compact(waiting));
+  setText(byId("completed"), completed < 0 ? "–" : compact(completed));
 };
 
 const show = () => {
-  const verdict = currentVerdict(), { health, headline: latest, detail, findings, urgent } = verdict;
+  const verdict = currentVerdict();
   const rate = isAvailable ? status.iterationsPerSecondNow : null;
-  byId("verdict").className = urgent ? "bad" : tones[health];
-  // To fit one line on a phone, a remark after the estimate, such as ", 3 jobs paused", moves to the line below.
-  const [, summary, work = "", remark] = steadyHeadline(latest).match(/^(.*?)(?:\.( .*?)(?:, (.*))?)?$/s) ?? [];
-  setText(byId("verdict-health"), `${summary}.`);
-  setText(byId("verdict-work"), work && `${work}.`);
-  setText(byId("reason"), remark ? `${remark}. ${detail}` : detail);
-  if (sectionOf(route()) === "cluster") setTitle(...health === "well" ? [] : [summary], status.node.apiAddress);
+  showVerdict(verdict);
   showOutage(verdict);
   const isStale = !isAvailable || status.queue.lastKnown;
   for (const part of ["figures", "jobs", "batches", "batch-card"]) byId(part).classList.toggle("stale", isStale);
   byId("nodes").classList.toggle("stale", isUnreachable());
   setText(byId("node"), status.node.apiAddress);
-  setText(byId("rate"), rate === null ? "–" : `${compact(rate)}/s`);
-  const { running, pending, completed, lastKnown } = status.queue;
-  setText(byId("running"), lastKnown ? "–" : compact(running));
-  setText(byId("pending"), pending < 0 ? "–" : compact(lastKnown ? pending + running : pending));
-  setText(byId("completed"), completed < 0 ? "–" : compact(completed));
+  showFigures(rate);
   sample(rate);
   showCounts(status.queue);
-  reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
-  byId("findings").className = health === "down" || urgent ? "bad" : "wait";
   showNodes(status.nodes, status.node.address, status.verdict.health === "down");
   showWelcome();
 };
@@ -109,10 +141,12 @@ onRoute(showWelcome);
 
 /** Outside the overview, shows only what stops the user's own work. @param {Verdict} verdict */
 const showOutage = verdict => {
-  const isOutage = verdict.health === "down" || verdict !== status.verdict, { refusal } = status.node;
-  byId("outage").className = tones[verdict.health];
-  setText(byId("outage"), isOutage ? `${verdict.headline}. ${verdict.detail}`
-    : refusal ? `New jobs are refused. ${refusal}` : "");
+  const banner = byId("outage");
+  const isOutage = verdict.health === "down" || verdict !== status.verdict;
+  banner.className = tones[verdict.health];
+  if (isOutage) setText(banner, `${verdict.headline}. ${verdict.detail}`);
+  else if (status.node.refusal) setText(banner, `New jobs are refused. ${status.node.refusal}`);
+  else setText(banner, "");
 };
 
 /** @param {string} text @param {string} [tone] @param {string} [label] shown in the chart */
@@ -168,7 +202,9 @@ const poll = async () => {
     await readCaller();
     const isFirst = !status;
     status = JSON.parse(await request("GET", "status"));
-    [respondedAt, latencyMs, hasFailed] = [Date.now(), Date.now() - sentAt, false];
+    respondedAt = Date.now();
+    latencyMs = respondedAt - sentAt;
+    hasFailed = false;
     if (isFirst && isSender()) setDefaultView("home", "work");
     if (isFirst) pollHistory();
     diffNodes();

@@ -15,9 +15,14 @@ import { describeSenders, howToFinish } from "./senders.js";
  * @property {number} [expired] the jobs of a batch that can no longer be listed
  * @property {import("./senders.js").Sender[]} [senders]
  * @property {boolean | null} [complete] the node's verdict on a batch; nodes up to 0.17 give none
+ * @typedef {object} Outcome what the user is told about a download
+ * @property {string} message
+ * @property {HTMLElement[]} [warnings]
+ * @property {string[]} [hashes] the functions of the jobs that were read
  */
 
 const maxJobs = 1_000_000; // per exported file
+const maxSampled = 100; // jobs that are read to learn a list's functions
 const dialog = byId("results-dialog", HTMLDialogElement);
 const top = byId("top", HTMLInputElement), batchField = byId("pull-batch", HTMLInputElement);
 const pullOthers = byId("pull-others", HTMLInputElement);
@@ -31,12 +36,33 @@ const pullClient = () => pullOthers.checked ? "" : list.client || caller.name;
 const showPullScope = () => setText(byId("pull-whose"), `Pulls the results of ${pullClient() || "all clients"}.`);
 pullOthers.onchange = showPullScope;
 
+/** Shows the buttons for the sums of these functions. @param {string[]} hashes */
+const offerSums = hashes => {
+  for (const hash of hashes) sumsButtons.get(hash)?.removeAttribute("hidden");
+};
+
+/**
+ * Offers the sums of the functions that the list's first jobs use. Saving the list reveals any other.
+ * @param {List} wanted
+ */
+const offerSampledSums = async wanted => {
+  for (const button of sumsButtons.values()) button.hidden = true;
+  try {
+    const { jobs } = await readJobs(wanted, maxSampled, (_, found) => found === 0 && list === wanted && dialog.open);
+    if (list === wanted) offerSums(jobs.map(job => job.hash));
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    if (list === wanted) offerSums(hashNames); // a download will succeed, or show the error
+  }
+};
+
 /** @param {List} wanted the jobs to export */
 export const openResults = wanted => {
   list = wanted;
   const { view = "all", batch, client, search, ids } = wanted;
+  const title = view === "all" ? "All jobs" : `Jobs that are ${view}`;
   setText(byId("results-message"), [
-    ids ? plural(ids.length, "selected job") : view === "all" ? "All jobs" : `Jobs that are ${view}`,
+    ids ? plural(ids.length, "selected job") : title,
     batch && `batch ${batch}`, client && `client ${client}`, search && `“${search}”`,
   ].filter(Boolean).join(" · "));
   setText(byId("download-message"), "Downloading leaves the results in the queue for other clients.");
@@ -47,6 +73,7 @@ export const openResults = wanted => {
   byId("pull-scope").hidden = !pullClient() || Boolean(client) || caller.ownJobsOnly;
   showPullScope();
   dialog.showModal();
+  offerSampledSums(wanted);
 };
 
 /**
@@ -82,10 +109,13 @@ const formats = {
       `${index > 0 ? "," : ""}\n${JSON.stringify(job).replace(/"iterations":"(\d+)"/, '"iterations":$1')}`), "\n]\n"],
   },
 };
+/** By function. @type {Map<string, HTMLButtonElement>} */
+const sumsButtons = new Map();
 for (const hash of hashNames) {
   formats[hash] = { name: `${hash.toUpperCase()}SUMS`, type: "text/plain", write: jobs => jobs.map(sumLine) };
-  byId("downloads").append(el("button", { type: "button", "data-format": hash }, `${hashTitleOf({ hash })} sums`));
+  sumsButtons.set(hash, el("button", { type: "button", "data-format": hash }, `${hashTitleOf({ hash })} sums`));
 }
+byId("downloads").append(...sumsButtons.values());
 
 /** Keeps large iteration counts as strings, because JSON.parse rounds integers above 2^53. @param {string} page */
 export const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"iterations":"$1"'));
@@ -157,54 +187,87 @@ const doubtsOf = jobs => {
 };
 
 /**
+ * Above one iteration, sha512sum cannot check a file of sums, so its name must not suggest that.
+ * @param {List} wanted
+ * @param {string} type a key of `formats`
+ * @param {string[]} counts the different iterations in a file of sums; empty for other formats
+ */
+const fileNameOf = ({ batch = "" }, type, counts) => {
+  const isChain = counts.some(count => count !== "1");
+  const iterations = counts.length > 1 ? "mixed" : counts[0];
+  const ending = isChain ? `${type}-${iterations}-iterations.txt` : formats[type].name;
+  return `${batch}-${ending}`.replace(/[^\p{L}\p{N}._-]+/gu, "-").replace(/^[-.]+/, "");
+};
+
+/**
+ * Saves the jobs that were read, and warns of what the file lacks.
+ * @param {List} wanted
+ * @param {Listing} listing
+ * @param {string} type a key of `formats`
+ * @returns {Outcome}
+ */
+const saveListing = (wanted, listing, type) => {
+  const { jobs, hasMore } = listing;
+  const isBatch = isWholeBatch(wanted);
+  const isSums = hashNames.includes(type);
+  const saved = isSums ? jobs.filter(job => job.result && job.hash === type) : jobs;
+  const counts = isSums ? [...new Set(saved.map(job => String(job.iterations)))] : [];
+
+  /** @type {HTMLElement[]} */
+  const warnings = isBatch ? gapsOf(listing) : [];
+  if (warnings.length > 0) warnings.unshift(el("b", {}, "The results are incomplete."));
+  if (isSums) {
+    const others = jobs.filter(job => job.result && job.hash !== type);
+    warnings.push(...nameList(`${plural(others.length, "result is", "results are")} of another function`, namesOf(others)));
+  }
+  if (counts.length > 1) {
+    warnings.push(...nameList("The iterations differ, so no single check passes. The CSV has those of each job", counts));
+  }
+  if (isBatch || isSums) warnings.push(...doubtsOf(saved));
+  if (isSums && saved.length === 0) return { message: `None of these jobs has a ${type} result.`, warnings };
+  if (hasMore) {
+    const advice = isBatch ? "use “jobnode results” for a batch of this size" : "filter the list, and save it in parts";
+    warnings.unshift(el("b", {}, `There are more: ${advice}.`));
+  }
+
+  const name = fileNameOf(wanted, type, counts);
+  save(name, formats[type].write(saved, isBatch ? resultFields : jobFields), formats[type].type);
+  const part = saved.length < jobs.length ? `${saved.length.toLocaleString("en")} of ` : "";
+  const needsVerify = counts.length === 1 && counts[0] !== "1";
+  const check = needsVerify ? ` To check them: jobnode verify --check ${name} --iterations ${counts[0]}` : "";
+  return { message: `Saved ${part}${plural(jobs.length, "job")}.${check}`, warnings };
+};
+
+/**
  * Exports a job list to a file.
  * @param {List} wanted
  * @param {string} choice a key of `formats`, or "sums" for the function of the first result
  * @param {(message: string) => void} onProgress
  * @param {() => boolean} [isWanted] returns false to abort
- * @returns {Promise<{ message: string, warnings: HTMLElement[] }>}
+ * @returns {Promise<Outcome>}
  */
 const saveList = async (wanted, choice, onProgress, isWanted = () => true) => {
-  const isBatch = isWholeBatch(wanted);
+  const read = isWholeBatch(wanted) ? readBatch : readList;
   try {
-    const listing = await (isBatch ? readBatch : readList)(wanted, found => {
+    const listing = await read(wanted, found => {
       onProgress(`${plural(found, "job")} …`);
       return isWanted();
     });
-    if (!isWanted()) return { message: "", warnings: [] };
-    const { jobs, hasMore } = listing, first = jobs.find(job => job.result && hashNames.includes(job.hash));
+    if (!isWanted()) return { message: "" };
+    const first = listing.jobs.find(job => job.result && hashNames.includes(job.hash));
     const type = choice === "sums" ? first?.hash ?? defaultHash : choice;
-    const format = formats[type], isSums = hashNames.includes(type);
-    const saved = isSums ? jobs.filter(job => job.result && job.hash === type) : jobs;
-    const gaps = isBatch ? gapsOf(listing) : [], others = jobs.filter(job => isSums && job.result && job.hash !== type);
-    const counts = [...new Set(isSums ? saved.map(job => String(job.iterations)) : [])];
-    const warnings = [
-      ...gaps.length > 0 ? [el("b", {}, "The results are incomplete."), ...gaps] : [],
-      ...nameList(`${plural(others.length, "result is", "results are")} of another function`, namesOf(others)),
-      ...nameList("The iterations differ, so no single check passes. The CSV has those of each job", counts[1] ? counts : []),
-      ...isBatch || isSums ? doubtsOf(saved) : [],
-    ];
-    if (isSums && saved.length === 0) return { message: `None of these jobs has a ${type} result.`, warnings };
-    // Above one iteration, sha512sum cannot check the file, so its name must not suggest that.
-    const isChain = counts.some(each => each !== "1"), iterations = counts.length > 1 ? "mixed" : counts[0];
-    const name = `${wanted.batch ?? ""}-${isChain ? `${type}-${iterations}-iterations.txt` : format.name}`
-      .replace(/[^\p{L}\p{N}._-]+/gu, "-").replace(/^[-.]+/, "");
-    const check = isChain && !counts[1] ? ` To check them: jobnode verify --check ${name} --iterations ${iterations}` : "";
-    save(name, format.write(saved, isBatch ? resultFields : jobFields), format.type);
-    const count = `${saved.length < jobs.length ? `${saved.length.toLocaleString("en")} of ` : ""}${plural(jobs.length, "job")}`;
-    const rest = isBatch ? "use “jobnode results” for a batch of this size" : "filter the list, and save it in parts";
-    if (hasMore) warnings.unshift(el("b", {}, `There are more: ${rest}.`));
-    return { message: `Saved ${count}.${check}`, warnings };
+    return { ...saveListing(wanted, listing, type), hashes: [...new Set(listing.jobs.map(job => job.hash))] };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    return { message: `${error.message} Nothing was saved.`, warnings: [] };
+    return { message: `${error.message} Nothing was saved.` };
   }
 };
 
-/** @param {{ message: string, warnings?: HTMLElement[] }} outcome */
-const showOutcome = ({ message, warnings = [] }) => {
+/** @param {Outcome} outcome */
+const showOutcome = ({ message, warnings = [], hashes = [] }) => {
   setText(byId("download-message"), message);
   byId("download-warnings").replaceChildren(...warnings);
+  offerSums(hashes);
 };
 
 /**
@@ -215,7 +278,7 @@ const showOutcome = ({ message, warnings = [] }) => {
  */
 export const saveBatch = async (batch, format, onProgress) => {
   const outcome = await saveList(batch, format, onProgress);
-  if (outcome.warnings.length === 0) return toast(outcome.message);
+  if (!outcome.warnings?.length) return toast(outcome.message);
   openResults(batch);
   showOutcome(outcome);
 };
