@@ -77,6 +77,12 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         Assert.True(enqueue.GetProperty("responses").TryGetProperty("429", out _));
         Assert.Equal("bearer", description.RootElement.GetProperty("components").GetProperty("securitySchemes")
             .GetProperty("token").GetProperty("scheme").GetString());
+
+        // Programs compare the health with a string, so it must not become an enumeration.
+        JsonElement health = description.RootElement.GetProperty("components").GetProperty("schemas").GetProperty("Verdict")
+            .GetProperty("properties").GetProperty("health");
+        Assert.Equal("string", health.GetProperty("type").GetString());
+        Assert.False(health.TryGetProperty("enum", out _));
     }
 
     private static Assembly Compile(params string[] sources)
