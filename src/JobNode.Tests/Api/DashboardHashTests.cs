@@ -97,20 +97,30 @@ public sealed class DashboardHashTests
     }
 
     [Fact]
-    public async Task A_checksum_file_has_the_results_of_one_function()
+    public async Task Each_function_of_a_list_has_a_checksum_file_of_its_own()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        foreach ((string hash, string result) in new[] { ("sha512", "aa"), ("sha256", "bb") })
-        {
-            node.AddJob("completed", 3, 1, null, result);
-            node.Jobs[^1] = node.Jobs[^1] with { Name = "file", Hash = hash };
-        }
+        node.HasBatch = false;
+        AddResult("sha512", "aa");
 
-        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#completed");
+        // Without batches, the page opens on all jobs.
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await Expect(open.Row("file")).ToContainTextAsync("completed");
         await open.Button("Download").ClickAsync();
+        await Expect(open.Button("SHA-512 sums")).ToBeVisibleAsync();
+        await Expect(open.Button("SHA-256 sums")).ToBeHiddenAsync();
+
+        // A download reveals the functions that the dialog's sample has missed.
+        AddResult("sha256", "bb");
         Assert.Equal("aa  file\n", await open.DownloadAsync("SHA-512 sums"));
         Assert.Equal("bb  file\n", await open.DownloadAsync("SHA-256 sums"));
         await Expect(open.Page.GetByText("Saved 1 of 2 jobs.")).ToBeVisibleAsync();
         Assert.Contains(",bb,sha256\r\n", await open.DownloadAsync("CSV"));
+
+        void AddResult(string hash, string result)
+        {
+            node.AddJob("completed", 3, 1, null, result);
+            node.Jobs[^1] = node.Jobs[^1] with { Name = "file", Hash = hash };
+        }
     }
 }

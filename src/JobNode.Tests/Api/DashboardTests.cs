@@ -391,6 +391,7 @@ public sealed class DashboardTests
         node.Jobs[1] = node.Jobs[1] with { Name = $"folder/{new string('x', 200)}" };
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active", width, scheme);
         await Expect(open.Row(node.Jobs[0].Id)).ToContainTextAsync("50%");
+        Assert.True(await open.Page.Locator("#lists nav").EvaluateAsync<bool>("tabs => tabs.scrollWidth <= tabs.clientWidth"));
         await open.Field("Select all jobs").CheckAsync();
         await open.AuditAsync();
         foreach (string button in (string[])["New job", "Download", "Pause selected", "10.0.0.2:5000"])
@@ -415,8 +416,10 @@ public sealed class DashboardTests
         node.Lose(quorum: false);
         await Expect(open.Heading).ToContainTextAsync("One more failure");
         await open.AuditAsync();
+        string degraded = await open.Heading.EvaluateAsync<string>("banner => getComputedStyle(banner).backgroundColor");
         node.Lose(quorum: true);
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
+        await Expect(open.Heading).Not.ToHaveCSSAsync("background-color", degraded);
         await open.Button("Events").ClickAsync();
         await open.AuditAsync();
         await node.DisposeAsync();

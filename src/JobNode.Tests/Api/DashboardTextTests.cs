@@ -23,7 +23,7 @@ public sealed partial class DashboardTextTests
     }
 
     [Fact]
-    public async Task Estimates_hold_still_while_they_waver_around_a_rounding_boundary()
+    public async Task Wavering_estimates_hold_still_and_paused_jobs_are_counted_apart()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         Set(hours: 3.4, running: 1);
@@ -41,6 +41,10 @@ public sealed partial class DashboardTextTests
         Set(hours: 2, running: 3);
         await Expect(open.Row("night/1")).ToContainTextAsync("about 2 h left");
         await Expect(open.Heading).Not.ToHaveTextAsync(headline);
+
+        node.Status = node.Status with { Queue = node.Status.Queue with { Pending = 12, Paused = 5 } };
+        await Expect(open.Page.Locator("#pending")).ToHaveTextAsync("7");
+        await Expect(open.Page.Locator("#reason")).ToContainTextAsync("5 jobs paused.");
 
         void Set(double hours, int running)
         {
