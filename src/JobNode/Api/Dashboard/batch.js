@@ -41,9 +41,13 @@ export const readOutline = async ({ batch, client }) => {
 };
 
 /** Such as "1,000 iterations of SHA-512. ". @param {Job[]} jobs a sample, because the node keeps no settings per batch */
-const settingsOf = ([first, ...rest]) => !first ? ""
-  : rest.some(job => job.hash !== first.hash || Number(job.iterations) !== Number(first.iterations)) ? "Mixed settings. "
-  : `${plural(first.iterations, "iteration", undefined, count => BigInt(count).toLocaleString("en"))} of ${hashTitleOf(first)}. `;
+const settingsOf = ([first, ...rest]) => {
+  if (!first) return "";
+  const isMixed = rest.some(job => job.hash !== first.hash || Number(job.iterations) !== Number(first.iterations));
+  if (isMixed) return "Mixed settings. ";
+  const iterations = plural(first.iterations, "iteration", "iterations", count => BigInt(count).toLocaleString("en"));
+  return `${iterations} of ${hashTitleOf(first)}. `;
+};
 
 /** Shows only the name. @param {string} name @param {string} [message] */
 export const showBatchName = (name, message = "") => {

@@ -59,7 +59,8 @@ const readPages = async (part, filter) => {
   } catch (error) {
     // During a rolling upgrade: a leader up to 0.16 can only list all batches at once.
     if (!(error instanceof ApiError) || error.type !== "/problems/parameter-invalid") throw error;
-    [batches, cursor] = [JSON.parse(await request("GET", `batches?${new URLSearchParams(whose)}`)), ""];
+    batches = JSON.parse(await request("GET", `batches?${new URLSearchParams(whose)}`));
+    cursor = "";
   }
   return { batches: batches.map(batch => ({ ...batch, part })), hasMore: Boolean(cursor) };
 };
@@ -109,8 +110,9 @@ const isOpenEnded = batch => batch.senders.length > 0 && expectedOf(batch) === s
 /** Such as "210 of 3,000". @param {Batch} batch @param {string} [word] */
 export const completedOf = (batch, word = "") => {
   const completed = compact(completedIn(batch)), expected = compact(expectedOf(batch));
-  return !isOpenEnded(batch) ? `${completed} of ${expected}${word}`
-    : completedIn(batch) < sizeOf(batch) ? `${completed} of ${expected}+${word}` : `${completed}${word} so far`;
+  if (!isOpenEnded(batch)) return `${completed} of ${expected}${word}`;
+  if (completedIn(batch) < sizeOf(batch)) return `${completed} of ${expected}+${word}`;
+  return `${completed}${word} so far`;
 };
 
 /** The bar for `completedOf`, so it counts jobs. @param {Batch} batch */
@@ -130,10 +132,13 @@ export const batchStateOf = ({ state }) => state === "done" ? "completed" : stat
 export const keyOf = batch => JSON.stringify([batch.name, batch.part]);
 
 /** @param {Batch} batch */
-export const timeOf = batch => isSending(batch) ? "still being sent" // an estimate would cover only the jobs so far
-  : batch.pending === 0 ? batch.enqueuedAt ? `enqueued ${formatTime(batch.enqueuedAt, false)}` : ""
-  : batch.paused && batch.paused < batch.pending ? timeLeft(keyOf(batch), batch.etaSeconds) || `${compact(batch.paused)} paused`
-  : timeLeft(keyOf(batch), batch.etaSeconds);
+export const timeOf = batch => {
+  if (isSending(batch)) return "still being sent"; // an estimate would cover only the jobs so far
+  if (batch.pending === 0) return batch.enqueuedAt ? `enqueued ${formatTime(batch.enqueuedAt, false)}` : "";
+  const left = timeLeft(keyOf(batch), batch.etaSeconds);
+  const isPartlyPaused = batch.paused > 0 && batch.paused < batch.pending;
+  return !left && isPartlyPaused ? `${compact(batch.paused)} paused` : left;
+};
 
 /** @param {Batch} batch */
 const isOpen = batch => isUnfinished(batch) || stoppedOf(batch).length > 0;
@@ -160,21 +165,27 @@ export const isChangeable = batch => batch.pending > 0 && mayChange(batch.part ?
 export const clientOf = ({ part, owners }) => part || (owners.length === 1 ? owners[0] : "");
 
 /** Whether the action would change any of its jobs. @param {Action} action @param {{ pending: number, paused?: number }} batch */
-export const applies = (action, { pending, paused = 0 }) =>
-  action === "pause" ? paused < pending : action === "resume" ? paused > 0 : pending > 0;
+export const applies = (action, { pending, paused = 0 }) => {
+  if (action === "pause") return paused < pending;
+  if (action === "resume") return paused > 0;
+  return pending > 0;
+};
 
 /** @param {Action} action @param {Batch} batch */
 export const isOffered = (action, batch) =>
   applies(action, batch) && (isChangeable(batch) || (action === "cancel" && mayOnlyCancel(batch)));
 
-/** @param {Action} action @param {Batch[]} batches */
-export const changeBatches = (action, batches) => confirmBulk(
-  action,
+/** Selects the jobs of a batch that an action changes. @param {Action} action @param {Batch} batch */
+const filterOf = (action, batch) => {
   // Resuming also lifts a pause on the batch's future jobs, unless it names a narrower selection than the pause did.
-  batches.map(batch => action === "resume" ? { batch: batch.name, client: batch.part }
-    : mayOnlyCancel(batch) ? { batch: batch.name, allClients: "true" } // the node allows this with no other filter
-    : { state: "pending", batch: batch.name, client: clientOf(batch) }),
-  warnOfOthers(batches.map(clientOf)));
+  if (action === "resume") return { batch: batch.name, client: batch.part };
+  if (mayOnlyCancel(batch)) return { batch: batch.name, allClients: "true" }; // the node allows this with no other filter
+  return { state: "pending", batch: batch.name, client: clientOf(batch) };
+};
+
+/** @param {Action} action @param {Batch[]} batches */
+export const changeBatches = (action, batches) =>
+  confirmBulk(action, batches.map(batch => filterOf(action, batch)), warnOfOthers(batches.map(clientOf)));
 
 /** @param {HTMLElement} parent @param {string[]} clients */
 export const showClientLinks = (parent, clients) => {

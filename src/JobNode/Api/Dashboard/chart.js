@@ -53,15 +53,23 @@ const recentPoints = () => [
 ].sort((one, other) => one.at - other.at);
 
 /**
- * Splits the line at unknown rates and at gaps. The node reports a minute only once it is over, so up to two may be missing
- * before the page's first sample.
- * @param {Sample[]} points
+ * The longest gap between two points that the line bridges. The node reports a minute only once it is over, so up to two may be
+ * missing before the page's first sample.
+ * @param {Sample} before
+ * @param {Sample} after
  */
+const maxGapMs = (before, after) => {
+  const isMinute = (/** @type {Sample} */ point) => "jobs" in point;
+  if (isMinute(before) !== isMinute(after)) return 2.5 * minuteMs;
+  return isMinute(before) ? minuteMs : 10000;
+};
+
+/** Splits the line at unknown rates and at gaps. @param {Sample[]} points */
 const runsOf = points => {
   const runs = [/** @type {Sample[]} */ ([])];
   points.forEach((each, index) => {
-    const before = points[Math.max(0, index - 1)], minutesAmong = Number("jobs" in before) + Number("jobs" in each);
-    if (each.rate === null || each.at - before.at > [10000, 2.5 * minuteMs, minuteMs][minutesAmong]) runs.push([]);
+    const before = points[Math.max(0, index - 1)];
+    if (each.rate === null || each.at - before.at > maxGapMs(before, each)) runs.push([]);
     if (each.rate !== null) runs[runs.length - 1].push(each);
   });
   return runs.filter(run => run.length > 1);
@@ -89,15 +97,21 @@ const add = (tag, attributes, text = "") => {
   return shape;
 };
 
+/** A day has room only for the label of the highlighted event. @param {Event} event */
+const labelOf = event => {
+  if (!isDay) return event.label;
+  return event === highlighted ? `${formatTime(event.at)} ${event.text}` : "";
+};
+
 /**
- * Labels sit above their markers. Where they would overlap, the newest wins. A day has room only for the highlighted one.
+ * Labels sit above their markers. Where they would overlap, the newest wins.
  * @param {(time: number) => number} x
  * @param {number} bottom
  */
 const drawEvents = (x, bottom) => {
   let freeUntil = svg.clientWidth;
   for (const event of events.filter(each => x(each.at) >= axisWidth).reverse()) {
-    const left = x(event.at), text = !isDay ? event.label : event === highlighted ? `${formatTime(event.at)} ${event.text}` : "";
+    const left = x(event.at), text = labelOf(event);
     if (text || isDay) add("line", { class: event.tone, x1: left, x2: left, y1: text ? 14 : bottom - 8, y2: bottom });
     if (!text) continue;
     const label = add("text", { class: event.tone, y: 10 }, text), length = label.getComputedTextLength();
@@ -109,9 +123,17 @@ const drawEvents = (x, bottom) => {
 };
 
 /** @param {Sample | undefined} point */
-const describe = point => !point || point.rate === null ? "unknown"
-  : isDay ? `${compact(point.rate)}/s, ${plural(point.jobs ?? 0, "job")} remaining, ${plural(point.nodes ?? 0, "node")}`
-  : `${compact(point.rate)}/s`;
+const describe = point => {
+  if (!point || point.rate === null) return "unknown";
+  const rate = `${compact(point.rate)}/s`;
+  return isDay ? `${rate}, ${plural(point.jobs ?? 0, "job")} remaining, ${plural(point.nodes ?? 0, "node")}` : rate;
+};
+
+/** The time whose values the caption shows, if any. @param {number} now @param {number} span of the time axis */
+const selectedTime = (now, span) => {
+  if (cursor !== null) return now - span * (1 - cursor);
+  return isDay ? highlighted?.at : undefined;
+};
 
 const draw = () => {
   if (svg.clientWidth === 0) return;
@@ -127,8 +149,8 @@ const draw = () => {
   drawing.replaceChildren();
   for (const share of [0, 0.5, 1]) {
     add("line", { x1: axisWidth, x2: right, y1: y(share), y2: y(share) });
-    const label = share === 0 ? "0" : peak > 0 ? `${compact(share * maxRate)}/s` : "";
-    add("text", { x: axisWidth - 6, y: y(share) + 4, "text-anchor": "end" }, label);
+    const rate = peak > 0 ? `${compact(share * maxRate)}/s` : "";
+    add("text", { x: axisWidth - 6, y: y(share) + 4, "text-anchor": "end" }, share === 0 ? "0" : rate);
     if (isDay) add("text", { x: right + 6, y: y(share) + 4 }, compact(share * maxJobs));
   }
   for (const run of runsOf(points)) {
@@ -143,9 +165,10 @@ const draw = () => {
 
   setText(byId("chart-start"), isDay ? "24 h ago" : `${Math.round(span / minuteMs)} min ago`);
   setText(byId("chart-range"), isDay ? "Show 15 min" : "Show 24 h");
-  const time = cursor !== null ? now - span * (1 - cursor) : isDay ? highlighted?.at : undefined;
+  const time = selectedTime(now, span);
   if (time === undefined) {
-    setText(byId("chart-caption"), isDay ? "Grey line, right axis: jobs remaining" : peak > 0 ? `peak ${compact(peak)}/s` : "");
+    const peakText = peak > 0 ? `peak ${compact(peak)}/s` : "";
+    setText(byId("chart-caption"), isDay ? "Grey line, right axis: jobs remaining" : peakText);
     return;
   }
   /** @param {Sample} point */
@@ -169,14 +192,16 @@ svg.onkeydown = (/** @type {KeyboardEvent} */ event) => {
   announce(byId("chart-caption").textContent ?? "");
 };
 byId("chart-range").onclick = () => {
-  [isDay, highlighted] = [!isDay, undefined];
+  isDay = !isDay;
+  highlighted = undefined;
   draw();
 };
 new ResizeObserver(draw).observe(svg);
 
 /** Shows an event in the 24-hour chart. @param {Event} event */
 export const highlight = event => {
-  [isDay, highlighted] = [true, event];
+  isDay = true;
+  highlighted = event;
   draw();
   svg.scrollIntoView({ block: "nearest" });
   announce(byId("chart-caption").textContent ?? "");

@@ -37,7 +37,8 @@ const readEntry = async entry => {
   if (entry.name === "") return [{ path, body: null }];
   try {
     if (entry.isFile) {
-      if (++listed % 500 === 0) toast(`Listing: ${plural(listed, "file")} so far …`);
+      listed++;
+      if (listed % 500 === 0) toast(`Listing: ${plural(listed, "file")} so far …`);
       const file = /** @type {FileSystemFileEntry} */ (entry);
       return [{ path, body: await new Promise((resolve, reject) => file.file(resolve, reject)) }];
     }
@@ -68,8 +69,10 @@ addEventListener("drop", async event => {
   if (!accepts(event)) return;
   const entries = [...event.dataTransfer?.items ?? []].map(item => item.webkitGetAsEntry() ?? item.getAsFile());
   listed = 0;
-  const found = await Promise.all(entries.map(entry =>
-    entry instanceof File ? [{ path: entry.name, body: entry }] : entry ? readEntry(entry) : []));
+  const found = await Promise.all(entries.map(entry => {
+    if (entry === null) return [];
+    return entry instanceof File ? [{ path: entry.name, body: entry }] : readEntry(entry);
+  }));
   toast("");
   deliver(found.flat(), entries.find(entry => entry && "isDirectory" in entry && entry.isDirectory)?.name ?? "");
 });

@@ -109,7 +109,8 @@ export const reconcile = (parent, items, keyOf, create) => {
  */
 export const showFacts = (list, facts) =>
   reconcile(list, facts.filter(fact => fact.text), fact => fact.label, ({ label, href, isCode }) => {
-    const value = el(href ? "a" : isCode ? "code" : "span");
+    const plainTag = isCode ? "code" : "span";
+    const value = el(href ? "a" : plainTag);
     return bind(el("div", {}, el("dt", {}, label), el("dd", {}, value)), fact => {
       setText(value, fact.text);
       if (value instanceof HTMLAnchorElement) value.href = fact.href;
@@ -137,10 +138,13 @@ export const plural = (number, one, many = `${one}s`, format = each => each.toLo
   `${format(number)} ${number === 1 ? one : many}`;
 
 /** @param {number} seconds */
-export const duration = seconds => seconds < 90 ? `${Math.ceil(seconds)} s`
-  : seconds < 5400 ? `${Math.round(seconds / 60)} min`
-  : seconds < 172800 ? `${(seconds / 3600).toFixed(1)} h`
-  : seconds < 1e8 ? `${Math.round(seconds / 86400)} days` : `${compact(seconds / 31557600)} years`;
+export const duration = seconds => {
+  if (seconds < 90) return `${Math.ceil(seconds)} s`;
+  if (seconds < 5400) return `${Math.round(seconds / 60)} min`;
+  if (seconds < 172800) return `${(seconds / 3600).toFixed(1)} h`;
+  if (seconds < 1e8) return `${Math.round(seconds / 86400)} days`;
+  return `${compact(seconds / 31557600)} years`;
+};
 
 /** Formats the time of day, with the date unless it is today. @param {string | number} time */
 export const formatTime = (time, withSeconds = true) => {
@@ -156,11 +160,13 @@ const maxNamesOpen = 5, maxNames = 1000;
  * @param {string} sentence
  * @param {string[]} names
  */
-export const nameList = (sentence, names) => names.length === 0 ? [] : [
-  el("details", { className: "names", open: names.length <= maxNamesOpen }, el("summary", {}, sentence),
-    el("pre", { tabIndex: 0 }, names.slice(0, maxNames).join("\n"),
-      names.length > maxNames ? `\nand ${(names.length - maxNames).toLocaleString("en")} more` : "")),
-];
+export const nameList = (sentence, names) => {
+  if (names.length === 0) return [];
+  const lines = names.slice(0, maxNames);
+  if (names.length > maxNames) lines.push(`and ${(names.length - maxNames).toLocaleString("en")} more`);
+  const list = el("pre", { tabIndex: 0 }, lines.join("\n"));
+  return [el("details", { className: "names", open: names.length <= maxNamesOpen }, el("summary", {}, sentence), list)];
+};
 
 /** Announces a message to screen readers. @param {string} message */
 export const announce = message => { byId("announcer").textContent = message; };

@@ -130,7 +130,8 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
   let remaining = filters, key = ""; // the Idempotency-Key turns a delayed duplicate into a no-op
 
   const count = async (notice = "") => {
-    const current = ++generation;
+    generation++;
+    const current = generation;
     confirmButton.disabled = true;
     setText(confirmButton, verb);
     setText(byId("confirm-error"), notice);
@@ -138,7 +139,8 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
     try {
       const runs = await Promise.all(remaining.map(filter => dryRun(action, filter)));
       if (current !== generation) return;
-      [planned, key] = [runs.filter(run => run.jobs > 0), newKey()];
+      planned = runs.filter(run => run.jobs > 0);
+      key = newKey();
       const jobs = runs.reduce((sum, run) => sum + run.jobs, 0);
       const isEverybody = mayChangeOthers() && planned.some(run => !run.isOwnOnly && !run.filter.client && !run.filter.id);
       showMessage(...runs.map(run => reword(run.detail)), jobs > 0 ? effect : "", jobs > 0 ? remark : "",
@@ -157,10 +159,12 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
   const apply = async () => {
     const current = generation, confirmed = planned; // a recount may replace `planned` meanwhile
     try {
-      for (; confirmed.length > 0; confirmed.shift()) {
+      // A change leaves the list once it has succeeded, so that a retry continues with the one that failed.
+      while (confirmed.length > 0) {
         const [{ path, filter }] = confirmed;
         outcomes.push(JSON.parse(await request("POST", path, { ...preferOwn, "Idempotency-Key": key })).detail);
         remaining = remaining.filter(each => each !== filter);
+        confirmed.shift();
       }
       return reword(outcomes.join(" "));
     } catch (error) {

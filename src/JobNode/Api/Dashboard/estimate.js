@@ -19,20 +19,32 @@ export const steady = (key, seconds) => {
   return seconds;
 };
 
+/** Larger values are rounded in larger steps. @param {number} value */
+const stepOf = value => {
+  if (value < 2) return 0.5;
+  if (value < 10) return 1;
+  if (value < 30) return 5;
+  if (value < 100) return 10;
+  return 50;
+};
+
 /** @param {number} value @param {number} finestStep */
 const coarse = (value, finestStep) => {
-  const step = Math.max(finestStep, value < 2 ? 0.5 : value < 10 ? 1 : value < 30 ? 5 : value < 100 ? 10 : 50);
+  const step = Math.max(finestStep, stepOf(value));
   return Math.round(value / step) * step;
 };
 
 /** Rounds like HumanFormat.Estimate, so that rows agree with the node's headline and the CLI. @param {number} seconds */
-export const about = seconds => seconds < 55 ? `about ${coarse(Math.max(5, seconds), 5)} s`
-  : seconds < 55 * 60 ? `about ${coarse(seconds / 60, 1)} min`
-  : seconds < 22.5 * hour ? `about ${coarse(seconds / hour, 0.5)} h`
-  : seconds < 1.25 * day ? "about 1 day"
-  : seconds < 350 * day ? `about ${coarse(seconds / day, 0.5)} days`
-  : seconds < 1.25 * year ? "about 1 year"
-  : seconds < 100 * year ? `about ${coarse(seconds / year, 0.5)} years` : "over 100 years";
+export const about = seconds => {
+  if (seconds < 55) return `about ${coarse(Math.max(5, seconds), 5)} s`;
+  if (seconds < 55 * 60) return `about ${coarse(seconds / 60, 1)} min`;
+  if (seconds < 22.5 * hour) return `about ${coarse(seconds / hour, 0.5)} h`;
+  if (seconds < 1.25 * day) return "about 1 day";
+  if (seconds < 350 * day) return `about ${coarse(seconds / day, 0.5)} days`;
+  if (seconds < 1.25 * year) return "about 1 year";
+  if (seconds < 100 * year) return `about ${coarse(seconds / year, 0.5)} years`;
+  return "over 100 years";
+};
 
 /** Such as "about 3 h left"; empty if unknown. @param {string} key @param {number | null | undefined} seconds */
 export const timeLeft = (key, seconds) => typeof seconds === "number" ? `${about(steady(key, seconds))} left` : "";

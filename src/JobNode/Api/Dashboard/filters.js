@@ -32,18 +32,24 @@ export const readClients = async () => {
   }
 };
 
+/** @param {string} client */
+const labelOf = client => {
+  if (client === "") return "All clients";
+  return client === caller.name ? `${client} (you)` : client;
+};
+
 /**
  * @param {Route} now
  * @param {(Job | Batch)[]} shown their clients may have only pulled results, which GET /clients omits
  * @param {Batch | undefined} batch on its page, the menu offers only its own clients
  */
 export const showClients = (now, shown, batch) => {
-  const names = [...new Set([...batch ? ownersOf(batch) : [...clients, ...shown.flatMap(ownersOf)], now.client])].sort();
-  menu.hidden = now.view === "events" || caller.ownJobsOnly === true || (batch !== undefined && ownersOf(batch).length < 2);
+  const owners = batch ? ownersOf(batch) : [...clients, ...shown.flatMap(ownersOf)];
+  const names = new Set(["", batch ? "" : caller.name, ...[...owners, now.client].sort()]);
+  const hasOneClient = caller.ownJobsOnly === true || (batch !== undefined && owners.length < 2);
+  menu.hidden = now.view === "events" || hasOneClient;
   // The list may arrive before the caller's name, so an option's label can change.
-  const labelOf = (/** @type {string} */ name) => name === "" ? "All clients" : name === caller.name ? `${name} (you)` : name;
-  reconcile(menu, [...new Set(["", batch ? "" : caller.name, ...names])], name => `${name}\n${labelOf(name)}`, name =>
-    el("option", { value: name }, labelOf(name)));
+  reconcile(menu, [...names], name => `${name}\n${labelOf(name)}`, name => el("option", { value: name }, labelOf(name)));
   if (menu.value !== now.client) menu.value = now.client;
 };
 menu.onchange = () => navigate({ client: menu.value });

@@ -65,18 +65,31 @@ onRoute(show);
 for (const tab of tabs) {
   tab.onclick = () => {
     const view = tab.dataset.view ?? "";
-    navigate(view in statesOf ? { view } : { view, batch: "", search: "", sort: "", ...view === "events" && { client: "" } });
+    if (view in statesOf) navigate({ view });
+    else if (view === "events") navigate({ view, batch: "", search: "", sort: "", client: "" });
+    else navigate({ view, batch: "", search: "", sort: "" });
   };
 }
 let debounce = 0, viewBeforeSearch = "active";
+
+/**
+ * A new search covers the jobs in all states; the tabs can then narrow it. The batch list stays while a batch matches.
+ * @param {Route} now
+ * @param {string} text
+ */
+const viewForSearch = (now, text) => {
+  const isRefined = text !== "" && now.search !== "";
+  const stays = now.view === "batches" ? findBatches({ ...now, search: text }).length > 0 : isRefined;
+  if (stays) return now.view;
+  return text ? "all" : viewBeforeSearch;
+};
+
 search.oninput = () => {
   clearTimeout(debounce);
   debounce = setTimeout(() => {
-    // A new search covers the jobs in all states; the tabs can then narrow it. The batch list stays while a batch matches.
     const now = route(), text = search.value.trim();
     if (!now.search) viewBeforeSearch = now.view;
-    const stays = now.view === "batches" ? findBatches({ ...now, search: text }).length > 0 : text && now.search;
-    navigate({ search: text, view: stays ? now.view : text ? "all" : viewBeforeSearch }, true);
+    navigate({ search: text, view: viewForSearch(now, text) }, true);
   }, 200);
 };
 byId("more").onclick = () => {
@@ -97,6 +110,22 @@ addEventListener("keydown", event => {
 /** The batch whose page this is. @param {Route} now */
 const findBatch = now => batches.find(each => each.name === now.batch.normalize() && each.part === now.client);
 
+/** The totals of the jobs that the filters select, or null if they are unknown. @param {Route} now */
+const totalsOf = now => {
+  const batch = findBatch(now);
+  if (batch && !now.search) return batch;
+  const isFiltered = now.client || now.search || now.batch || caller.ownJobsOnly;
+  if (isFiltered || !queue || queue.completed < 0) return null;
+  return { ...queue, pending: queue.pending + queue.running };
+};
+
+/** A batch's page offers no empty list, and the cluster's only the common ones. @param {string} view @param {Batch} [batch] */
+const hasTab = (view, batch) => {
+  if (view === "superseded") return Boolean(batch?.superseded);
+  if (counts[view] !== 0) return true;
+  return batch ? view === "all" : view !== "cancelled";
+};
+
 /**
  * A negative count means unknown.
  * @typedef {{ pending: number, running: number, completed: number, pulled: number, cancelled: number, paused?: number }} Counts
@@ -104,9 +133,7 @@ const findBatch = now => batches.find(each => each.name === now.batch.normalize(
  */
 export const showCounts = (latest = queue) => {
   queue = latest;
-  const now = route(), batch = findBatch(now), isFiltered = now.client || now.search || now.batch || caller.ownJobsOnly;
-  const known = batch && !now.search ? batch
-    : isFiltered || !queue || queue.completed < 0 ? null : { ...queue, pending: queue.pending + queue.running };
+  const now = route(), batch = findBatch(now), known = totalsOf(now);
   counts = known === null ? {} : {
     all: sizeOf(known), active: known.pending, paused: known.paused ?? 0, completed: known.completed, pulled: known.pulled,
     cancelled: known.cancelled, superseded: batch?.superseded ?? 0,
@@ -114,8 +141,7 @@ export const showCounts = (latest = queue) => {
   for (const tab of tabs) {
     const name = tab.dataset.view ?? "", number = counts[name];
     if (tab.lastElementChild) setText(tab.lastElementChild, number > 0 ? compact(number) : "");
-    tab.hidden = now.view !== name && (name === "superseded" ? !batch?.superseded
-      : number === 0 && (name === "cancelled" || (batch !== undefined && name !== "all")));
+    tab.hidden = now.view !== name && !hasTab(name, batch);
   }
 };
 
@@ -135,16 +161,42 @@ const emptyMessages = {
   events: "No recent events.",
 };
 
+/** Says why a list has no rows. @param {Route} now @param {Batch[]} found the batches that the search matches */
+const whyEmpty = (now, found) => {
+  if (found.length > 0) return "No job matches this name or ID.";
+  if (now.batch || now.client || now.search) return "Nothing matches.";
+  if (now.view === "active") return `Drop files on this page to send them as jobs, or use: ${curlExample()}`;
+  return emptyMessages[now.view] ?? "No jobs.";
+};
+
+/** Whether the list shows batches, as its rows or as matches of the search. @param {Route} now */
+const listsBatches = now => now.view === "batches" || (now.search !== "" && !now.batch);
+
+/** Reads the batches that the list needs, or keeps the known ones if it needs none. @param {Route} now */
+const readNeededBatches = async now => {
+  if (listsBatches(now)) return readBatches(now.client, now.search);
+  if (now.batch) return readBatch(now.batch, now.client);
+  return { batches, hasMore: false };
+};
+
+/** @param {boolean} hasMoreRows @param {boolean} hasUnreadBatches */
+const showTruncation = (hasMoreRows, hasUnreadBatches) => {
+  const isAtLimit = limit >= maxRows;
+  byId("more").hidden = !hasMoreRows || isAtLimit;
+  if (hasMoreRows && isAtLimit) setText(byId("note"), "More rows are not shown. Narrow the search, or download the list.");
+  else setText(byId("note"), hasUnreadBatches ? tooManyBatches : "");
+};
+
 export const refresh = async () => {
-  const current = ++generation, now = route();
+  generation++;
+  const current = generation, now = route();
   if (now.view === "job") await showJob(now.id);
   if (now.view === "job" || now.view === "work") return;
   try {
     const isJobList = now.view in statesOf, isBatchList = now.view === "batches";
     const isBatchPage = sectionOf(now) === "batch";
     const [latest, page, outline] = await Promise.all([
-      isBatchList || (now.search && !now.batch) ? readBatches(now.client, now.search)
-        : now.batch ? readBatch(now.batch, now.client) : { batches, hasMore: false },
+      readNeededBatches(now),
       isJobList ? readSorted(now, limit, counts[now.view], () => current === generation) : null,
       isBatchPage ? readOutline(now) : null,
       readClients(),
@@ -155,7 +207,7 @@ export const refresh = async () => {
       setDefaultView("cluster", "all"); // a cluster without batches opens on its jobs, finished or not
       return;
     }
-    const found = isBatchList || (now.search && !now.batch) ? findBatches(now) : [];
+    const found = listsBatches(now) ? findBatches(now) : [];
     const { jobs, hasMore, isUnsorted } = page ?? { jobs: [], hasMore: isBatchList && found.length > limit };
     const shownBatches = isBatchList ? found.slice(0, limit) : [], batch = findBatch(now);
     const eventRows = now.view === "events" ? [...events].reverse() : [];
@@ -175,14 +227,8 @@ export const refresh = async () => {
     showFoundBatches(now, isBatchList ? [] : found);
     showChanges(now, jobs, hasMore, batch);
     const isEmpty = jobs.length + shownBatches.length + eventRows.length === 0;
-    setText(byId("empty"), !isEmpty ? "" : found.length > 0 ? "No job matches this name or ID."
-      : now.batch || now.client || now.search ? "Nothing matches."
-      : now.view === "active" ? `Drop files on this page to send them as jobs, or use: ${curlExample()}`
-      : emptyMessages[now.view] ?? "No jobs.");
-    byId("more").hidden = !hasMore || limit >= maxRows;
-    setText(byId("note"), hasMore && limit >= maxRows
-      ? "More rows are not shown. Narrow the search, or download the list."
-      : isBatchList && latest.hasMore ? tooManyBatches : "");
+    setText(byId("empty"), isEmpty ? whyEmpty(now, found) : "");
+    showTruncation(hasMore, isBatchList && latest.hasMore);
     setText(byId("unsorted"), !isUnsorted ? ""
       : `More than ${maxSorted.toLocaleString("en")} jobs can be sorted only by time. Narrow the search, or download the list.`);
   } catch (error) {

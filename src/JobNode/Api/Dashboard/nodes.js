@@ -43,12 +43,20 @@ export const nameOf = node => node.apiAddress ?? node.address;
 export const downLabel = node => node.draining ? "stopped" : "unreachable";
 
 /** @param {Node} node */
-const toneOf = node => node.quarantine || !node.alive ? "bad"
-  : node.failure || node.draining || node.warnings.length > 0 || isUnknown ? "wait" : "good";
+const toneOf = node => {
+  if (node.quarantine || !node.alive) return "bad";
+  const needsAttention = node.failure || node.draining || node.warnings.length > 0;
+  return needsAttention || isUnknown ? "wait" : "good";
+};
 
 /** Empty if there is nothing to say. @param {Node} node */
-const stateOf = node => node.quarantine ? "quarantined" : !node.alive ? downLabel(node) : node.failure ? "failing"
-  : node.draining ? "draining" : isUnknown ? "no quorum" : "";
+const stateOf = node => {
+  if (node.quarantine) return "quarantined";
+  if (!node.alive) return downLabel(node);
+  if (node.failure) return "failing";
+  if (node.draining) return "draining";
+  return isUnknown ? "no quorum" : "";
+};
 
 /** @param {Node} node */
 const lanesOf = node => node.lanes > 0 ? `${node.lanesBusy} of ${plural(node.lanes, "lane")} busy` : "does not compute";
@@ -66,7 +74,9 @@ let localAddress = "", openedAddress = "", isUnknown = false;
  * @param {boolean} isDown node activity is unknown while the cluster is down
  */
 export const showNodes = (all, ownAddress, isDown) => {
-  [nodes, localAddress, isUnknown] = [all, ownAddress, isDown];
+  nodes = all;
+  localAddress = ownAddress;
+  isUnknown = isDown;
   draw();
   if (dialog.open) showDetails();
 };

@@ -13,6 +13,14 @@ export const statesOf = {
 };
 export const maxPageSize = 1000; // jobs per response
 
+/** The `order` of GET /jobs. @param {string} view @param {string} [sort] @param {string} [batch] */
+const orderOf = (view, sort, batch) => {
+  const isOldestByDefault = view === "active" || Boolean(batch);
+  const isOldestFirst = sort === "oldest" || sort === "time" || (isOldestByDefault && sort !== "-time");
+  if (view === "all") return isOldestFirst ? "first-sent" : "last-sent";
+  return isOldestFirst ? "oldest" : "newest";
+};
+
 /**
  * @param {List} list
  * @param {number} wanted how many jobs
@@ -21,9 +29,7 @@ export const maxPageSize = 1000; // jobs per response
 export const readJobs = async ({ view = "all", sort, ...filters }, wanted, onPage) => {
   /** @type {Map<string, Job>} */
   const jobs = new Map(); // deduplicates jobs that change state between pages
-  const isOldestFirst = sort === "oldest" || sort === "time"
-    || (sort !== "-time" && (view === "active" || Boolean(filters.batch)));
-  const order = view !== "all" ? isOldestFirst ? "oldest" : "newest" : isOldestFirst ? "first-sent" : "last-sent";
+  const order = orderOf(view, sort, filters.batch);
   for (const state of statesOf[view]) {
     const { batch = "", client = "", search = "" } = filters, id = filters.ids?.join() ?? "";
     const filter = new URLSearchParams(Object.entries({ state, batch, client, search, id, order }).filter(([, value]) => value));

@@ -30,8 +30,11 @@ export const route = () => {
 };
 
 /** A list of a batch's jobs is that batch's page. @param {Route} at */
-export const sectionOf = ({ view, batch }) => view === "work" || view === "job" ? view
-  : batch && view !== "batches" && view !== "events" ? "batch" : "cluster";
+export const sectionOf = ({ view, batch }) => {
+  if (view === "work" || view === "job") return view;
+  const listsJobs = view !== "batches" && view !== "events";
+  return batch && listsJobs ? "batch" : "cluster";
+};
 
 /** @param {Partial<Route>} to */
 export const hrefOf = ({ view = "all", id, ...rest }) => {

@@ -51,7 +51,8 @@ export const selectable = (row, key, name) => {
 
 /** @param {Job[]} shownJobs @param {Batch[]} shownBatches */
 export const showSelection = (shownJobs, shownBatches) => {
-  [jobs, batches] = [shownJobs, shownBatches];
+  jobs = shownJobs;
+  batches = shownBatches;
   draw();
 };
 
@@ -80,8 +81,10 @@ const draw = () => {
     const remark = allowed.length < open.length ? "Other clients' jobs are left unchanged."
       : warnOfOthers(open.flatMap(ownersOf));
     button.hidden = allowed.length + openBatches.length === 0;
-    button.onclick = () => openBatches.length > 0 ? changeBatches(action, openBatches)
-      : changeJobs(action, allowed, remark);
+    button.onclick = () => {
+      if (openBatches.length > 0) changeBatches(action, openBatches);
+      else changeJobs(action, allowed, remark);
+    };
   }
   byId("download-selection").hidden = chosenJobs.length === 0;
 };

@@ -14,11 +14,15 @@ byId("sign-out").onclick = signOut;
 
 byId("login-insecure").hidden = isSecureContext;
 
+const whySignIn = () => {
+  if (readToken()) return "The cluster no longer accepts your token. Enter another one.";
+  if (isAnonymous()) return "A token lets you pause and cancel jobs. The cluster's operator can give you one.";
+  return "This cluster requires a token. Its operator can give you one.";
+};
+
 const open = () => {
   if (dialog.open) return;
-  setText(byId("login-message"), readToken() ? "The cluster no longer accepts your token. Enter another one."
-    : isAnonymous() ? "A token lets you pause and cancel jobs. The cluster's operator can give you one."
-    : "This cluster requires a token. Its operator can give you one.");
+  setText(byId("login-message"), whySignIn());
   setText(byId("login-error"), "");
   close.hidden = !readToken() && !isAnonymous();
   setText(close, readToken() ? "Sign out" : "Close");
@@ -26,7 +30,10 @@ const open = () => {
 };
 addEventListener("unauthorized", open);
 for (const button of buttonsOf(document, ".sign-in")) button.onclick = open;
-close.onclick = () => readToken() ? signOut() : dialog.close();
+close.onclick = () => {
+  if (readToken()) signOut();
+  else dialog.close();
+};
 dialog.oncancel = event => { if (!isAnonymous()) event.preventDefault(); };
 
 // The field would join the lines of a token file.

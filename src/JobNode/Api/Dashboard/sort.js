@@ -51,7 +51,8 @@ export const readSorted = async (list, limit, count, isCurrent) => {
     }
   }
   const isByColumn = Object.hasOwn(jobColumns, columnOf(list.sort));
-  const { jobs, hasMore } = await readJobs(list, isByColumn && (count ?? 0) <= maxSorted ? maxSorted : limit, isCurrent);
+  const needsWholeList = isByColumn && (count ?? 0) <= maxSorted;
+  const { jobs, hasMore } = await readJobs(list, needsWholeList ? maxSorted : limit, isCurrent);
   return {
     jobs: (hasMore ? jobs : sorted(jobs, jobColumns, list.sort)).slice(0, limit),
     hasMore: hasMore || jobs.length > limit,

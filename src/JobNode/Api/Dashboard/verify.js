@@ -87,7 +87,8 @@ const check = async (job, file, onProgress) => {
     /** @param {Worker} worker */
     const work = async worker => {
       while (next < points.length) {
-        const from = points[next - 1], to = points[next++], steps = to.position - from.position;
+        const from = points[next - 1], to = points[next], steps = to.position - from.position;
+        next++;
         if (await compute(worker, { hash, digest: fromHex(from.digest), steps }, onProgress) !== to.digest) {
           return settle(proof.length > 0 ? [from, to] : "differs");
         }

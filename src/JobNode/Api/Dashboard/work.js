@@ -29,10 +29,14 @@ const jobsPerState = 100, initialRows = 25, idleIntervalMs = 10000;
 let limit = initialRows, generation = 0, timer = 0;
 
 /** @param {Batch} batch */
-const outcomeOf = batch => stoppedOf(batch).length > 0 ? `Incomplete: ${describeSenders(stoppedOf(batch))}`
-  : resultsOf(batch) === 0 ? ""
-  : batchStateOf(batch) === "cancelled" ? `Cancelled: ${completedOf(batch, " completed")}`
-  : `Completed: ${plural(resultsOf(batch), "result")}${batch.cancelled > 0 ? `, ${batch.cancelled} cancelled` : ""}`;
+const outcomeOf = batch => {
+  const stopped = stoppedOf(batch);
+  if (stopped.length > 0) return `Incomplete: ${describeSenders(stopped)}`;
+  if (resultsOf(batch) === 0) return "";
+  if (batchStateOf(batch) === "cancelled") return `Cancelled: ${completedOf(batch, " completed")}`;
+  const cancelled = batch.cancelled > 0 ? `, ${batch.cancelled} cancelled` : "";
+  return `Completed: ${plural(resultsOf(batch), "result")}${cancelled}`;
+};
 
 /** @param {Batch} batch @returns {Work} */
 const ofBatch = batch => ({
@@ -71,9 +75,27 @@ const headlineOf = work => {
   return `${estimate[0].toUpperCase()}${estimate.slice(1)} left${running.length < open.length ? ", some paused" : ""}`;
 };
 
+/** @param {Work[]} work @param {boolean} hasIncomplete whether a batch's sender has stopped */
+const toneOf = (work, hasIncomplete) => {
+  const open = work.filter(each => each.isOpen);
+  const isAllPaused = open.length > 0 && open.every(each => each.isPaused);
+  if (hasIncomplete || isAllPaused) return "wait";
+  return work.length > 0 && open.length === 0 ? "good" : "";
+};
+
+/** @param {Batch[]} batches @param {Job[]} jobs */
+const messageOf = (batches, jobs) => {
+  if (batches.length + jobs.length === 0) {
+    return mayEnqueue() ? "Your batches and jobs will appear here." : "You can follow the cluster's jobs, but may not send any.";
+  }
+  const clients = new Set([caller.name, ...batches.map(batch => batch.part), ...jobs.map(job => job.client)]);
+  return `The work of ${ownNames().filter(name => clients.has(name)).join(" and ")}.`;
+};
+
 const refresh = async () => {
   clearTimeout(timer);
-  const own = ++generation, started = performance.now(), isShown = route().view === "work" && !document.hidden;
+  generation++;
+  const own = generation, started = performance.now(), isShown = route().view === "work" && !document.hidden;
   try {
     if (caller.name && (isShown || isNotifying())) {
       const { batches, jobs } = await readWork();
@@ -93,14 +115,14 @@ const refresh = async () => {
 /** @param {Work[]} work @param {Batch[]} batches @param {Job[]} jobs */
 const show = (work, batches, jobs) => {
   const incomplete = batches.filter(batch => stoppedOf(batch).length > 0), isBusy = work.some(each => each.isOpen);
-  const warning = incomplete.length > 0 && `${plural(incomplete.length, "batch is", "batches are")} incomplete`;
-  const headline = [(isBusy || !warning) && headlineOf(work), warning].filter(Boolean).join(". ");
+  const sentences = [];
+  if (isBusy || incomplete.length === 0) sentences.push(headlineOf(work));
+  if (incomplete.length > 0) sentences.push(`${plural(incomplete.length, "batch is", "batches are")} incomplete`);
+  const headline = sentences.join(". ");
   setText(byId("work-headline"), `${headline}.`);
-  byId("work-headline").className = warning || headline === "Paused" ? "wait" : work.length === 0 || isBusy ? "" : "good";
+  byId("work-headline").className = toneOf(work, incomplete.length > 0);
   showIncomplete(byId("own-incomplete"), incomplete.slice(0, limit));
-  const clients = new Set([caller.name, ...batches.map(batch => batch.part), ...jobs.map(job => job.client)]);
-  setText(byId("work-message"), work.length > 0 ? `The work of ${ownNames().filter(name => clients.has(name)).join(" and ")}.`
-    : mayEnqueue() ? "Your batches and jobs will appear here." : "You can follow the cluster's jobs, but may not send any.");
+  setText(byId("work-message"), messageOf(batches, jobs));
   byId("work-sign-in").hidden = !isBusy;
   document.body.classList.toggle("no-work", work.length === 0);
   const { view, sort } = route();
