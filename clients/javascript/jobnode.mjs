@@ -68,9 +68,15 @@ const printable = text => `${text}`.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029
 /** @param {string} message */
 const warn = message => console.warn(`jobnode: ${printable(message)}`);
 
-/** @param {number} status @param {{ type?: string, detail?: string }} [problem] */
-const toRefused = (status, problem) =>
-  new Refused(status, problem?.type?.split("/").at(-1) ?? "unknown", problem?.detail ?? `The node returned HTTP ${status}.`);
+/**
+ * A proxy sends an error page instead of a problem.
+ * @param {number} status @param {{ type?: string, detail?: string }} [problem]
+ */
+function toRefused(status, problem) {
+  const kind = typeof problem?.type === "string" ? problem.type.split("/").at(-1) : "unknown";
+  const advice = status === 413 ? " The request is too large for a proxy: raise its limit." : "";
+  return new Refused(status, kind, problem?.detail ?? `The node returned HTTP ${status}.${advice}`);
+}
 
 /** Up to this size, `enqueue` sends text and bytes as they are. */
 const TINY_BYTES = 16 << 10;
@@ -101,6 +107,19 @@ const TLS_HINTS = [
 
 /** A request selects at most this many jobs by ID. */
 const MAX_IDS = 100;
+
+// A probe asks an address for its status, before the client moves there.
+const PROBE_MS = 2000;
+const MAX_PROBES = 8;
+
+/** How often a client that is on a discovered address probes the given ones. */
+const RETURN_MS = 30000;
+
+/** If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats. */
+const OLD_NODE_REPEATS = 20;
+
+/** From this delivery on, a result that fails again is held back, so that the results behind it get their turn. */
+const SUSPECT_DELIVERIES = 3;
 
 /** The versions that this client does not support: those before 0.14. */
 const OUTDATED = /^0\.(\d|1[0-3])\./;
@@ -289,9 +308,11 @@ async function readText(path) {
 /** The token of a line, which may be a whole header or a line of the node's token file. */
 const TOKEN = /^(?:(?:authorization:\s*)?bearer\s+)?["']?([\w.~+/=-]+)["']?(?!\S)/i;
 
-/** Returns the first token in JOBNODE_TOKEN_FILE, or else JOBNODE_TOKEN. @returns {Promise<string | undefined>} */
-async function findToken() {
-  const file = variable("JOBNODE_TOKEN_FILE");
+/**
+ * Returns the first token in the file, or without one JOBNODE_TOKEN.
+ * @param {string} file @returns {Promise<string | undefined>}
+ */
+async function findToken(file) {
   const text = file ? (await readText(file)).split(/[\r\n]/).map(unwrap).find(line => /^[^#*]/.test(line))
     : variable("JOBNODE_TOKEN");
   if (!file && !text) return undefined;
@@ -301,24 +322,22 @@ async function findToken() {
 }
 
 /**
- * Returns a `fetch` that trusts only this CA. That of Node.js has no such option, and changing the default CAs would affect the
- * whole program.
- * @param {string} ca @returns {Promise<(url: string, options: RequestInit) => Promise<Response>>}
+ * A `fetch` for what that of Node.js cannot do: trust only one CA without affecting the whole program, or use a new connection.
+ * @param {string} url @param {RequestInit} options
+ * @param {{ agent: unknown, ca?: string }} connection An `agent` of false opens a new connection.
+ * @returns {Promise<Response>}
  */
-async function fetchTrusting(ca) {
-  const [https, { pipeline }, { buffer }] = await Promise.all(["https", "stream/promises", "stream/consumers"].map(load));
-  const agent = new https.Agent({ ca, keepAlive: true });
-  return async (url, options) => {
-    if (!url.startsWith("https:")) return fetch(url, options);
-    const { method, headers, body } = new Request(url, options);
-    const response = await new Promise((resolve, reject) => {
-      const request = https.request(url, { agent, method, headers: Object.fromEntries(headers), signal: options.signal });
-      request.on("response", resolve).on("error", reject);
-      pipeline(body ?? [], request).catch(reject);
-    });
-    const content = await buffer(response);
-    return new Response(content.length > 0 ? content : null, { status: response.statusCode, headers: response.headers });
-  };
+async function fetchOver(url, options, connection) {
+  const scheme = url.split(":")[0];
+  const [http, { pipeline }, { buffer }] = await Promise.all([scheme, "stream/promises", "stream/consumers"].map(load));
+  const { method, headers, body } = new Request(url, options);
+  const response = await new Promise((resolve, reject) => {
+    const request = http.request(url, { ...connection, method, headers: Object.fromEntries(headers), signal: options.signal });
+    request.on("response", resolve).on("error", reject);
+    pipeline(body ?? [], request).catch(reject);
+  });
+  const content = await buffer(response);
+  return new Response(content.length > 0 ? content : null, { status: response.statusCode, headers: response.headers });
 }
 
 const newKey = async () => {
@@ -330,24 +349,51 @@ const newKey = async () => {
 /** The "once:" prefix makes the first response final, even if empty, so a delayed duplicate cannot remove results. */
 const newPullKey = async () => `once:${await newKey()}`;
 
-// Proxies may send Retry-After as an HTTP date. The delay is capped at a minute in case of clock skew.
-const retryDelayMs = retryAfter => {
-  const wait = isNaN(retryAfter) ? Date.parse(retryAfter) - Date.now() : 1000 * retryAfter;
-  return Math.min(60000, Math.max(0, isNaN(wait) ? 1000 : wait));
-};
+/** @param {number} least @param {number} most */
+const randomBetween = (least, most) => least + Math.random() * (most - least);
 
-// A worker thread that renews a lease while the program blocks the event loop. Each message resets its timer.
+/**
+ * Retry-After is seconds or an HTTP date. The delay is capped at a minute in case of clock skew, and has jitter.
+ * @param {string | null} retryAfter
+ */
+function retryDelayMs(retryAfter) {
+  const text = retryAfter ?? "";
+  const ms = /^\d+(\.\d+)?$/.test(text) ? 1000 * Number(text) : Date.parse(text) - Date.now();
+  if (Number.isNaN(ms)) return randomBetween(500, 1000);
+  return Math.min(60000, Math.max(0, ms)) + randomBetween(100, 200);
+}
+
+/** 501 means that the cluster has an older voter, so retrying does not help. @param {number} status */
+const isTransient = status => status === 408 || status === 429 || (status >= 500 && status !== 501);
+
+/**
+ * Whether the node lacks a route, a parameter or a field. This library sends none that a current node lacks.
+ * @param {Refused} error
+ */
+const isUnknownToNode = ({ kind, message }) =>
+  ["path-unknown", "method-not-allowed"].includes(kind) || /^Unknown (parameter|field)/.test(message);
+
+// A worker thread that renews a lease while the program blocks the event loop. Each message resets its timer. Like the main
+// thread, it uses a discovered address only if the status there has a known node ID.
 const RENEWER_SOURCE = `
-  const succeeds = (url, options) => new Promise(resolve => require("node:" + url.split(":")[0])
-    .request(url, options, response => resolve(response.resume().statusCode < 300)).on("error", () => resolve(false)).end());
+  const read = (url, options) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
+    .request(url, options, resolve).on("error", reject).end())
+    .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
   let timer;
-  require("node:worker_threads").parentPort.on("message", ({ method, urls, headers, ca, everyMs }) => {
-    clearInterval(timer);
-    timer = setInterval(async () => {
-      for (const url of urls) {
-        const signal = AbortSignal.timeout(everyMs);
-        if (await succeeds(url, { method, headers: Object.fromEntries(headers), ca, signal })) break;
+  require("node:worker_threads").parentPort.on("message", ({ method, path, addresses, given, ids, headers, ca, everyMs }) => {
+    const renew = async address => {
+      const options = { headers: Object.fromEntries(headers), ca };
+      if (!given.includes(address)) {
+        const probe = await read(address + "/status", { ...options, signal: AbortSignal.timeout(${PROBE_MS}) });
+        const { node, nodes } = JSON.parse(probe.text);
+        if (![node, ...nodes].some(({ id }) => ids.has(id))) return false;
       }
+      return (await read(address + path, { ...options, method, signal: AbortSignal.timeout(everyMs) })).isOk;
+    };
+    clearInterval(timer);
+    if (!path) return;
+    timer = setInterval(async () => {
+      for (const address of addresses) if (await renew(address).catch(() => false)) break;
     }, everyMs);
   });`;
 
@@ -415,23 +461,231 @@ async function send(fetcher, url, timeoutMs, { blocks, isText, ...options }) {
   }
 }
 
-/** The transport of a `Cluster`: it chooses the node, authenticates, and retries. */
-class Connection {
-  /** The addresses passed to the constructor. */
-  #seeds;
-  /** The addresses that the nodes advertise. */
-  #advertised = [];
-  /** All known addresses. The next request goes to the first. */
-  #nodes;
-  /** The options that `#configure` needs. @type {{ token?: string, caFile?: string | URL }} */
-  #credentials;
-  /** @type {Promise<void> | undefined} */
-  #configured;
-  #headers = new Headers();
+/** Sends single requests with the client's token and CA. */
+class Http {
+  /** @type {string | undefined} */
+  #token;
+  #tokenFile = "";
+  /** @type {string | URL | undefined} */
+  #caFile;
   /** @type {string | undefined} */
   #ca;
-  /** @type {(url: string, options: RequestInit) => Promise<Response>} */
-  #fetch = (url, options) => fetch(url, options);
+  /** Keeps the connections that trust the CA. @type {unknown} */
+  #agent;
+  /** @type {Promise<void> | undefined} */
+  #configured;
+
+  /** @param {string | undefined} token @param {string | URL | undefined} caFile */
+  constructor(token, caFile) {
+    this.#token = token;
+    this.#caFile = caFile;
+  }
+
+  /** @returns {{ headers: [string, string][], ca?: string }} */
+  get credentials() {
+    return { headers: this.#token ? [["Authorization", `Bearer ${this.#token}`]] : [], ca: this.#ca };
+  }
+
+  /** Reads the token and the CA. This must precede the first request, since a constructor cannot await files. */
+  configure() {
+    this.#configured ??= this.#readCredentials();
+    return this.#configured;
+  }
+
+  /**
+   * Repeats the request only if its token was refused and has changed since. `isFresh` asks for a new connection, which a
+   * browser cannot do.
+   * @param {string} url @param {number} timeoutMs @param {{ headers: Headers, isFresh?: boolean }} request
+   */
+  async send(url, timeoutMs, { headers, isFresh = false, ...options }) {
+    const fetcher = (target, init) => this.#fetch(target, init, isFresh);
+    for (;;) {
+      const token = this.#token;
+      const authorized = [...headers, ...this.credentials.headers];
+      const answer = await send(fetcher, url, timeoutMs, { ...options, headers: authorized });
+      if (answer.response.status !== 401) return answer;
+      await this.#reloadToken();
+      if (this.#token === token) return answer;
+    }
+  }
+
+  /** @param {string} url @param {RequestInit} options @param {boolean} isFresh */
+  #fetch(url, options, isFresh) {
+    if (isFresh && isNode) return fetchOver(url, options, { agent: false, ca: this.#ca });
+    if (this.#agent && url.startsWith("https:")) return fetchOver(url, options, { agent: this.#agent });
+    return fetch(url, options);
+  }
+
+  async #readCredentials() {
+    if (this.#token == null) {
+      const file = variable("JOBNODE_TOKEN_FILE");
+      this.#token = await findToken(file);
+      this.#tokenFile = file && (await load("path")).resolve(file);
+    }
+    this.#token &&= this.#token.trim();
+    // The error for an invalid header would quote it.
+    if (/[^ -~]/.test(this.#token || "")) throw new TypeError("The token has a character that no token has: copy it again.");
+    if (!this.#caFile) return;
+    this.#ca = await readText(this.#caFile);
+    if (!this.#ca.includes("CERTIFICATE-----")) throw new TypeError(`${this.#caFile} is not a certificate in PEM format.`);
+    this.#agent = new (await load("https")).Agent({ ca: this.#ca, keepAlive: true });
+  }
+
+  async #reloadToken() {
+    if (!this.#tokenFile) return;
+    try {
+      this.#token = await findToken(this.#tokenFile);
+    } catch (error) {
+      warn(`the token was refused, and its file cannot be read again: ${error.message}`);
+    }
+  }
+}
+
+/**
+ * Chooses the address for the next request. The given addresses come first, and define the cluster.
+ *
+ * Another cluster may listen at a discovered address, as when the given one is a tunnel. So the client moves there only after a
+ * probe has found a node ID that it knows.
+ */
+class Nodes {
+  #given;
+  /** @type {string[]} */
+  #discovered = [];
+  #http;
+  #current;
+  /** @type {Set<string>} */
+  #ids = new Set();
+  /** @type {Set<string>} */
+  #foreign = new Set();
+  /** The addresses that have failed in this round. @type {Set<string>} */
+  #failed = new Set();
+  /** Whether an address has failed since the last success. */
+  #isFailing = false;
+  /** @type {Promise<void> | undefined} */
+  #search;
+  #awaitsSearch = false;
+  #returnAt = 0;
+
+  /** @param {string[]} given @param {Http} http */
+  constructor(given, http) {
+    this.#given = given;
+    this.#http = http;
+    this.#current = given[0];
+  }
+
+  get hasAnswered() {
+    return this.#ids.size > 0;
+  }
+
+  /** `addresses` begins with the current one. */
+  get known() {
+    return { addresses: [...new Set([this.#current, ...this.#given, ...this.#discovered])], given: this.#given, ids: this.#ids };
+  }
+
+  /** @param {number} limit */
+  async choose(limit) {
+    if (this.#search && this.#awaitsSearch) {
+      let timer;
+      const maxWaitMs = Math.max(0, Math.min(3 * PROBE_MS + 1000, limit - performance.now()));
+      await Promise.race([this.#search, new Promise(done => { timer = setTimeout(done, maxWaitMs); })]);
+      clearTimeout(timer);
+    }
+    if (!this.#given.includes(this.#current) && performance.now() >= this.#returnAt) {
+      this.#returnAt = performance.now() + RETURN_MS;
+      this.#find(this.#given).then(found => { this.#current = found ?? this.#current; });
+    }
+    return this.#current;
+  }
+
+  /**
+   * Adopts the nodes in a status. Returns false instead if it comes from a discovered address in another cluster.
+   * @param {string} reporter
+   * @param {{ node?: { id: string }, nodes: { id: string, apiAddress: string | null }[], leader: string | null }} status
+   */
+  learn(reporter, { node, nodes, leader }) {
+    const ids = [node, ...nodes].map(each => each?.id).filter(id => id);
+    const isSameCluster = ids.some(id => this.#ids.has(id));
+    if (!isSameCluster && !this.#given.includes(reporter)) {
+      if (!this.#foreign.has(reporter)) warn(`${reporter} belongs to another cluster, so it is not used.`);
+      this.#foreign.add(reporter);
+      return false;
+    }
+    const addresses = nodes.filter(each => each.apiAddress).map(each => urlOf(each.apiAddress, new URL(reporter).protocol));
+    // A node without a leader, or a new leader, may not know every node yet.
+    const isPartial = !leader || addresses.length < nodes.length;
+    if (isSameCluster && isPartial) {
+      ids.push(...this.#ids);
+      addresses.push(...this.#discovered);
+    }
+    this.#ids = new Set(ids);
+    this.#discovered = [...new Set(addresses)].filter(address => !this.#given.includes(address));
+    return true;
+  }
+
+  /** @param {string} node */
+  succeed(node) {
+    if (node !== this.#current) return;
+    this.#failed.clear();
+    this.#isFailing = false;
+  }
+
+  /** Moves on from an address, unless a concurrent request already has. @param {string} failed @param {boolean} responded */
+  failOver(failed, responded) {
+    if (failed !== this.#current) return;
+    this.#isFailing = true;
+    this.#failed.add(failed);
+    const wasGiven = this.#given.includes(failed);
+    const untried = this.#given.find(node => !this.#failed.has(node));
+    if (wasGiven && untried) {
+      this.#current = untried;
+      return;
+    }
+    for (const node of this.#given) this.#failed.delete(node);
+    if (wasGiven) this.#current = this.#given[0];
+    // What responds may be a load balancer, whose nodes are out of reach. It is retried while they are probed.
+    this.#awaitsSearch = !(wasGiven && responded);
+    this.#search ??= this.#move(wasGiven).finally(() => { this.#search = undefined; });
+  }
+
+  /** @param {boolean} wasGiven */
+  async #move(wasGiven) {
+    let found = await this.#find(wasGiven ? [] : this.#given);
+    found ??= await this.#find(this.#discovered.filter(node => !this.#failed.has(node)));
+    if (!found) {
+      const tried = this.#discovered.filter(node => this.#failed.has(node));
+      for (const node of tried) this.#failed.delete(node);
+      found = await this.#find(tried);
+    }
+    if (this.#isFailing && (found || !wasGiven)) {
+      this.#returnAt = performance.now() + RETURN_MS;
+      this.#current = found ?? this.#given[0];
+    }
+  }
+
+  /**
+   * Probes some of the addresses at once, and returns the first that may be used.
+   * @param {string[]} addresses @returns {Promise<string | undefined>}
+   */
+  #find(addresses) {
+    const start = Math.floor(Math.random() * addresses.length);
+    const sample = [...addresses.slice(start), ...addresses.slice(0, start)].slice(0, MAX_PROBES);
+    return Promise.any(sample.map(node => this.#probe(node))).catch(() => undefined);
+  }
+
+  /** Returns the address if it may be used, and throws otherwise. @param {string} node */
+  async #probe(node) {
+    // After a timeout, the `fetch` of Node.js would keep connecting, and thus keep the process alive.
+    const request = { method: "GET", headers: new Headers({ Accept: "application/json" }), isFresh: true };
+    const { response, json } = await this.#http.send(`${node}/status`, PROBE_MS, request);
+    if (!response.ok || !this.learn(node, json)) throw new Error(`${node} is not a node of this cluster.`);
+    return node;
+  }
+}
+
+/** The transport of a `Cluster`: it repeats each request, on one node or another, until there is a final answer. */
+class Connection {
+  #http;
+  #nodes;
   #retryTimeoutMs;
   #discoverAt = 0;
   /** The discovery in progress. @type {Promise<void> | undefined} */
@@ -455,26 +709,15 @@ class Connection {
     }
     const urls = names.map(node => urlOf(node, caFile ? "https:" : "http:"));
     // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
-    this.#nodes = this.#seeds = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
-    this.#credentials = { token, caFile };
+    const given = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
+    this.#http = new Http(token, caFile);
+    this.#nodes = new Nodes(given, this.#http);
     this.#retryTimeoutMs = 1000 * retryTimeout;
-  }
-
-  /** Reads the token and the CA before the first request, since a constructor cannot await files. */
-  async #configure() {
-    const { caFile } = this.#credentials, token = this.#credentials.token ?? await findToken();
-    // The error for an invalid header would quote it.
-    if (token && /[^ -~]/.test(token.trim())) throw new TypeError("The token has a character that no token has: copy it again.");
-    if (token) this.#headers.set("Authorization", `Bearer ${token.trim()}`);
-    if (!caFile) return;
-    this.#ca = await readText(caFile);
-    if (!this.#ca.includes("CERTIFICATE-----")) throw new TypeError(`${caFile} is not a certificate in PEM format.`);
-    this.#fetch = await fetchTrusting(this.#ca);
   }
 
   /** What a worker thread needs to send requests of its own. */
   getTarget() {
-    return { nodes: this.#nodes, headers: [...this.#headers], ca: this.#ca };
+    return { ...this.#nodes.known, ...this.#http.credentials };
   }
 
   /** @param {string} message */
@@ -484,12 +727,78 @@ class Connection {
     warn(message);
   }
 
-  async status(limit) {
-    const found = await this.call("GET", "/status", {}, { limit });
-    const scheme = new URL(this.#nodes[0]).protocol;
-    this.#advertised = found.nodes.filter(node => node.apiAddress).map(node => urlOf(node.apiAddress, scheme));
-    this.#nodes = [...new Set([...this.#nodes, ...this.#advertised])];
-    return found;
+  /** @param {number} [limit] */
+  status(limit) {
+    return this.call("GET", "/status", {}, { limit });
+  }
+
+  /**
+   * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
+   * successful response; a Refused that it returns is handled like an error response.
+   * @param {string} method @param {string} path @param {Record<string, unknown>} query
+   */
+  async call(method, path, query, settings = {}) {
+    const { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, onSuccess, ...body } = settings;
+    const isStatus = path === "/status";
+    await this.#http.configure();
+    if (!isStatus) await this.#discoverIfDue(limit);
+    const headers = new Headers({ Accept: "application/json" });
+    if (ownJobs) headers.set("Prefer", "own-jobs");
+    if (type) headers.set("Content-Type", type);
+    // fetch accepts only Latin-1 header values, but nodes decode them as UTF-8.
+    if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
+    let end, node, repeats = 0, isFresh = false;
+    const attempt = async () => {
+      end ??= Math.min(limit, performance.now() + 1000 * wait + this.#retryTimeoutMs);
+      node = await this.#nodes.choose(limit);
+      // Uploads get an extra second per 16 kB.
+      const timeoutMs = Math.ceil(Math.min(30000 + 1000 * wait + size / 16, Math.max(100, limit - performance.now())));
+      const url = `${node}${path}?${new URLSearchParams(query)}`;
+      const answer = await this.#http.send(url, timeoutMs, { method, headers, isFresh, ...body });
+      if (isStatus && answer.response.ok && !this.#nodes.learn(node, answer.json)) {
+        throw new Error(`${node} belongs to another cluster.`);
+      }
+      return answer;
+    };
+    const slots = query.wait ? longPollSlots : requestSlots;
+    for (;;) {
+      const { response, json, error } = await slots.run(attempt).catch(error => ({ error }));
+      const failure = error ?? (response.ok ? findRejection?.(json) : toRefused(response.status, json));
+      if (!failure) {
+        this.#nodes.succeed(node);
+        onSuccess?.(response);
+        return json;
+      }
+      // A load balancer may tie each connection to one node.
+      const mayBeOld = Boolean(response) && !isStatus && isUnknownToNode(failure) && repeats < OLD_NODE_REPEATS;
+      isFresh = mayBeOld && (repeats > 0 || await this.#isMostlyUpgraded(limit));
+      if (isFresh) {
+        repeats++;
+        continue;
+      }
+      if (response && !isTransient(failure.status)) throw failure;
+      if (error) this.#warnIfNeverReached(node, error);
+      // Backpressure is no fault of the address.
+      const isBackpressure = failure.status === 429;
+      // Whatever answers next may be another cluster, as after a restore.
+      if (!isBackpressure) this.#discoverAt = 0;
+      if (performance.now() > end) {
+        throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
+      }
+      if (!isBackpressure) this.#nodes.failOver(node, Boolean(response));
+      const delayMs = response ? retryDelayMs(response.headers.get("Retry-After")) : randomBetween(100, 200);
+      await sleep(Math.max(0, Math.min(delayMs, end - performance.now())));
+    }
+  }
+
+  /** @param {number} limit */
+  async #discoverIfDue(limit) {
+    if (this.#isSupported && performance.now() < this.#discoverAt) return;
+    // Membership changes, and a new cluster may not know all of its nodes yet.
+    this.#discoverAt = performance.now() + (this.#nodes.known.addresses.length > 1 ? 60000 : 1000);
+    // Concurrent requests share one discovery, unless they have a deadline of their own.
+    if (limit < Infinity) await this.#discover(limit);
+    else await (this.#discovery ??= this.#discover().finally(() => { this.#discovery = undefined; }));
   }
 
   /** Learns the nodes' addresses, and throws Refused if one of them is too old. @param {number} [limit] */
@@ -502,66 +811,23 @@ class Connection {
   }
 
   /**
-   * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
-   * successful response; a Refused that it returns is handled like an error response.
+   * Whether at least half of the nodes are newer than the oldest, so that a load balancer will soon pick one of them.
+   * @param {number} limit
    */
-  async call(method, path, query, settings = {}) {
-    const { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, onSuccess, ...body } = settings;
-    await (this.#configured ??= this.#configure());
-    if (path !== "/status" && (!this.#isSupported || performance.now() >= this.#discoverAt)) {
-      // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
-      this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
-      // Concurrent requests share one discovery, unless they have a deadline of their own.
-      if (limit < Infinity) await this.#discover(limit);
-      else await (this.#discovery ??= this.#discover().finally(() => { this.#discovery = undefined; }));
-    }
-    const headers = new Headers(this.#headers);
-    headers.set("Accept", "application/json");
-    if (ownJobs) headers.set("Prefer", "own-jobs");
-    if (type) headers.set("Content-Type", type);
-    // fetch accepts only Latin-1 header values, but nodes decode them as UTF-8.
-    if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
-    for (let end, node; ;) {
-      const { response, json, error } = await (query.wait ? longPollSlots : requestSlots).run(() => {
-        const now = performance.now();
-        end ??= Math.min(limit, now + 1000 * wait + this.#retryTimeoutMs);
-        [node] = this.#nodes;
-        // Uploads get an extra second per 16 kB.
-        const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.ceil(Math.max(100, limit - now)));
-        return send(this.#fetch, `${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
-      }).catch(error => ({ error }));
-      const failure = error ?? (response.ok ? findRejection?.(json) : toRefused(response.status, json));
-      if (!failure) {
-        onSuccess?.(response);
-        return json;
-      }
-      // 501 means that the cluster has an older node, so retrying does not help.
-      if (response && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
-      if (error && this.#advertised.length === 0 && !this.#hasWarned) {
-        this.#hasWarned = true;
-        const { message, code = "" } = error.cause ?? error;
-        const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
-        warn(`${node} is unreachable (${message.trim()}).${hint} Retrying.`);
-      }
-      if (performance.now() > end) {
-        throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
-      }
-      this.#failOver(node, Boolean(response));
-      const delayMs = response ? retryDelayMs(response.headers.get("Retry-After") ?? "1") : 200;
-      await sleep(Math.min(delayMs * (0.5 + Math.random() / 2), Math.max(0, limit - performance.now())));
-    }
+  async #isMostlyUpgraded(limit) {
+    const found = (await this.status(limit)).nodes.map(node => /^(\d+)\.(\d+)/.exec(node.version));
+    const versions = found.filter(version => version).map(([, major, minor]) => 1e6 * Number(major) + Number(minor));
+    const oldest = Math.min(...versions);
+    return versions.length > 0 && 2 * versions.filter(version => version === oldest).length <= versions.length;
   }
 
-  /**
-   * Fails over to the next address, unless a concurrent request already has. A seed that no node advertises may be a load
-   * balancer, and the nodes behind it may not be routable. They are therefore tried only after the balancer fails to respond.
-   */
-  #failOver(failed, responded) {
-    const [first, ...others] = this.#nodes;
-    if (first !== failed) return;
-    this.#nodes = [...others, failed];
-    const balancers = this.#nodes.filter(node => this.#seeds.includes(node) && !this.#advertised.includes(node));
-    if (responded || !balancers.includes(failed)) this.#nodes = [...new Set([...balancers, ...this.#nodes])];
+  /** @param {string} node @param {Error} error */
+  #warnIfNeverReached(node, error) {
+    if (this.#nodes.hasAnswered || this.#hasWarned) return;
+    this.#hasWarned = true;
+    const { message, code = "" } = error.cause ?? error;
+    const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
+    warn(`${node} is unreachable (${message.trim()}).${hint} Retrying.`);
   }
 }
 
@@ -1113,10 +1379,8 @@ class SenderLease {
     this.#timer = setInterval(() => { this.#heartbeat = this.#trySend("PUT", { lease: "10s" }); }, 2500);
     this.#timer.unref?.();
     this.#renewer = mayBlock ? await startRenewer() : null;
-    const { nodes, headers, ca } = this.#connection.getTarget();
     const renewal = new URLSearchParams({ batch: this.#batch, ...this.origin, lease: "10s" });
-    const urls = nodes.map(node => `${node}/senders?${renewal}`);
-    this.#renewer?.postMessage({ method: "PUT", urls, headers, ca, everyMs: 3000 });
+    this.#renewer?.postMessage({ ...this.#connection.getTarget(), method: "PUT", path: `/senders?${renewal}`, everyMs: 3000 });
   }
 
   /** Says that every job has been sent, and returns what that has changed. */
@@ -1320,11 +1584,20 @@ export class Cluster {
   async ack(ids) {
     const left = [ids].flat();
     const done = [];
-    while (left.length > 0) {
-      const body = JSON.stringify(left.splice(0, 4096));
-      done.push(...await this.#connection.call("POST", "/ack", {}, { key: newKey(), body, type: "application/json" }));
-    }
+    while (left.length > 0) done.push(...await this.#ack(left.splice(0, 4096)));
     return done;
+  }
+
+  /** @param {string[]} ids @returns {Promise<string[]>} */
+  async #ack(ids) {
+    const request = { key: newKey(), body: JSON.stringify(ids), type: "application/json" };
+    try {
+      return await this.#connection.call("POST", "/ack", {}, request);
+    } catch (error) {
+      // A proxy may limit the request size.
+      if (error.status !== 413 || ids.length === 1) throw error;
+      return [...await this.#ack(ids.slice(0, ids.length >> 1)), ...await this.#ack(ids.slice(ids.length >> 1))];
+    }
   }
 
   /**
@@ -1333,6 +1606,8 @@ export class Cluster {
    * A result counts as processed when the loop asks for the next one. Processed results are acknowledged together: between two
    * results about once a second, before each pull, and when the loop ends. If the process dies, the unacknowledged ones are
    * redelivered after `lease` seconds. After a `break`, the current one is redelivered in a second, so `ack` it first.
+   *
+   * A result that keeps coming back is named in a warning, and held back for longer each time, so that others get their turn.
    *
    * Warns if results may never come: the `batch` is paused, a sender has stopped, or jobs were cancelled and none is left. The
    * loop keeps waiting, because more jobs may be enqueued.
@@ -1622,6 +1897,20 @@ export class Cluster {
   }
 }
 
+/**
+ * Returns how many seconds a result stays out of the queue if it fails, and warns if it has failed repeatedly.
+ *
+ * A lease covers a whole pull, so this is only for a result that was pulled alone, as the first of every loop is.
+ * @param {import("./jobnode.mjs").Result} result
+ */
+function planBackoff({ id, name, deliveries = 1 }) {
+  if (deliveries < SUSPECT_DELIVERIES) return 1;
+  const seconds = Math.min(3600, 2 ** (deliveries - 1));
+  warn(`the result of ${name || "a job"} (${id}) was not processed in ${deliveries - 1} deliveries. If it fails again, other `
+    + `results go first for at least ${seconds} s. To drop it, acknowledge it.`);
+  return seconds;
+}
+
 /** The results leased by one `results` loop. While the loop processes one, a timer renews the lease on all that remain. */
 class LeasedResults {
   #cluster;
@@ -1638,6 +1927,8 @@ class LeasedResults {
   /** The idempotency key of the last pull, as long as it holds any results. */
   #key;
   #top = 1;
+  /** For how many seconds the results of the last pull stay out of the queue if the loop ends. */
+  #backoff = 1;
   #ready = [];
   #started = new Set();
 
@@ -1674,12 +1965,12 @@ class LeasedResults {
     if (performance.now() > this.#acknowledgedAt + 1000) await this.#acknowledge();
   }
 
-  /** Acknowledges the processed results, and releases the rest by shortening their lease to a second. */
+  /** Acknowledges the processed results, and releases the rest by shortening their lease. */
   async close() {
     clearInterval(this.#timer);
     this.#renewer?.terminate();
     await this.#acknowledge();
-    if (this.#key) await this.#cluster.pull(this.#top, { ...this.#source, lease: 1, key: this.#key });
+    if (this.#key) await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#backoff, key: this.#key });
   }
 
   async #warnIfStalled() {
@@ -1707,13 +1998,13 @@ class LeasedResults {
 
   #hold(key) {
     this.#key = key;
-    const { nodes, headers, ca } = this.#connection.getTarget();
-    const query = new URLSearchParams({ top: this.#top, ...this.#source, lease: time(this.#lease) });
+    const target = this.#connection.getTarget();
+    const query = new URLSearchParams({ top: this.#top, ...this.#source, lease: time(Math.max(this.#lease, this.#backoff)) });
     this.#renewer?.postMessage({
+      ...target,
       method: "POST",
-      urls: key ? nodes.map(node => `${node}/pullCompleted?${query}`) : [],
-      headers: [...headers, ["Idempotency-Key", key]],
-      ca,
+      path: key && `/pullCompleted?${query}`,
+      headers: [...target.headers, ["Idempotency-Key", key]],
       everyMs: 500 * this.#lease,
     });
   }
@@ -1728,7 +2019,10 @@ class LeasedResults {
     // Prefetch about one second of work, so that slow work is spread across consumers.
     const speed = 1000 * this.#started.size / Math.max(1, performance.now() - this.#pulledAt);
     this.#top = Math.min(count, 1000, Math.max(1, Math.floor(speed)));
-    const found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, wait, key });
+    let found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, wait, key });
+    this.#backoff = found.length === 1 ? planBackoff(found[0]) : 1;
+    // The result may kill the process, which then cannot hold it back.
+    if (this.#backoff > this.#lease) found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#backoff, key });
     this.#started = new Set();
     this.#ready = found;
     if (found.length > 0 && this.#renewer === undefined) this.#renewer = await startRenewer();
@@ -1740,8 +2034,9 @@ class LeasedResults {
   async #renew() {
     const key = this.#key;
     if (!key) return;
+    const lease = Math.max(this.#lease, this.#backoff);
     try {
-      const held = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, key });
+      const held = await this.#cluster.pull(this.#top, { ...this.#source, lease, key });
       if (key === this.#key) this.#hold(key);
       // If the lease had already expired, another consumer may hold some of the results now.
       if (key === this.#key) this.#ready = held.filter(result => !this.#started.has(result.id));

@@ -26,6 +26,7 @@ import json
 import logging
 import math
 import os
+import queue
 import random
 import re
 import socket
@@ -70,6 +71,19 @@ _NEEDS_ESCAPE = re.compile(r"[\x00-\x1f\x7f-\x9f\udc80-\udcff␛]")
 _MAX_IDS = 100
 
 _DEFAULT_HASH = "sha512"
+
+# A probe asks an address for its status, before the client moves there.
+_PROBE_SECONDS = 2
+_MAX_PROBES = 8
+
+# How often a client that is on a discovered address probes the given ones.
+_RETURN_SECONDS = 30
+
+# If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats.
+_OLD_NODE_REPEATS = 20
+
+# From this delivery on, a result that fails again is held back, so that the results behind it get their turn.
+_SUSPECT_DELIVERIES = 3
 
 # The versions that this client does not support: those before 0.14.
 _OUTDATED = re.compile(r"0\.(\d|1[0-3])\.")
@@ -225,26 +239,15 @@ class Change:
     dry_run_id: str | None = None
 
 
-class _Connection:
-    """The transport of a `Cluster`: it chooses the node, authenticates, and retries."""
+class _Http:
+    """Sends single requests with the client's token and CA."""
 
-    def __init__(
-        self, node: str | Iterable[str] | None, token: str | None, ca_file: str | os.PathLike[str] | None, retry_timeout: float,
-    ) -> None:
-        node = _variable("JOBNODE_NODE") or "127.0.0.1:5000" if node is None else node
-        token = _find_token() if token is None else token
-        ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
-        scheme = "https" if ca_file else "http"
-        names = re.split(r"[\s,\ufeff]+", node if isinstance(node, str) else " ".join(node))
-        # Before any other check, whose error would quote a part of the password.
-        if any(_CREDENTIALS.match(re.sub(r"^\w+://", "", name)) for name in names):
-            raise ValueError("A node's address cannot have a user or password: remove them, and pass a token.")
-        # _seeds were passed in, _advertised come from the nodes, and _nodes is their union. Requests go to _nodes[0].
-        self._seeds = [_url(name, scheme) for name in names if name]
-        if not self._seeds:
-            raise ValueError("The node address is empty: specify one, such as 127.0.0.1:5000.")
-        self._advertised: list[str] = []
-        self._nodes = self._seeds
+    def __init__(self, token: str | None, ca_file: str | os.PathLike[str] | None) -> None:
+        self._token_file = ""
+        if token is None:
+            file = _variable("JOBNODE_TOKEN_FILE")
+            token = _find_token(file)
+            self._token_file = file and os.path.abspath(file)
         self._token = token and token.strip("\ufeff \t\r\n")
         # The error for an invalid header would quote it.
         if self._token and re.search("[^ -~]", self._token):
@@ -252,31 +255,182 @@ class _Connection:
         # Keep the content rather than the path: a pickled client may run on another machine.
         self._ca = _read_text(ca_file).encode("ascii", "ignore").decode() if ca_file else None
         _opener(self._ca, True)
+
+    def open(self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float) -> Any:
+        """Returns the response, on a new connection. The timeout applies per socket operation, so a slow upload does not fail."""
+        start = body.tell() if body else 0
+        while True:
+            token = self._token
+            authorization = {"Authorization": f"Bearer {token}"} if token else {}
+            blocks = iter(functools.partial(body.read, 1 << 16), b"") if body else None
+            request = urllib.request.Request(url, blocks, {**headers, **authorization}, method=method)
+            try:
+                return _opener(self._ca, _bypasses_proxy(url)).open(request, timeout=timeout)
+            except urllib.error.HTTPError as rejection:
+                if rejection.code == 401:
+                    self._reload_token()
+                if rejection.code != 401 or self._token == token:
+                    raise
+                rejection.close()
+            if body:
+                body.seek(start)
+
+    def _reload_token(self) -> None:
+        if not self._token_file:
+            return
+        try:
+            self._token = _find_token(self._token_file)
+        except (OSError, ValueError) as error:
+            _warn(f"the token was refused, and its file cannot be read again: {error}")
+
+
+class _Nodes:
+    """Chooses the address for the next request. The `given` addresses come first, and define the cluster.
+
+    Another cluster may listen at a discovered address, as when the given one is a tunnel. So the client moves there only after a
+    probe has found a node ID that it knows. Threads share this state without a lock, so collections are replaced, not changed.
+    """
+
+    def __init__(self, given: list[str], http: _Http) -> None:
+        self.given = given
+        self.discovered: list[str] = []
+        self._http = http
+        self._current = given[0]
+        self._ids: frozenset[str] = frozenset()
+        self._foreign: frozenset[str] = frozenset()
+        # The addresses that have failed in this round, and whether any has since the last success.
+        self._failed: frozenset[str] = frozenset()
+        self._is_failing = False
+        self._search: threading.Thread | None = None
+        self._awaits_search = False
+        self._return_at = 0.0
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy starts at the given addresses: on another machine, a discovered one may lead elsewhere."""
+        return {**vars(self), "_current": self.given[0], "_failed": frozenset(), "_search": None, "_return_at": 0.0}
+
+    @property
+    def has_answered(self) -> bool:
+        return bool(self._ids)
+
+    def choose(self, limit: float) -> str:
+        if self._search and self._awaits_search:
+            self._search.join(min(3 * _PROBE_SECONDS + 1, limit - time.monotonic()))
+        if self._current not in self.given and time.monotonic() >= self._return_at:
+            self._return_at = time.monotonic() + _RETURN_SECONDS
+            _start_probe(self._return_to_given)
+        return self._current
+
+    def learn(self, reporter: str, status: dict[str, Any]) -> bool:
+        """Adopts the nodes in a status. Returns False instead if it comes from a discovered address in another cluster."""
+        members = status["nodes"]
+        ids = frozenset(node["id"] for node in [status.get("node", {}), *members] if node.get("id"))
+        is_same_cluster = not ids.isdisjoint(self._ids)
+        if not is_same_cluster and reporter not in self.given:
+            if reporter not in self._foreign:
+                self._foreign |= {reporter}
+                _warn(f"{reporter} belongs to another cluster, so it is not used.")
+            return False
+        addresses = [_url(node["apiAddress"], reporter.split("://")[0]) for node in members if node["apiAddress"]]
+        # A node without a leader, or a new leader, may not know every node yet.
+        is_partial = not status.get("leader") or len(addresses) < len(members)
+        if is_same_cluster and is_partial:
+            ids |= self._ids
+            addresses += self.discovered
+        self._ids = ids
+        self.discovered = [address for address in dict.fromkeys(addresses) if address not in self.given]
+        return True
+
+    def succeed(self, node: str) -> None:
+        if node == self._current:
+            self._failed = frozenset()
+            self._is_failing = False
+
+    def fail_over(self, failed: str, responded: bool) -> None:
+        """Moves on from an address, unless another thread already has."""
+        if failed != self._current:
+            return
+        self._is_failing = True
+        self._failed |= {failed}
+        was_given = failed in self.given
+        untried = [node for node in self.given if node not in self._failed]
+        if was_given and untried:
+            self._current = untried[0]
+            return
+        self._failed = self._failed.difference(self.given)
+        if was_given:
+            self._current = self.given[0]
+        # What responds may be a load balancer, whose nodes are out of reach. It is retried while they are probed.
+        self._awaits_search = not (was_given and responded)
+        is_searching = self._search and self._search.is_alive()
+        if not is_searching and (self.discovered or not was_given):
+            self._search = _start_probe(lambda: self._move(was_given))
+
+    def _move(self, was_given: bool) -> None:
+        found = None if was_given else self._find(self.given)
+        found = found or self._find([node for node in self.discovered if node not in self._failed])
+        if not found:
+            tried = [node for node in self.discovered if node in self._failed]
+            self._failed = self._failed.difference(tried)
+            found = self._find(tried)
+        if self._is_failing and (found or not was_given):
+            self._return_at = time.monotonic() + _RETURN_SECONDS
+            self._current = found or self.given[0]
+
+    def _return_to_given(self) -> None:
+        if found := self._find(self.given):
+            self._current = found
+
+    def _find(self, addresses: list[str]) -> str | None:
+        """Probes some of the addresses at once, and returns the first that may be used."""
+        sample = random.sample(addresses, min(len(addresses), _MAX_PROBES))
+        answers: queue.SimpleQueue[str | None] = queue.SimpleQueue()
+        for node in sample:
+            _start_probe(functools.partial(self._probe, node, answers))
+        with contextlib.suppress(queue.Empty):
+            for _ in sample:
+                if found := answers.get(timeout=_PROBE_SECONDS):
+                    return found
+        return None
+
+    def _probe(self, node: str, answers: queue.SimpleQueue[str | None]) -> None:
+        try:
+            with self._http.open("GET", f"{node}/status", {"Accept": "application/json"}, None, _PROBE_SECONDS) as response:
+                is_usable = self.learn(node, json.load(response))
+        except (*_TRANSPORT_ERRORS, AttributeError, LookupError, TypeError, ValueError):
+            # Nothing listens there, or something other than a node does.
+            is_usable = False
+        answers.put(node if is_usable else None)
+
+
+class _Connection:
+    """The transport of a `Cluster`: it repeats each request, on one node or another, until there is a final answer."""
+
+    def __init__(
+        self, node: str | Iterable[str] | None, token: str | None, ca_file: str | os.PathLike[str] | None, retry_timeout: float,
+    ) -> None:
+        node = _variable("JOBNODE_NODE") or "127.0.0.1:5000" if node is None else node
+        ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
+        names = re.split(r"[\s,\ufeff]+", node if isinstance(node, str) else " ".join(node))
+        # Before any other check, whose error would quote a part of the password.
+        if any(_CREDENTIALS.match(re.sub(r"^\w+://", "", name)) for name in names):
+            raise ValueError("A node's address cannot have a user or password: remove them, and pass a token.")
+        given = [_url(name, "https" if ca_file else "http") for name in names if name]
+        if not given:
+            raise ValueError("The node address is empty: specify one, such as 127.0.0.1:5000.")
+        self._http = _Http(token, ca_file)
+        self._nodes = _Nodes(given, self._http)
         self._retry_timeout = retry_timeout
-        self._ask_for_others_at = 0.0
+        self._discover_at = 0.0
         self._is_supported = False
         self._has_warned = False
 
     def __getstate__(self) -> dict[str, Any]:
         """Monotonic time is not comparable across machines."""
-        return {**vars(self), "_ask_for_others_at": 0.0}
+        return {**vars(self), "_discover_at": 0.0}
 
     def status(self, limit: float) -> dict[str, Any]:
-        found: dict[str, Any] = self.call("GET", "/status", {}, limit=limit)
-        scheme = self._nodes[0].split("://")[0]
-        self._advertised = [_url(node["apiAddress"], scheme) for node in found["nodes"] if node["apiAddress"]]
-        self._nodes = list(dict.fromkeys([*self._nodes, *self._advertised]))
-        return found
-
-    def _discover(self, limit: float) -> None:
-        """Learns the nodes' addresses, and raises Refused if one of them is too old."""
-        for node in self.status(limit)["nodes"]:
-            if node.get("alive") and _OUTDATED.match(node["version"]):
-                self._is_supported = False
-                raise Refused(501, "node-outdated", (
-                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.14 or "
-                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first."))
-        self._is_supported = True
+        return dict(self.call("GET", "/status", {}, limit=limit))
 
     def call(
         self, method: str, path: str, query: dict[str, Any], body: IO[bytes] | None = None, key: str | None = None, *,
@@ -287,71 +441,77 @@ class _Connection:
 
         `read` receives the JSON of a successful response. A Refused that it raises is handled like an error response.
         """
-        now = time.monotonic()
-        if path != "/status" and (not self._is_supported or now >= self._ask_for_others_at):
-            # Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
-            self._ask_for_others_at = now + (60 if len(self._nodes) > 1 else 1)
-            self._discover(limit)
-        end = min(limit, now + wait + self._retry_timeout)
-        headers = {"Accept": "application/json"}
-        if body:
-            headers["Content-Type"] = media_type
+        end = min(limit, time.monotonic() + wait + self._retry_timeout)
+        is_status = path == "/status"
+        if not is_status:
+            self._discover_if_due(limit)
+        target = f"{path}?{urllib.parse.urlencode(query)}"
+        headers = _to_headers(body, media_type, key, own_jobs)
         start = body.tell() if body else 0
-        if isinstance(body, io.BytesIO):
-            # Files may grow, so they are sent chunked instead.
-            headers["Content-Length"] = str(len(body.getbuffer()) - start)
-        if key:
-            # http.client encodes headers as Latin-1, but nodes decode them as UTF-8.
-            headers["Idempotency-Key"] = key.encode().decode("latin-1")
-        if own_jobs:
-            headers["Prefer"] = "own-jobs"
-        if self._token:
-            headers["Authorization"] = f"Bearer {self._token}"
+        repeats = 0
         while True:
-            node = self._nodes[0]
-            blocks = None
+            node = self._nodes.choose(limit)
             if body:
                 body.seek(start)
-                blocks = iter(functools.partial(body.read, 1 << 16), b"")
-            request = urllib.request.Request(f"{node}{path}?{urllib.parse.urlencode(query)}", blocks, headers, method=method)
-            delay = 0.2
-            responded = False
             error: Exception
             try:
-                # The timeout applies per socket operation, so a slow upload does not fail.
                 timeout = min(30 + wait, max(0.1, limit - time.monotonic()))
-                with _opener(self._ca, _bypasses_proxy(node)).open(request, timeout=timeout) as response:
-                    return read(parse(response))
+                with self._http.open(method, node + target, headers, body, timeout) as response:
+                    found = read(parse(response))
+                if is_status and not self._nodes.learn(node, found):
+                    raise ConnectionError(f"{node} belongs to another cluster.")
+                self._nodes.succeed(node)
+                return found
             except (urllib.error.HTTPError, Refused) as rejection:
                 error = rejection if isinstance(rejection, Refused) else _parse_error(rejection)
-                # 501 means that the cluster has an older node, so retrying does not help.
-                if (error.status != 429 and error.status < 500) or error.status == 501:
+                may_be_old = not is_status and _is_unknown_to_node(error) and repeats < _OLD_NODE_REPEATS
+                if may_be_old and (repeats > 0 or self._is_mostly_upgraded(limit)):
+                    repeats += 1
+                    continue
+                if not _is_transient(error.status):
                     raise error from None
                 delay = _retry_delay(None if isinstance(rejection, Refused) else rejection.headers.get("Retry-After"))
-                responded = True
             except _TRANSPORT_ERRORS as problem:
                 error = problem
-                if not self._advertised and not self._has_warned:
-                    self._has_warned = True
-                    reason = getattr(error, "reason", error)
-                    _warn(f"{node} is unreachable ({reason}).{_tls_hint(reason)} Retrying.")
+                delay = random.uniform(0.1, 0.2)
+                self._warn_if_never_reached(node, problem)
+            # Backpressure is no fault of the address.
+            is_backpressure = isinstance(error, Refused) and error.status == 429
+            if not is_backpressure:
+                # Whatever answers next may be another cluster, as after a restore.
+                self._discover_at = 0.0
             if time.monotonic() > end:
                 raise TimeoutError(f"The cluster did not respond in time: {error}") if end == limit else error
-            self._fail_over(node, responded)
-            time.sleep(max(0, min(delay * random.uniform(0.5, 1), limit - time.monotonic())))
+            if not is_backpressure:
+                self._nodes.fail_over(node, responded=isinstance(error, Refused))
+            time.sleep(max(0, min(delay, end - time.monotonic())))
 
-    def _fail_over(self, failed: str, responded: bool) -> None:
-        """Fails over to the next address, unless another thread already has.
-
-        A seed that no node advertises may be a load balancer, and the nodes behind it may not be routable. They are therefore
-        tried only after the balancer fails to respond.
-        """
-        first, *others = self._nodes
-        if first != failed:
+    def _discover_if_due(self, limit: float) -> None:
+        """Learns the nodes' addresses, and raises Refused if one of them is too old."""
+        if self._is_supported and time.monotonic() < self._discover_at:
             return
-        nodes = [*others, failed]
-        balancers = [node for node in nodes if node in self._seeds and node not in self._advertised]
-        self._nodes = list(dict.fromkeys([*balancers, *nodes])) if responded or failed not in balancers else nodes
+        # Membership changes, and a new cluster may not know all of its nodes yet.
+        knows_others = len(self._nodes.given) + len(self._nodes.discovered) > 1
+        self._discover_at = time.monotonic() + (60 if knows_others else 1)
+        for node in self.status(limit)["nodes"]:
+            if node.get("alive") and _OUTDATED.match(node["version"]):
+                self._is_supported = False
+                raise Refused(501, "node-outdated", (
+                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.14 or "
+                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first."))
+        self._is_supported = True
+
+    def _is_mostly_upgraded(self, limit: float) -> bool:
+        """Whether at least half of the nodes are newer than the oldest, so that a load balancer will soon pick one of them."""
+        found = [re.match(r"(\d+)\.(\d+)", node.get("version") or "") for node in self.status(limit)["nodes"]]
+        versions = [(int(version[1]), int(version[2])) for version in found if version]
+        return bool(versions) and 2 * versions.count(min(versions)) <= len(versions)
+
+    def _warn_if_never_reached(self, node: str, error: Exception) -> None:
+        if not self._nodes.has_answered and not self._has_warned:
+            self._has_warned = True
+            reason = getattr(error, "reason", error)
+            _warn(f"{node} is unreachable ({reason}).{_tls_hint(reason)} Retrying.")
 
 
 class _Scope:
@@ -545,8 +705,7 @@ class Cluster:
         ids = [ids] if isinstance(ids, str) else list(ids)
         done: list[str] = []
         for begin in range(0, len(ids), 4096):
-            body = io.BytesIO(json.dumps(ids[begin:begin + 4096]).encode())
-            done += self._connection.call("POST", "/ack", {}, body, str(uuid.uuid4()), media_type="application/json")
+            done += self._ack(ids[begin:begin + 4096])
         return done
 
     def results(self, count: int, *, batch: str = "", lease: float = 60, client: str = _UNSET) -> Iterator[Result]:
@@ -558,6 +717,8 @@ class Cluster:
         A result counts as processed when the loop asks for the next one. Processed results are acknowledged together: between two
         results about once a second, before each pull, and when the loop ends. If the process dies, the unacknowledged ones are
         redelivered after `lease` seconds. After a `break`, the current one is redelivered in a second, so `ack` it first.
+
+        A result that keeps coming back is named in a warning, and held back for longer each time, so that others get their turn.
         """
         process, held = os.getpid(), _LeasedResults(self, batch, client, lease)
         try:
@@ -719,6 +880,16 @@ class Cluster:
     def status(self) -> dict[str, Any]:
         """Returns the response of GET /status. Its `verdict` is a human-readable health summary."""
         return self._connection.status(math.inf)
+
+    def _ack(self, ids: list[str]) -> list[str]:
+        body = io.BytesIO(json.dumps(ids).encode())
+        try:
+            return list(self._connection.call("POST", "/ack", {}, body, str(uuid.uuid4()), media_type="application/json"))
+        except Refused as rejection:
+            # A proxy may limit the request size.
+            if rejection.status != 413 or len(ids) == 1:
+                raise
+        return self._ack(ids[:len(ids) // 2]) + self._ack(ids[len(ids) // 2:])
 
     def _pages(self, path: str, query: dict[str, str], scope: _Scope, limit: float = math.inf) -> Iterator[Any]:
         page = scope.get(path, query, limit)
@@ -1196,6 +1367,7 @@ class _LeasedResults:
         self._lock = threading.Lock()
         self._key: str | None = None
         self._top = 1
+        self._backoff = 1
         self._ready: list[Result] = []
         self._started: set[str] = set()
         threading.Thread(target=self._renew, name="jobnode leases", daemon=True).start()
@@ -1224,11 +1396,11 @@ class _LeasedResults:
             self._acknowledge()
 
     def close(self) -> None:
-        """Acknowledges the processed results, and releases the rest by shortening their lease to a second."""
+        """Acknowledges the processed results, and releases the rest by shortening their lease."""
         self._closed.set()
         self._acknowledge()
         if self._key:
-            self._cluster.pull(self._top, batch=self._batch, lease=1, key=self._key, client=self._client)
+            self._cluster.pull(self._top, batch=self._batch, lease=self._backoff, key=self._key, client=self._client)
 
     def _warn_if_stalled(self) -> None:
         # The batch may have no jobs yet.
@@ -1268,7 +1440,12 @@ class _LeasedResults:
         speed = len(self._started) / max(0.001, time.monotonic() - self._pulled_at)
         self._top = min(count, 1000, max(1, int(speed)))
         found = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, wait=wait, key=key, client=self._client)
+        backoff = _plan_backoff(found[0]) if len(found) == 1 else 1
+        if backoff > self._lease:
+            # The result may kill the process, which then cannot hold it back.
+            found = self._cluster.pull(self._top, batch=self._batch, lease=backoff, key=key, client=self._client)
         with self._lock:
+            self._backoff = backoff
             self._started = set()
             self._ready = found
             self._key = key if found else None
@@ -1280,8 +1457,9 @@ class _LeasedResults:
         while not self._closed.wait(self._lease / 3):
             key = self._key
             if key:
+                lease = max(self._lease, self._backoff)
                 try:
-                    held = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, key=key, client=self._client)
+                    held = self._cluster.pull(self._top, batch=self._batch, lease=lease, key=key, client=self._client)
                 except (Refused, *_TRANSPORT_ERRORS) as error:
                     _warn(f"could not renew the lease: {error}")
                     continue
@@ -1289,6 +1467,20 @@ class _LeasedResults:
                     # If the lease had already expired, another consumer may hold some of the results now.
                     if key == self._key:
                         self._ready = [result for result in held if result.id not in self._started]
+
+
+def _plan_backoff(result: Result) -> int:
+    """Returns how many seconds a result stays out of the queue if it fails, and warns if it has failed repeatedly.
+
+    A lease covers a whole pull, so this is only for a result that was pulled alone, as the first of every loop is.
+    """
+    deliveries = result.deliveries or 1
+    if deliveries < _SUSPECT_DELIVERIES:
+        return 1
+    seconds = min(3600, 1 << min(deliveries - 1, 12))
+    _warn(f"the result of {result.name or 'a job'} ({result.id}) was not processed in {deliveries - 1} deliveries. If it fails "
+          f"again, other results go first for at least {seconds} s. To drop it, acknowledge it.")
+    return seconds
 
 
 def _upload(connection: _Connection, data: Any, query: dict[str, Any], key: str) -> str:
@@ -1437,9 +1629,9 @@ def _read_text(path: str | os.PathLike[str]) -> str:
     return content.decode("utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", "replace")
 
 
-def _find_token() -> str | None:
-    """Returns the first token in JOBNODE_TOKEN_FILE, or else JOBNODE_TOKEN, or None if neither is set."""
-    file, text = _variable("JOBNODE_TOKEN_FILE"), _variable("JOBNODE_TOKEN")
+def _find_token(file: str) -> str | None:
+    """Returns the first token in the file, or without one JOBNODE_TOKEN, or None if that is not set."""
+    text = _variable("JOBNODE_TOKEN")
     if file:
         text = next((line for line in map(_unwrap, _read_text(file).splitlines()) if line and line[0] not in "#*"), "")
     elif not text:
@@ -1485,29 +1677,66 @@ def _opener(ca: str | None, bypass_proxy: bool) -> urllib.request.OpenerDirector
     return urllib.request.build_opener(handler, urllib.request.ProxyHandler({} if bypass_proxy else None))
 
 
-def _bypasses_proxy(node: str) -> bool:
+def _bypasses_proxy(url: str) -> bool:
     """True if no proxy is configured, or if the address is private and thus out of a corporate proxy's reach."""
     try:
         return not urllib.request.getproxies() or not ipaddress.ip_address(
-            socket.getaddrinfo(urllib.parse.urlsplit(node).hostname, None)[0][4][0]).is_global
+            socket.getaddrinfo(urllib.parse.urlsplit(url).hostname, None)[0][4][0]).is_global
     except OSError:
         return False
 
 
+def _start_probe(probe: Callable[[], None]) -> threading.Thread:
+    thread = threading.Thread(target=probe, name="jobnode probe", daemon=True)
+    thread.start()
+    return thread
+
+
+def _to_headers(body: IO[bytes] | None, media_type: str, key: str | None, own_jobs: bool) -> dict[str, str]:
+    headers = {"Accept": "application/json"}
+    if body:
+        headers["Content-Type"] = media_type
+    if isinstance(body, io.BytesIO):
+        # Files may grow, so they are sent chunked instead.
+        headers["Content-Length"] = str(len(body.getbuffer()) - body.tell())
+    if key:
+        # http.client encodes headers as Latin-1, but nodes decode them as UTF-8.
+        headers["Idempotency-Key"] = key.encode().decode("latin-1")
+    if own_jobs:
+        headers["Prefer"] = "own-jobs"
+    return headers
+
+
+def _is_transient(status: int) -> bool:
+    """501 means that the cluster has an older voter, so retrying does not help."""
+    return status in (408, 429) or (status >= 500 and status != 501)
+
+
+def _is_unknown_to_node(error: Refused) -> bool:
+    """Whether the node lacks a route, a parameter or a field. This library sends none that a current node lacks."""
+    return error.kind in ("path-unknown", "method-not-allowed") or str(error).startswith(("Unknown parameter", "Unknown field"))
+
+
 def _retry_delay(retry_after: str | None) -> float:
-    """Proxies may send Retry-After as an HTTP date. The delay is capped at a minute in case of clock skew."""
-    try:
-        return min(60, float(retry_after or 1))
-    except ValueError:
-        date = email.utils.parsedate_tz(retry_after)
-        return min(60, max(0, email.utils.mktime_tz(date) - time.time())) if date else 1
+    """Retry-After is seconds or an HTTP date. The delay is capped at a minute in case of clock skew, and has jitter."""
+    text = (retry_after or "").strip()
+    if re.fullmatch(r"\d+(\.\d+)?", text):
+        seconds = float(text)
+    elif date := email.utils.parsedate_tz(text):
+        seconds = email.utils.mktime_tz(date) - time.time()
+    else:
+        return random.uniform(0.5, 1)
+    return min(60, max(0, seconds)) + random.uniform(0.1, 0.2)
 
 
 def _parse_error(rejection: urllib.error.HTTPError) -> Refused:
     try:
-        return _to_refused(rejection.code, json.load(rejection))
-    except (*_TRANSPORT_ERRORS, LookupError, TypeError):
-        return Refused(rejection.code, "unknown", f"The node returned HTTP {rejection.code}.")
+        with rejection:
+            return _to_refused(rejection.code, json.load(rejection))
+    except (*_TRANSPORT_ERRORS, AttributeError, LookupError, TypeError):
+        # A proxy sends an error page of its own.
+        advice = " The request is too large for a proxy: raise its limit." if rejection.code == 413 else ""
+        return Refused(rejection.code, "unknown", f"The node returned HTTP {rejection.code}.{advice}")
 
 
 def _to_refused(status: int, problem: dict[str, Any]) -> Refused:

@@ -62,6 +62,22 @@ public sealed class ClientConnectionTests : IAsyncLifetime
         Assert.Contains("JOBNODE_TOKEN holds no token", await RunAsync(language, code, $"{cluster} JOBNODE_TOKEN='a,b'"));
     }
 
+    [Fact]
+    public async Task A_pickled_client_reads_its_token_file_again_from_any_directory()
+    {
+        const string Code = """
+            import os, pickle
+            pathlib.Path("rotated").write_text("a-token-that-was-revoked")
+            saved = pickle.dumps(jobnode.Cluster())
+            pathlib.Path("my-token").replace("rotated")
+            os.chdir("/")
+            del os.environ["JOBNODE_TOKEN_FILE"]
+            print(pickle.loads(saved).client_name())
+            """;
+
+        Assert.Equal("ana\n", await RunAsync("py", Code, $"JOBNODE_NODE={Node} JOBNODE_CA=ca.pem JOBNODE_TOKEN_FILE=rotated"));
+    }
+
     [Theory]
     [InlineData("py", """jobnode.Cluster("NODE", patience=0).status()""", "retry_timeout")]
     [InlineData("js", """await new Cluster("NODE", { patience: 0 }).status()""", "retryTimeout")]

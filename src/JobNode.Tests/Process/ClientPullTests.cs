@@ -35,8 +35,8 @@ public sealed class ClientPullTests
         {
             keys.Add(http.Request.Headers["Idempotency-Key"]!);
             string response = results.Answer(http);
-            http.Response.StatusCode = keys.Count == 1 ? 408 : 200;
-            return keys.Count == 1 ? FakeNode.ProblemOf("timeout", 408) : response;
+            http.Response.StatusCode = keys.Count == 1 ? 409 : 200;
+            return keys.Count == 1 ? FakeNode.ProblemOf("conflict", 409) : response;
         });
 
         string output = await Shell.RunAsync(program.Replace("NODE", node.Address, StringComparison.Ordinal));

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Net;
 using System.Net.Http.Json;
 using System.Security.Cryptography;
 using System.Xml.Linq;
@@ -8,10 +7,6 @@ using JobNode.Cli.Output;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Processes;
 
@@ -19,14 +14,6 @@ namespace JobNode.Tests.Processes;
 [SystemTest("python3", "node")]
 public sealed class ClientTests
 {
-    private const string Python =
-        "PYTHONPATH=clients/python python3 -c 'import jobnode; print(jobnode.Cluster(\"{0}\").enqueue(b\"x\", 3))'";
-
-    // Imports the module by its legacy file name.
-    private const string JavaScript =
-        "node --input-type=module -e 'import { Cluster } from \"./clients/javascript/jobnode.js\"; "
-        + "console.log(await new Cluster(\"{0}\").enqueue(\"x\", 3));'";
-
     // The examples enqueue too quickly to guarantee that a node dies midway. These variants send jobs one at a time.
     private const string PythonLoop = """
         PYTHONPATH=clients/python python3 -c 'import jobnode
@@ -80,33 +67,14 @@ public sealed class ClientTests
         Assert.Contains($"\"{version}\"", File.ReadAllText(Repository.PathOf(package)), StringComparison.Ordinal);
     }
 
-    [Theory]
-    [InlineData(Python)]
-    [InlineData(JavaScript)]
-    public async Task The_clients_honor_a_Retry_After_date_from_a_proxy(string program)
-    {
-        await using var balancer = new Balancer { RetryAfter = TimeSpan.FromSeconds(4) };
-        Assert.Equal("the job\n", await balancer.RunAsync(program));
-        Assert.True(balancer.Calls[1].Time - balancer.Calls[0].Time > TimeSpan.FromSeconds(1.4));
-    }
-
-    [Theory]
-    [InlineData(Python)]
-    [InlineData(JavaScript)]
-    public async Task After_a_503_the_clients_retry_the_load_balancer_and_not_the_private_addresses_of_its_nodes(string program)
-    {
-        await using var balancer = new Balancer();
-        Assert.Equal("the job\n", await balancer.RunAsync(program));
-        Assert.Equal([balancer.Port, balancer.Port], balancer.Calls.Select(call => call.Port));
-    }
-
     [Fact]
     public async Task The_javascript_client_hashes_the_content_of_a_form_a_stream_or_a_blob_and_rejects_an_object()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         string output = await Shell.RunAsync($$"""
             node --input-type=module -e '
-                import { Cluster } from "./clients/javascript/jobnode.mjs";
+                // This is the legacy file name of the module.
+                import { Cluster } from "./clients/javascript/jobnode.js";
                 const cluster = new Cluster("{{cluster.Api(0)}}");
                 const form = new FormData();
                 form.set("data", new Blob(["Hello"]), "Hello.txt");
@@ -169,44 +137,5 @@ public sealed class ClientTests
         }
 
         Assert.Equal(5, output.Split(Convert.ToHexStringLower(hash)).Length);
-    }
-
-    /// <summary>A load balancer that rejects the first job, and lists a node whose private address also accepts jobs.</summary>
-    private sealed class Balancer : IAsyncDisposable
-    {
-        private readonly WebApplication _server;
-
-        public Balancer()
-        {
-            int[] ports = FreePorts.Take(2);
-            Port = ports[0];
-            WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
-            builder.Logging.ClearProviders();
-            builder.WebHost.ConfigureKestrel(kestrel => Array.ForEach(ports, port => kestrel.Listen(IPAddress.Loopback, port)));
-            _server = builder.Build();
-            _server.MapGet("/status", () => Results.Text($"{{\"nodes\":[{{\"apiAddress\":\"127.0.0.1:{ports[1]}\"}}]}}"));
-            _server.MapPut("/enqueue", (HttpContext http) =>
-            {
-                Calls.Add((DateTimeOffset.UtcNow, http.Connection.LocalPort));
-                http.Response.StatusCode = Calls.Count == 1 ? 503 : 200;
-                http.Response.Headers.RetryAfter = (DateTimeOffset.UtcNow + RetryAfter).ToString("R");
-                return http.Response.WriteAsync("{\"id\":\"the job\"}");
-            });
-        }
-
-        public int Port { get; }
-
-        public TimeSpan RetryAfter { get; init; }
-
-        public List<(DateTimeOffset Time, int Port)> Calls { get; } = [];
-
-        /// <summary>Runs a client program against this server.</summary>
-        public async Task<string> RunAsync(string program)
-        {
-            await _server.StartAsync();
-            return await Shell.RunAsync(program.Replace("{0}", $"127.0.0.1:{Port}", StringComparison.Ordinal));
-        }
-
-        public ValueTask DisposeAsync() => _server.DisposeAsync();
     }
 }

@@ -18,7 +18,7 @@ namespace JobNode.Tests.Processes;
 public sealed class ClientUseTests
 {
     private const string PythonAddress = "PYTHONPATH=clients/python python3 -c '"
-        + "import jobnode, sys; print(jobnode.Cluster(sys.argv[1])._connection._nodes[0])' ";
+        + "import jobnode, sys; print(jobnode.Cluster(sys.argv[1])._connection._nodes.given[0])' ";
 
     private const string JavaScriptAddress = """
         node --input-type=module -e '

@@ -56,6 +56,47 @@ public sealed class ConsumerTests
         Assert.Equal(["1"], results.Acknowledged);
     }
 
+    /// <summary>A supervisor restarts the consumer, which takes longer than the lease or the release of a result.</summary>
+    [Theory]
+    [InlineData(Python, "5, lease=1", "assert result.id > \"2\"")]
+    [InlineData(Python, "5, lease=1", "if result.id <= \"2\": os._exit(1)")]
+    [InlineData(JavaScript, "5, { lease: 1 }", "if (result.id <= \"2\") throw new Error()")]
+    [InlineData(JavaScript, "5, { lease: 1 }", "if (result.id <= \"2\") process.exit(1)")]
+    public async Task Results_that_always_fail_are_named_and_kept_but_let_the_others_through(
+        string program, string arguments, string body)
+    {
+        var results = new FakeResults(7);
+        await using FakeNode node = await FakeNode.StartAsync(results.Answer);
+        var outputs = new List<string>();
+        while (results.Acknowledged.Count == 0)
+        {
+            Assert.True(outputs.Count < 10, "The good results never get their turn.");
+            outputs.Add((await Shell.TryAsync(Fill(program, node, arguments, body))).Output);
+            results.Time.Advance(TimeSpan.FromSeconds(1.1));
+        }
+
+        Assert.Equal(["3", "4", "5", "6", "7"], results.Acknowledged);
+        Assert.Contains("the result of it's 1 (1) was not processed in 2 deliveries", string.Concat(outputs));
+        results.Time.Advance(TimeSpan.FromMinutes(1));
+        Assert.Equal(["1", "2"], results.Pull(5, "another", lease: null).Select(result => result.Id));
+    }
+
+    [Theory]
+    [InlineData(ClientProgram.Python, "print(*cluster.ack(list(\"12345\")))")]
+    [InlineData(ClientProgram.JavaScript, "console.log(...await cluster.ack([...\"12345\"]));")]
+    public async Task An_acknowledgement_that_is_too_large_for_a_proxy_is_halved(string program, string code)
+    {
+        var results = new FakeResults(5);
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            bool isTooLarge = http.Request.ContentLength > 10;
+            http.Response.StatusCode = isTooLarge ? 413 : 200;
+            return isTooLarge ? "<html></html>" : results.Answer(http);
+        });
+
+        Assert.Equal("1 2 3 4 5\n", await ClientProgram.RunAsync(program, node.Address, code));
+    }
+
     /// <summary>The loop body freezes the client's clock, so the loop counts as fast on any machine.</summary>
     [Theory]
     [InlineData(Python, "time.monotonic = lambda: 0")]
