@@ -12,19 +12,30 @@ export const headers = extra => {
 export const curlExample = () => `curl ${readToken() ? '-H "Authorization: Bearer $TOKEN" ' : ""}-T FILE `
   + `"${new URL("enqueue?iterations=1000", document.baseURI)}"`;
 
+/** Reads seconds or an HTTP date as milliseconds: 0 if it is neither, and at most a minute. @param {string} text */
+const parseRetryAfter = text => {
+  const ms = /^\d+(\.\d+)?$/.test(text) ? 1000 * Number(text) : Date.parse(text) - Date.now();
+  return ms > 0 ? Math.min(ms, 60000) : 0;
+};
+
 export class ApiError extends Error {
-  /** @param {number} status 0 if there was no response @param {string} [text] */
-  constructor(status, text = "") {
-    let detail = `The node returned HTTP ${status}.`, type = "";
+  /** @param {number} status 0 if there was no response @param {string} [text] @param {string | null} [retryAfter] the header */
+  constructor(status, text = "", retryAfter = null) {
+    const advice = status === 413 ? " The request is too large for a proxy: raise its limit." : "";
+    let detail = `The node returned HTTP ${status}.${advice}`, type = "";
     try { ({ detail = detail, type = "" } = JSON.parse(text)); } catch { /* not a problem document, e.g. a proxy's error page */ }
     super(status === 0 ? "The node is unreachable." : detail);
     this.status = status;
     this.type = type;
+    this.retryAfterMs = parseRetryAfter(retryAfter ?? "");
     if (status === 401) dispatchEvent(new Event("unauthorized"));
   }
 
   // A retry may succeed, and is safe with the same Idempotency-Key.
-  get isTransient() { return this.status === 0 || this.status === 429 || (this.status >= 500 && this.status !== 501); }
+  get isTransient() { return [0, 408, 429].includes(this.status) || (this.status >= 500 && this.status !== 501); }
+
+  // Behind a load balancer, the next request may reach a newer node.
+  get isFromOlderNode() { return this.type === "/problems/parameter-invalid" && this.message.startsWith("Unknown parameter"); }
 }
 
 /**
@@ -43,7 +54,7 @@ export const exchange = async (method, path, extra, timeoutMs = 60000) => {
 
   // The user may have entered another token while the request was in flight.
   if (response.status === 401 && token !== readToken()) return exchange(method, path, extra, timeoutMs);
-  if (!response.ok) throw new ApiError(response.status, text);
+  if (!response.ok) throw new ApiError(response.status, text, response.headers.get("Retry-After"));
   return { text, headers: response.headers };
 };
 

@@ -163,9 +163,11 @@ export class Run {
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
         if (this.isStopped) return;
-        [this.error, this.isInvalid] = [error.message, error.status === 400];
-        if (!error.isTransient || attempt === maxAttempts) this.stop();
-        await Promise.race([delay(1000 * attempt), this.#stopped]);
+        this.error = error.message;
+        this.isInvalid = error.status === 400 && !error.isFromOlderNode;
+        const mayPass = error.isTransient || (error.isFromOlderNode && Boolean(this.start.run));
+        if (!mayPass || attempt === maxAttempts) this.stop();
+        await Promise.race([delay(Math.max(1000 * attempt, error.retryAfterMs)), this.#stopped]);
       }
     }
   }
@@ -269,6 +271,12 @@ export class Run {
       JSON.stringify({ ...this.#identityOf(item), idempotencyKey: item.key, ...contents.get(item) }));
     const xhr = await this.#exchange("POST", `jobs?${this.#query(items[0])}`, items, `${lines.join("\n")}\n`);
     if (!xhr) return;
+    if (xhr.status === 413) {
+      for (const half of [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]) {
+        await this.#submit(new Map(half.map(item => [item, contents.get(item) ?? {}])));
+      }
+      return;
+    }
 
     // One line per file, but the response ends early if the cluster stops accepting jobs.
     const answers = xhr.responseText.split("\n").slice(0, -1);
@@ -316,12 +324,14 @@ export class Run {
    * @param {Item[]} items the files in the body
    * @param {Blob | string} body
    * @param {Record<string, string>} [extra] headers
-   * @returns {Promise<XMLHttpRequest | null>} null if the files were refused
+   * @returns {Promise<XMLHttpRequest | null>} null if the files were refused; a 413 if fewer at once may pass
    */
   async #exchange(method, path, items, body, extra) {
     const xhr = new XMLHttpRequest(), abort = () => xhr.abort(), { signal } = this.#stop;
     if (signal.aborted) throw new ApiError(0);
     xhr.open(method, path);
+    // A list of files gets a minute, and a second per kB. An upload may take any time.
+    if (typeof body === "string") xhr.timeout = 60000 + body.length;
     const type = body instanceof Blob ? "application/octet-stream" : "application/x-ndjson";
     for (const [name, value] of Object.entries(headers({ "Content-Type": type, ...extra }))) xhr.setRequestHeader(name, value);
     xhr.upload.onprogress = ({ loaded, total }) => { for (const item of items) item.sent = sizeOf(item) * loaded / total; };
@@ -332,8 +342,8 @@ export class Run {
     });
     signal.removeEventListener("abort", abort);
     for (const item of items) item.sent = 0;
-    if (xhr.status === 200) return xhr;
-    const error = new ApiError(xhr.status, xhr.responseText);
+    if (xhr.status === 200 || (xhr.status === 413 && items.length > 1)) return xhr;
+    const error = new ApiError(xhr.status, xhr.responseText, xhr.getResponseHeader("Retry-After"));
     if (!isRefusal(error)) throw error;
     for (const item of items) item.problem = error.message;
     return null;
