@@ -1,0 +1,320 @@
+using System.Collections.Concurrent;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Clients;
+
+/// <summary>
+/// The second part of the list of network scenarios: waiting, consuming, choosing an address and reading a token. It runs against
+/// every client but the dashboard, which talks only to the address that served it.
+/// </summary>
+public abstract class NetworkScenarios(OneNode node) : SendingScenarios(node)
+{
+    [Fact]
+    public async Task A_single_job_is_enqueued_once_although_its_response_is_lost()
+    {
+        Given.Script = request => request.IsFirstOfItsKind ? Faults.LostResponse : null;
+
+        ClientOutcome outcome = await RunAsync(new ClientOperation.EnqueueOne(Path.Combine(Folder, "0"), Batch));
+
+        Assert.True(outcome.Succeeded, outcome.Messages);
+        Assert.Equal(1, (int?)(await ReadBatchAsync())["total"]);
+    }
+
+    [Theory]
+    [InlineData("lost response")]
+    [InlineData("504")]
+    public async Task A_consumer_repeats_a_pull_with_the_same_key_and_acknowledges_every_result(string fault)
+    {
+        await Node.EnqueueAsync("a", $"iterations=1&batch={Batch}");
+        await Node.EnqueueAsync("b", $"iterations=1&batch={Batch}");
+        Given.Script = request => request.IsFirstOfItsKind ? Faults.Named(fault) : null;
+
+        ClientOutcome outcome = await RunAsync(new ClientOperation.Consume(2, Batch));
+
+        Assert.True(outcome.Succeeded, outcome.Messages);
+        Assert.Equal(2, (int?)(await ReadBatchAsync())["pulled"]);
+        string[] keys = [.. Given.Requests.Where(request => request.Path == "/pullCompleted").Select(request => request.Key)];
+        Assert.NotEmpty(keys[0]);
+        Assert.Equal(keys[0], keys[1]);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_wait_or_a_consumer_outlasts_a_restart_behind_a_proxy(bool consumes)
+    {
+        Follower follower = await FollowAsync(consumes);
+
+        Given.Script = _ => Faults.ErrorPage(502);
+        int requests = Given.Requests.Count;
+        await follower.UntilAsync(() => Given.Requests.Count >= requests + 8, "eight requests have failed");
+        Given.Script = _ => null;
+
+        await follower.FinishAsync();
+    }
+
+    [Theory]
+    [InlineData(",")]
+    [InlineData(" ")]
+    public async Task The_next_given_address_is_used_if_the_first_is_down(string separator)
+    {
+        ScriptedProxy second = await StartProxyAsync();
+        Given.Script = _ => Faults.Reset;
+
+        ClientOutcome outcome = await RunAsync(new ClientOperation.Status(), nodes: Given.Address + separator + second.Address);
+
+        Assert.True(outcome.Succeeded, outcome.Messages);
+        Assert.NotEmpty(second.Requests);
+    }
+
+    [Fact]
+    public async Task Given_addresses_are_tried_before_discovered_ones()
+    {
+        ScriptedProxy discovered = await StartPeerAsync();
+        ScriptedProxy second = await StartProxyAsync();
+        second.Members = Given.Members;
+        Given.Script = request => request.IsStatus ? null : Faults.ErrorPage(503);
+
+        await AssertFolderIsSentAsync(nodes: $"{Given.Address},{second.Address}");
+
+        Assert.Equal(0, discovered.WorkRequests);
+    }
+
+    [Fact]
+    public async Task After_a_503_from_a_balancer_nothing_is_sent_to_the_unreachable_addresses_of_its_nodes()
+    {
+        ScriptedProxy unreachable = await StartPeerAsync();
+        unreachable.Script = _ => Faults.Silence;
+        Given.Members = [.. Given.Members.Select(member => member with { ApiAddress = unreachable.Address })];
+        Given.Script = request => request.IsChange && request.IsFirstOfItsKind ? Faults.ErrorPage(503) : null;
+
+        await AssertFolderIsSentAsync();
+
+        Assert.Equal(0, unreachable.WorkRequests);
+    }
+
+    [Theory]
+    [InlineData("reset")]
+    [InlineData("502")]
+    public async Task If_the_given_address_stays_down_a_discovered_one_is_probed_and_then_used(string fault)
+    {
+        ScriptedProxy discovered = await StartPeerAsync();
+        Follower follower = await FollowAsync(consumes: true);
+
+        Given.Script = _ => Faults.Named(fault);
+        await follower.UntilMoreRequestsAsync(discovered);
+
+        await follower.FinishAsync();
+        Assert.True(discovered.Requests[0].IsStatus);
+    }
+
+    [Fact]
+    public async Task A_discovered_node_that_refuses_work_does_not_keep_the_client_from_the_others()
+    {
+        ScriptedProxy refusing = await StartPeerAsync();
+        ScriptedProxy healthy = await StartPeerAsync();
+        refusing.Script = request => request.IsStatus ? null : Faults.Problem(503, "no-quorum", "There is no leader.");
+        healthy.Script = _ => refusing.WorkRequests == 0 ? Faults.Reset : null;
+        Follower follower = await FollowAsync(consumes: false);
+
+        Given.Script = refusing.Script;
+        await follower.UntilMoreRequestsAsync(healthy);
+
+        await follower.FinishAsync();
+    }
+
+    [Fact]
+    public async Task While_a_tunnel_is_down_another_cluster_at_the_discovered_address_is_named_once_and_not_used()
+    {
+        ScriptedProxy foreign = await StartProxyAsync();
+        Given.Members = [new Member("00000000000000b1", foreign.Address)];
+        Follower follower = await FollowAsync(consumes: true);
+
+        Given.Script = _ => Faults.Reset;
+        await follower.UntilAsync(() => foreign.Requests.Count > 1, "the discovered address is probed twice");
+        Given.Script = _ => null;
+
+        ClientOutcome outcome = await follower.FinishAsync();
+        Assert.Equal(0, foreign.WorkRequests);
+        Assert.Single(outcome.Messages.Split('\n'), line => line.Contains(foreign.Address) && line.Contains("another cluster"));
+    }
+
+    [Fact]
+    public async Task A_discovered_address_is_probed_again_each_time_because_another_cluster_may_have_taken_it()
+    {
+        ScriptedProxy discovered = await StartPeerAsync();
+        Follower follower = await FollowAsync(consumes: false);
+        await MoveAsync(follower, from: Given, to: discovered);
+        await MoveAsync(follower, from: discovered, to: Given);
+
+        discovered.Members = [new Member("00000000000000b1", discovered.Address)];
+        discovered.Script = _ => null;
+        int work = discovered.WorkRequests;
+        int requests = discovered.Requests.Count;
+        Given.Script = _ => Faults.Reset;
+        await follower.UntilAsync(() => discovered.Requests.Count > requests + 1, "the discovered address is probed twice");
+        Given.Script = _ => null;
+
+        await follower.FinishAsync();
+        Assert.Equal(work, discovered.WorkRequests);
+    }
+
+    [Fact]
+    public async Task Without_any_failure_the_client_returns_to_a_given_address_that_answers_again()
+    {
+        ScriptedProxy discovered = await StartPeerAsync();
+        Follower follower = await FollowAsync(consumes: false, Pace.Hurried);
+        await MoveAsync(follower, from: Given, to: discovered);
+
+        Given.Script = _ => null;
+        await follower.UntilMoreRequestsAsync(Given);
+
+        await follower.FinishAsync();
+    }
+
+    [Fact]
+    public async Task After_a_restore_the_cluster_at_the_given_address_replaces_the_old_one()
+    {
+        ScriptedProxy old = await StartPeerAsync();
+        Follower follower = await FollowAsync(consumes: false);
+        await MoveAsync(follower, from: Given, to: old);
+
+        Given.Members = [new Member("00000000000000c1", Given.Address)];
+        ScriptedProxy restored = await StartPeerAsync();
+        await MoveAsync(follower, from: old, to: Given);
+        old.Script = _ => null;
+        int work = old.WorkRequests;
+        await MoveAsync(follower, from: Given, to: restored);
+
+        await follower.FinishAsync();
+        Assert.Equal(work, old.WorkRequests);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_rotated_token_is_read_again_from_its_file(bool isGivenDown)
+    {
+        const string Rotated = "the-second-token-0123456789";
+        ScriptedProxy discovered = await StartPeerAsync();
+        Follower follower = await FollowAsync(consumes: true);
+
+        await File.WriteAllTextAsync(TokenFile, $"{Rotated}\n");
+        discovered.Script = request =>
+            request.Authorization == $"Bearer {Rotated}" ? null : Faults.Problem(401, "token-needed", "The token is unknown.");
+        Given.Script = isGivenDown ? _ => Faults.Reset : discovered.Script;
+        await follower.UntilMoreRequestsAsync(isGivenDown ? discovered : Given, 2);
+
+        await follower.FinishAsync();
+    }
+
+    [Fact]
+    public async Task A_refused_token_whose_file_has_not_changed_is_not_sent_again()
+    {
+        Given.Script = _ => Faults.Problem(401, "token-needed", "The token is unknown.");
+
+        ClientOutcome outcome = await RunAsync(new ClientOperation.Status());
+
+        Assert.False(outcome.Succeeded);
+        Assert.Contains("The token is unknown.", outcome.Messages);
+        Assert.Single(Given.Requests);
+    }
+
+    /// <summary>The first attempt of each change meets the old node, and so does every later change on that connection.</summary>
+    [Theory]
+    [InlineData("unknown parameter")]
+    [InlineData("unknown route")]
+    public async Task A_connection_that_a_balancer_has_tied_to_an_older_node_is_replaced(string fault)
+    {
+        var oldConnections = new ConcurrentDictionary<string, bool>();
+        Given.Members = MostlyUpgraded();
+        Given.Script = request =>
+        {
+            if (request.IsChange && request.IsFirstOfItsKind)
+            {
+                oldConnections[request.Connection] = true;
+            }
+
+            return request.IsChange && oldConnections.ContainsKey(request.Connection) ? Faults.Named(fault) : null;
+        };
+
+        ClientOutcome outcome = await AssertFolderIsSentAsync();
+
+        Assert.DoesNotContain("until every node", outcome.Messages);
+    }
+
+    [Fact]
+    public async Task If_every_repeat_meets_an_older_node_its_refusal_is_reported()
+    {
+        Given.Members = MostlyUpgraded();
+        Given.Script = request => request.IsEnqueue ? Faults.UnknownParameter : null;
+
+        ClientOutcome outcome = await RunAsync(new ClientOperation.EnqueueOne(Path.Combine(Folder, "0"), Batch));
+
+        Assert.False(outcome.Succeeded);
+        Assert.Contains("Unknown parameter", outcome.Messages);
+    }
+
+    /// <summary>Takes one address down and another up, and waits until the client works with the latter.</summary>
+    private static async Task MoveAsync(Follower follower, ScriptedProxy from, ScriptedProxy to)
+    {
+        to.Script = _ => null;
+        from.Script = _ => Faults.Reset;
+
+        // By the third request, the client has also had the chance to refresh its list of nodes.
+        await follower.UntilMoreRequestsAsync(to, 3);
+    }
+
+    /// <summary>Starts an address that the given one advertises as another node of its cluster.</summary>
+    private async Task<ScriptedProxy> StartPeerAsync()
+    {
+        ScriptedProxy peer = await StartProxyAsync();
+        var member = new Member($"{Random.Shared.NextInt64():x16}", peer.Address);
+        foreach (ScriptedProxy proxy in Proxies.Where(proxy => proxy != Given && proxy.Members.Contains(Given.Members[0])))
+        {
+            proxy.Members = [.. proxy.Members, member];
+        }
+
+        peer.Members = [member, .. Given.Members];
+        Given.Members = [.. Given.Members, member];
+        return peer;
+    }
+
+    /// <summary>Starts a client that waits for a pending job or for its result, and returns once it polls.</summary>
+    private async Task<Follower> FollowAsync(bool consumes, Pace pace = Pace.QuickRetries)
+    {
+        string id = await Node.EnqueueAsync(Batch, $"iterations=1000000&batch={Batch}");
+        ClientOperation operation = consumes ? new ClientOperation.Consume(1, Batch) : new ClientOperation.Wait(id);
+        var follower = new Follower(Node, id, RunAsync(operation, pace));
+        await follower.UntilMoreRequestsAsync(Given, 3);
+        return follower;
+    }
+
+    /// <summary>A running client, which ends when its job is completed.</summary>
+    private sealed class Follower(OneNode node, string job, Task<ClientOutcome> run)
+    {
+        public async Task UntilAsync(Func<bool> condition, string expectation)
+        {
+            await ClusterUnderTest.UntilAsync(() => condition() || run.IsCompleted, expectation);
+            if (run.IsCompleted)
+            {
+                Assert.Fail($"The client ended before {expectation}: {(await run).Messages}");
+            }
+        }
+
+        public Task UntilMoreRequestsAsync(ScriptedProxy proxy, int count = 1)
+        {
+            int before = proxy.WorkRequests;
+            return UntilAsync(() => proxy.WorkRequests >= before + count, $"{proxy.Address} gets {count} more requests");
+        }
+
+        public async Task<ClientOutcome> FinishAsync()
+        {
+            await node.CompleteAsync(job);
+            ClientOutcome outcome = await run;
+            Assert.True(outcome.Succeeded, outcome.Messages);
+            return outcome;
+        }
+    }
+}

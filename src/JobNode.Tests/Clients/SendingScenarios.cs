@@ -1,0 +1,188 @@
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using JobNode.Tests.Api;
+
+namespace JobNode.Tests.Clients;
+
+/// <summary>
+/// The first part of the list of network scenarios: sending a folder to one address. It runs against every client, including the
+/// dashboard. <see cref="NetworkScenarios"/> has the rest. A client joins by deriving a class that supplies its driver.
+/// </summary>
+public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, IAsyncLifetime
+{
+    private const int Files = 5;
+
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-network-");
+    private readonly List<ScriptedProxy> _proxies = [];
+
+    private protected abstract ClientDriver Driver { get; }
+
+    private protected OneNode Node => node;
+
+    /// <summary>The address that the client is given.</summary>
+    private protected ScriptedProxy Given { get; private set; } = null!;
+
+    private protected IReadOnlyList<ScriptedProxy> Proxies => _proxies;
+
+    /// <summary>The scenarios share the node, so each has its own batch.</summary>
+    private protected string Batch { get; } = $"{Guid.NewGuid():N}";
+
+    private protected string Folder => Path.Combine(_directory.FullName, Batch);
+
+    private protected string TokenFile => Path.Combine(_directory.FullName, "token");
+
+    public async ValueTask InitializeAsync()
+    {
+        Given = await StartProxyAsync();
+        await File.WriteAllTextAsync(TokenFile, "the-first-token-0123456789\n");
+        Directory.CreateDirectory(Folder);
+        for (int file = 0; file < Files; file++)
+        {
+            await File.WriteAllTextAsync(Path.Combine(Folder, $"{file}"), $"{Batch} {file}");
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (ScriptedProxy proxy in _proxies)
+        {
+            await proxy.DisposeAsync();
+        }
+
+        _directory.Delete(recursive: true);
+        GC.SuppressFinalize(this);
+    }
+
+    [Theory]
+    [InlineData("reset")]
+    [InlineData("lost response")]
+    [InlineData("truncated response")]
+    [InlineData("408")]
+    [InlineData("429")]
+    [InlineData("502")]
+    [InlineData("503")]
+    [InlineData("504")]
+    public async Task Every_file_gets_one_job_although_each_request_fails_at_first(string fault)
+    {
+        Given.Script = request => request.IsChange && request.IsFirstOfItsKind ? Faults.Named(fault) : null;
+
+        await AssertFolderIsSentAsync();
+    }
+
+    [Fact]
+    public async Task A_request_that_gets_no_response_times_out_and_is_repeated()
+    {
+        Given.Script = request => request.IsEnqueue && request.IsFirstOfItsKind ? Faults.Silence : null;
+
+        await AssertFolderIsSentAsync(Pace.Hurried);
+    }
+
+    [Theory]
+    [InlineData(429, false)]
+    [InlineData(503, true)]
+    public async Task A_retry_waits_as_long_as_Retry_After_says(int status, bool isDate)
+    {
+        // A date has whole seconds, so it is between two and three seconds ahead.
+        string RetryAfter() => isDate ? DateTimeOffset.UtcNow.AddSeconds(3).ToString("R") : "2";
+        Given.Script = request => request.IsEnqueue && request.IsFirstOfItsKind ? Faults.ErrorPage(status, RetryAfter()) : null;
+
+        await AssertFolderIsSentAsync(Pace.Real);
+
+        ProxiedRequest[] attempts = [.. Given.Requests.Where(request => request.IsEnqueue)];
+        Assert.InRange(Stopwatch.GetElapsedTime(attempts[0].Timestamp, attempts[1].Timestamp).TotalSeconds, 1.9, double.MaxValue);
+    }
+
+    [Fact]
+    public async Task A_Retry_After_of_a_day_is_clamped()
+    {
+        Given.Script = request => request.IsEnqueue && request.IsFirstOfItsKind ? Faults.ErrorPage(503, "86400") : null;
+
+        await AssertFolderIsSentAsync(Pace.Hurried);
+    }
+
+    [Fact]
+    public async Task A_request_that_is_too_large_is_halved_until_it_passes()
+    {
+        Given.Script = request => request.Body.AsSpan().Count("\"digest\"") > 1 ? Faults.ErrorPage(413) : null;
+
+        await AssertFolderIsSentAsync();
+    }
+
+    [Fact]
+    public async Task If_even_one_job_is_too_large_the_client_says_so()
+    {
+        Given.Script = request => request.IsEnqueue ? Faults.ErrorPage(413) : null;
+
+        ClientOutcome outcome = await SendFolderAsync();
+
+        Assert.False(outcome.Succeeded);
+        Assert.Contains("too large", outcome.Messages);
+    }
+
+    [Theory]
+    [InlineData(403, "forbidden")]
+    [InlineData(501, "node-outdated")]
+    public async Task A_final_refusal_is_reported_and_not_repeated(int status, string kind)
+    {
+        Given.Script = request => request.IsEnqueue ? Faults.Problem(status, kind, "The node says why.") : null;
+
+        ClientOutcome outcome = await SendFolderAsync();
+
+        Assert.False(outcome.Succeeded);
+        Assert.Contains("The node says why.", outcome.Messages);
+        Assert.Single(Given.Requests, request => request.IsEnqueue);
+    }
+
+    [Fact]
+    public async Task A_request_that_a_balancer_passes_to_an_older_node_is_repeated()
+    {
+        Given.Members = MostlyUpgraded();
+        Given.Script = request => request.IsEnqueue && request.IsFirstOfItsKind ? Faults.UnknownParameter : null;
+
+        await AssertFolderIsSentAsync();
+    }
+
+    [Fact]
+    public async Task A_cluster_that_is_old_throughout_is_asked_only_once_for_a_run()
+    {
+        Given.Members = [.. MostlyUpgraded().Select(member => member with { Version = "0.16.0" })];
+        Given.Script = request => request.NamesRun ? Faults.UnknownParameter : null;
+
+        await AssertFolderIsSentAsync();
+
+        Assert.InRange(Given.Requests.Count(request => request.NamesRun), 0, 1);
+    }
+
+    private protected async Task<ScriptedProxy> StartProxyAsync()
+    {
+        ScriptedProxy proxy = await ScriptedProxy.StartAsync(node.Http);
+        _proxies.Add(proxy);
+        return proxy;
+    }
+
+    private protected Member[] MostlyUpgraded() =>
+    [
+        new("00000000000000a1", Given.Address), new("00000000000000a2", Given.Address), new("00000000000000a3", Given.Address),
+        new("00000000000000a4", Given.Address, "0.16.0"),
+    ];
+
+    private protected Task<ClientOutcome> RunAsync(
+        ClientOperation operation, Pace pace = Pace.QuickRetries, string? nodes = null) =>
+        Task.Run(() => Driver(new ClientSetup(nodes ?? Given.Address, TokenFile, pace), operation));
+
+    private protected async Task<ClientOutcome> AssertFolderIsSentAsync(Pace pace = Pace.QuickRetries, string? nodes = null)
+    {
+        ClientOutcome outcome = await SendFolderAsync(pace, nodes);
+        Assert.True(outcome.Succeeded, outcome.Messages);
+        JsonNode batch = await ReadBatchAsync();
+        Assert.Equal(Files, (int?)batch["total"]);
+        Assert.Equal("done", (string?)batch["state"]);
+        return outcome;
+    }
+
+    private protected async Task<JsonNode> ReadBatchAsync() =>
+        JsonNode.Parse(await node.Http.GetStringAsync($"/batches/{Batch}"))!;
+
+    private Task<ClientOutcome> SendFolderAsync(Pace pace = Pace.QuickRetries, string? nodes = null) =>
+        RunAsync(new ClientOperation.EnqueueFolder(Folder, Batch), pace, nodes);
+}
