@@ -14,7 +14,7 @@ namespace JobNode.Forwarding;
 /// </remarks>
 internal sealed class CommandRouter : IDisposable
 {
-    /// <summary>Long enough for two elections in a row.</summary>
+    /// <summary>This leaves time for two elections in a row.</summary>
     private static readonly TimeSpan CommandTimeout = TimeSpan.FromSeconds(10);
 
     private readonly LeaderClient _leader;
@@ -24,7 +24,7 @@ internal sealed class CommandRouter : IDisposable
     private readonly TimeProvider _time;
     private readonly ConcurrentDictionary<string, CommandStreamClient> _streams = new();
 
-    /// <summary>Held while a stream is looked up or opened, so that callers share it.</summary>
+    /// <summary>Guards the lookup and the opening of a stream, so that callers share it.</summary>
     private readonly Lock _lock = new();
 
     public CommandRouter(
@@ -35,7 +35,10 @@ internal sealed class CommandRouter : IDisposable
         IHostApplicationLifetime host,
         TimeProvider time)
     {
-        (_leader, _proposer, _stalls, _time) = (leader, proposer, stalls, time);
+        _leader = leader;
+        _proposer = proposer;
+        _stalls = stalls;
+        _time = time;
         _timeout = new SharedTimeout(CommandTimeout, time, host.ApplicationStopping);
 
         // A machine that vanishes does not close its connections. Closing them here resends pending commands at once.
@@ -56,9 +59,9 @@ internal sealed class CommandRouter : IDisposable
 
         // A pull must be canceled with its client, or it could take results that nobody receives. Other commands complete soon
         // if there is a leader, so they save the linked source.
-        using CancellationTokenSource? linked = isPull || _leader.Address is null
-            ? CancellationTokenSource.CreateLinkedTokenSource(token, deadline)
-            : null;
+        bool followsCaller = isPull || _leader.Address is null;
+        using CancellationTokenSource? linked =
+            followsCaller ? CancellationTokenSource.CreateLinkedTokenSource(token, deadline) : null;
         int attempts = 0;
         int attemptsNotLogged = 0;
         _stalls.BeginCommand();
@@ -85,7 +88,12 @@ internal sealed class CommandRouter : IDisposable
             attempts++;
             try
             {
-                return await (leader.IsSelf ? _proposer.ProposeAsync(sent, abort) : StreamTo(leader).SendAsync(sent, abort));
+                if (leader.IsSelf)
+                {
+                    return await _proposer.ProposeAsync(sent, abort);
+                }
+
+                return await StreamTo(leader).SendAsync(sent, abort);
             }
             catch (LeaderLostException lost) when (!lost.MayBeLogged)
             {
@@ -122,9 +130,13 @@ internal sealed class CommandRouter : IDisposable
     private CommandStreamClient StreamTo(Leader leader)
     {
         using Lock.Scope scope = _lock.EnterScope();
-        return _streams.TryGetValue(leader.Address, out CommandStreamClient? stream) && !stream.IsClosed
-            ? stream
-            : _streams[leader.Address] = new(leader.Rpc);
+        if (!_streams.TryGetValue(leader.Address, out CommandStreamClient? stream) || stream.IsClosed)
+        {
+            stream = new CommandStreamClient(leader.Rpc);
+            _streams[leader.Address] = stream;
+        }
+
+        return stream;
     }
 }
 

@@ -29,7 +29,12 @@ internal sealed class CommandStreamClient : IDisposable
     public Task<IReadOnlyList<Outcome>> SendAsync(Command[] commands, CancellationToken token)
     {
         var waiter = new Waiter(commands);
-        return _queued.Writer.TryWrite(waiter) ? waiter.Task.WaitAsync(token) : SendWhenQueueHasRoomAsync(waiter, token);
+        if (_queued.Writer.TryWrite(waiter))
+        {
+            return waiter.Task.WaitAsync(token);
+        }
+
+        return SendWhenQueueHasRoomAsync(waiter, token);
     }
 
     /// <summary>Cancels the call asynchronously, because a leader change calls this under DotNext's lock.</summary>
@@ -85,9 +90,10 @@ internal sealed class CommandStreamClient : IDisposable
             }
 
             var message = new Proposals();
-            for (int commands = 0; commands < MaxCommandsPerMessage && _queued.Reader.TryRead(out Waiter? waiter);)
+            int weight = 0;
+            while (weight < MaxCommandsPerMessage && _queued.Reader.TryRead(out Waiter? waiter))
             {
-                commands += Command.WeightOf(waiter.Commands);
+                weight += Command.WeightOf(waiter.Commands);
                 message.Commands.AddRange(waiter.Commands);
                 _inFlight.Writer.TryWrite(waiter);
             }

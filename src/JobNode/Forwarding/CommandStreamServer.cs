@@ -31,8 +31,13 @@ internal static class CommandStreamServer
         {
             await foreach (Proposals message in proposals.ReadAllAsync(ended.Token))
             {
-                await inFlight.Writer.WriteAsync(
-                    message.Commands.Count == 0 ? NoOutcomes : proposeAsync(message.Commands, ended.Token), ended.Token);
+                Task<IReadOnlyList<Outcome>> outcomes = NoOutcomes;
+                if (message.Commands.Count > 0)
+                {
+                    outcomes = proposeAsync(message.Commands, ended.Token);
+                }
+
+                await inFlight.Writer.WriteAsync(outcomes, ended.Token);
             }
         }
         finally

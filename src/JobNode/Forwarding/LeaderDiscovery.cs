@@ -51,31 +51,65 @@ internal sealed class LeaderDiscovery(
     {
         get
         {
-            // On a hung disk, raft processes no messages, and would report the same leader forever.
-            string? leader = raft.Leader is { } known && (known == voters.Self ? raft.HasQuorum : !stalls.IsDiskHung)
-                ? addresses.Find(known)
-                : _discovered;
-            return leader == _suspected && time.GetElapsedTime(Interlocked.Read(ref _suspectedAt)) < SuspicionPeriod
-                ? null
-                : leader;
+            string? leader = TrustedRaftLeader is { } name ? addresses.Find(name) : _discovered;
+            bool isSuspected = leader == _suspected && time.GetElapsedTime(Interlocked.Read(ref _suspectedAt)) < SuspicionPeriod;
+            return isSuspected ? null : leader;
         }
     }
 
     public bool IsSelf => Current == self.Cluster;
 
-    /// <summary>Whether another node can be this one's leader. Not so for a sole voter, nor for a restored or recovered node,
-    /// which is about to become one. While the log is loading, only the address book can tell.</summary>
-    public bool MayFollow => !log.IsOpen ? addresses.IsVoter(voters.Self)
-        : voters.IsEmpty ? jobs.Snapshot is not { Term: 0 }
-        : !voters.IsSoleVoter;
+    /// <summary>Whether another node can be this one's leader. A sole voter follows nobody, and neither does a restored or
+    /// recovered node, which is about to become one.</summary>
+    public bool MayFollow
+    {
+        get
+        {
+            if (!log.IsOpen)
+            {
+                // While the log is loading, only the address book can tell.
+                return addresses.IsVoter(voters.Self);
+            }
+
+            if (voters.IsEmpty)
+            {
+                bool isRestored = jobs.Snapshot is { Term: 0 };
+                return !isRestored;
+            }
+
+            return !voters.IsSoleVoter;
+        }
+    }
+
+    /// <summary>The voter that raft reports as the leader; null if there is none, or the report may be stale.</summary>
+    private string? TrustedRaftLeader
+    {
+        get
+        {
+            if (raft.Leader is not { } leader)
+            {
+                return null;
+            }
+
+            // On a hung disk, raft processes no messages, and would report the same leader forever.
+            bool isFresh = leader == voters.Self ? raft.HasQuorum : !stalls.IsDiskHung;
+            return isFresh ? leader : null;
+        }
+    }
 
     /// <summary>Whether this node may still join any cluster that its <c>--peers</c> lead to.</summary>
     private bool IsUnbound => log.IsOpen && identity.Id.Length == 0 && voters.IsEmpty && !_hasReport;
 
     /// <summary>Whether a node is known to belong to this cluster. False does not imply that it is foreign.</summary>
-    public bool IsOwn(GreetReply peer) => identity.Id.Length > 0 && ClusterIdentity.IdOf(peer) is { Length: > 0 } id
-        ? id == identity.Id
-        : addresses.IsVoter(VoterName.Of(peer.VoterName, peer.Address));
+    public bool IsOwn(GreetReply peer)
+    {
+        if (identity.Id.Length > 0 && ClusterIdentity.IdOf(peer) is { Length: > 0 } id)
+        {
+            return id == identity.Id;
+        }
+
+        return addresses.IsVoter(VoterName.Of(peer.VoterName, peer.Address));
+    }
 
     /// <summary>Whether the last probe of this address failed, or found a node of another cluster.</summary>
     public bool IsUnreachable(string address) => _unreachable.ContainsKey(address);
@@ -113,26 +147,34 @@ internal sealed class LeaderDiscovery(
 
         lock (_lock)
         {
-            _search = _search is { IsCompleted: false } ? _search : SearchAsync(host.ApplicationStopping);
+            if (_search is null || _search.IsCompleted)
+            {
+                _search = SearchAsync(host.ApplicationStopping);
+            }
+
             return new(_search.WaitAsync(token));
         }
     }
 
     private async Task<string> SearchAsync(CancellationToken token)
     {
-        for (long? probedAt = null; ; await Task.Delay(PollInterval, time, token))
+        long? probedAt = null;
+        while (true)
         {
             if (Current is { } leader)
             {
                 return leader;
             }
 
-            if ((probedAt is null || time.GetElapsedTime(probedAt.Value) > ProbeInterval) && MayFollow)
+            bool isProbeDue = probedAt is null || time.GetElapsedTime(probedAt.Value) > ProbeInterval;
+            if (isProbeDue && MayFollow)
             {
-                // Not awaited: a probe can take a second, and raft may learn the leader sooner.
+                // The probe is not awaited: it can take a second, and raft may learn the leader sooner.
                 probedAt = time.GetTimestamp();
                 _ = ProbeAsync(token);
             }
+
+            await Task.Delay(PollInterval, time, token);
         }
     }
 
@@ -166,9 +208,13 @@ internal sealed class LeaderDiscovery(
             }
         }
 
-        foreach (GreetReply reply in unverified.Where(_ => !hasOwnReplied && IsUnbound))
+        foreach (GreetReply reply in unverified)
         {
-            await TryFollowAsync(reply, token);
+            // Following one reply may bind this node to a cluster.
+            if (!hasOwnReplied && IsUnbound)
+            {
+                await TryFollowAsync(reply, token);
+            }
         }
     }
 
@@ -181,11 +227,20 @@ internal sealed class LeaderDiscovery(
             return false;
         }
 
-        // An unreachable leader is adopted too, so that this node can report being partitioned from it. But not on the word of a
-        // standalone node, which may be naming the leader of a cluster that it has yet to join.
-        GreetReply? leader = source.Leader == source.Address ? source : await GreetAsync(source.Leader, token);
-        GreetReply? witness = leader ?? (source.IsAlone || Current is not null ? null : source);
-        if (witness?.Leader != source.Leader || !MayFollow)
+        GreetReply? witness = source;
+        if (source.Leader != source.Address)
+        {
+            witness = await GreetAsync(source.Leader, token);
+        }
+
+        // An unreachable leader is adopted too, so that this node can report being partitioned from it. The word of a standalone
+        // node is not enough for that: it may be naming the leader of a cluster that it has yet to join.
+        if (witness is null && !source.IsAlone && Current is null)
+        {
+            witness = source;
+        }
+
+        if (witness is null || witness.Leader != source.Leader || !MayFollow)
         {
             return false;
         }
