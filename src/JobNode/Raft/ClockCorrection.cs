@@ -9,7 +9,7 @@ namespace JobNode.Raft;
 internal sealed partial class ClockCorrection(
     ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger<ClockCorrection> logger) : ILeaderService
 {
-    /// <summary>Exceeds the skew between healthy clocks.</summary>
+    /// <summary>This exceeds the skew between healthy clocks.</summary>
     private static readonly TimeSpan MinSkew = TimeSpan.FromMinutes(1);
 
     /// <summary>The skew must show in two consecutive checks, because the local clock may be behind just after boot.</summary>
@@ -17,7 +17,8 @@ internal sealed partial class ClockCorrection(
 
     public async Task RunAsync(CancellationToken leading)
     {
-        for (bool wasAhead = false; ; await Task.Delay(CheckInterval, time, leading))
+        bool wasAhead = false;
+        while (true)
         {
             var latest = DateTimeOffset.FromUnixTimeMilliseconds(jobs.Read(tables => tables.LastTimeMs));
             bool isAhead = latest - time.GetUtcNow() > MinSkew;
@@ -29,6 +30,7 @@ internal sealed partial class ClockCorrection(
             }
 
             wasAhead = isAhead;
+            await Task.Delay(CheckInterval, time, leading);
         }
     }
 

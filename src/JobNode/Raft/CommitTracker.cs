@@ -52,7 +52,10 @@ internal sealed class CommitTracker(LogTail entries)
     {
         Invariant.That(entry.Index > CommitIndex, "a committed entry is never replaced");
         _quorumIndex = Math.Min(_quorumIndex, entry.Index - 1);
-        _lastConfigurationIndex = entry.IsConfiguration ? entry.Index : _lastConfigurationIndex;
+        if (entry.IsConfiguration)
+        {
+            _lastConfigurationIndex = entry.Index;
+        }
     }
 
     /// <summary>Records that a quorum has the entries up to this index.</summary>

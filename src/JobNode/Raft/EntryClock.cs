@@ -68,7 +68,17 @@ internal sealed class EntryClock(DebouncedClock clock)
             long nowMs = NowMs(tables);
             long jumpMs = clock.GetUtcNow().ToUnixTimeMilliseconds() - nowMs;
             bool hasLeases = tables.Deliveries.Pulls.LastExpiryMs > nowMs;
-            if (jumpMs < 0 ? !RewindsClock(entry) : hasLeases && (jumpMs < MinJumpMs || !mayMoveLeases))
+            bool mayJump;
+            if (jumpMs < 0)
+            {
+                mayJump = RewindsClock(entry);
+            }
+            else
+            {
+                mayJump = !hasLeases || (jumpMs >= MinJumpMs && mayMoveLeases);
+            }
+
+            if (!mayJump)
             {
                 jumpMs = 0;
             }
@@ -102,7 +112,9 @@ internal sealed class EntryClock(DebouncedClock clock)
                     AddJump(uptimeMs, jumpMs);
                 }
 
-                (_appliedMs, _offsetMs, _stamp) = (appliedMs, offsetMs, default);
+                _appliedMs = appliedMs;
+                _offsetMs = offsetMs;
+                _stamp = default;
             }
 
             return _offsetMs + uptimeMs;

@@ -26,7 +26,9 @@ internal sealed class FollowerEndpoint(RaftLog log, VoterSet voters, ClusterIden
     {
         while (true)
         {
-            connection.Send(new AppendReply { MatchIndex = log.HandleAppend(connection.Receive(AppendRequest.Parser)) });
+            AppendRequest request = connection.Receive(AppendRequest.Parser);
+            long matchIndex = log.HandleAppend(request);
+            connection.Send(new AppendReply { MatchIndex = matchIndex });
         }
     }
 }

@@ -5,7 +5,7 @@ namespace JobNode.Raft;
 /// <summary>Work that a node does only while it is the leader.</summary>
 internal interface ILeaderService
 {
-    /// <summary>Called once per term in which this node leads. Runs until the token is canceled.</summary>
+    /// <summary>Runs until the token is canceled. It is called once per term in which this node leads.</summary>
     Task RunAsync(CancellationToken leading);
 }
 
@@ -16,12 +16,15 @@ internal sealed class LeaderServiceHost(RaftNode raft, IEnumerable<ILeaderServic
 {
     private static readonly TimeSpan RestartDelay = TimeSpan.FromMilliseconds(20);
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken) =>
-        await await Task.WhenAny(services.Select(service => RunAsync(service, stoppingToken)));
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        Task firstToEnd = await Task.WhenAny(services.Select(service => RunAsync(service, stoppingToken)));
+        await firstToEnd;
+    }
 
     private async Task RunAsync(ILeaderService service, CancellationToken stoppingToken)
     {
-        for (; ; await Task.Delay(RestartDelay, time, stoppingToken))
+        while (true)
         {
             CancellationToken leading = await raft.WaitForLeadershipAsync(stoppingToken);
             using var linked = CancellationTokenSource.CreateLinkedTokenSource(leading, stoppingToken);
@@ -33,6 +36,8 @@ internal sealed class LeaderServiceHost(RaftNode raft, IEnumerable<ILeaderServic
             {
                 // The next leader takes over, which may be this node again.
             }
+
+            await Task.Delay(RestartDelay, time, stoppingToken);
         }
     }
 }

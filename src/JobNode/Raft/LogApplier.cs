@@ -19,10 +19,10 @@ internal sealed class LogApplier(
 {
     private const int MaxEntriesAtOnce = 1_000;
 
-    /// <summary>Held while entries are applied or a snapshot is installed.</summary>
+    /// <summary>This lock is held while entries are applied or a snapshot is installed.</summary>
     private readonly AsyncLock _applying = AsyncLock.Semaphore(1, 1);
 
-    /// <summary>Guards <see cref="_waiters"/>. Taken before the log's lock.</summary>
+    /// <summary>Guards <see cref="_waiters"/>. It is taken before the log's lock.</summary>
     private readonly Lock _lock = new();
     private readonly LogWaiters _waiters = new();
 

@@ -103,13 +103,18 @@ internal static class LogProtocol
     };
 
     /// <summary>The protocol that a new job needs: that of the newest field that it sets.</summary>
-    public static uint RequiredBy(Job job) => Math.Max(
-        HashFunction.Of(job.Hash).Protocol,
-        !job.Run.IsEmpty ? Runs
-            : !job.Result.IsEmpty ? CheapChains
-            : job.SourceKey != 0 ? Files
-            : job.HasProof ? LeasesAndProofs
-            : 0);
+    public static uint RequiredBy(Job job)
+    {
+        uint fields = job switch
+        {
+            { Run.IsEmpty: false } => Runs,
+            { Result.IsEmpty: false } => CheapChains,
+            { SourceKey: not 0 } => Files,
+            { HasProof: true } => LeasesAndProofs,
+            _ => 0,
+        };
+        return Math.Max(HashFunction.Of(job.Hash).Protocol, fields);
+    }
 
     /// <summary>
     /// Returns the oldest command that carries all of a job. The last two read every field, so a new field needs a protocol, but
@@ -124,20 +129,31 @@ internal static class LogProtocol
     };
 
     /// <summary>Returns one command for all files, or one for each if the voters' protocol is too old for that.</summary>
-    public static IEnumerable<Command> ToEnqueues(FileJobs files, uint protocol) => protocol >= FileRows
-        ? [new Command { EnqueueFiles = files, Protocol = Math.Max(FileRows, RequiredBy(files.Settings)) }]
-        : Enumerable.Range(0, files.Count).Select(i => ToEnqueue(files.ToJob(i)));
+    public static IEnumerable<Command> ToEnqueues(FileJobs files, uint protocol)
+    {
+        if (protocol < FileRows)
+        {
+            return Enumerable.Range(0, files.Count).Select(i => ToEnqueue(files.ToJob(i)));
+        }
+
+        return [new Command { EnqueueFiles = files, Protocol = Math.Max(FileRows, RequiredBy(files.Settings)) }];
+    }
 
     /// <summary>The protocol that a state already uses.</summary>
-    public static uint RequiredBy(JobTables tables) => tables.Jobs.Functions.Select(kind => HashFunction.Of(kind).Protocol)
-        .Append(tables.Labels.Runs.LastNumber > 0 ? Runs
-            : tables.LegacyRules.HasFairLimits ? FairLimits
-            : tables.Senders.Count > 0 ? Files
-            : tables.LegacyRules.HasNamedClients ? NamedClients
-            : tables.LegacyRules.UsesPauses ? BulkChanges
-            : tables.LegacyRules.UsesLeases ? LeasesAndProofs
-            : 0)
-        .Max();
+    public static uint RequiredBy(JobTables tables)
+    {
+        uint features = tables switch
+        {
+            { Labels.Runs.LastNumber: > 0 } => Runs,
+            { LegacyRules.HasFairLimits: true } => FairLimits,
+            { Senders.Count: > 0 } => Files,
+            { LegacyRules.HasNamedClients: true } => NamedClients,
+            { LegacyRules.UsesPauses: true } => BulkChanges,
+            { LegacyRules.UsesLeases: true } => LeasesAndProofs,
+            _ => 0,
+        };
+        return tables.Jobs.Functions.Select(kind => HashFunction.Of(kind).Protocol).Append(features).Max();
+    }
 
     /// <summary>Whether a node supports every feature that may be in these voters' logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>
@@ -148,8 +164,20 @@ internal static class LogProtocol
         node.Version.Length == 0 || node.Protocol >= Oldest ? null : Upgrades.DescribeOld(node.Version);
 
     /// <summary>Describes the node with the oldest protocol; empty if all support <see cref="Current"/>.</summary>
-    public static string FindOutdated(this IEnumerable<Member> members) =>
-        members.MinBy(member => member.Protocol) is not { Protocol: < Current } oldest ? ""
-        : oldest.Version.Length == 0 ? $"{oldest.Address}, which has not reported its version yet"
-        : $"{(oldest.ApiAddress.Length == 0 ? oldest.Address : oldest.ApiAddress)}, which runs jobnode {oldest.Version}";
+    public static string FindOutdated(this IEnumerable<Member> members)
+    {
+        Member? oldest = members.MinBy(member => member.Protocol);
+        if (oldest is null || oldest.Protocol >= Current)
+        {
+            return "";
+        }
+
+        if (oldest.Version.Length == 0)
+        {
+            return $"{oldest.Address}, which has not reported its version yet";
+        }
+
+        string address = oldest.ApiAddress.Length == 0 ? oldest.Address : oldest.ApiAddress;
+        return $"{address}, which runs jobnode {oldest.Version}";
+    }
 }

@@ -31,21 +31,24 @@ internal sealed class MemoryTrimmer(RaftLog log, TimeProvider time)
         GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
     }
 
-    /// <summary>Called about once a second.</summary>
+    /// <summary>Call this about once a second.</summary>
     public void Tick(int jobs, bool isMemoryLow)
     {
         _peakJobs = Math.Max(_peakJobs, jobs);
         long allocated = GC.GetTotalAllocatedBytes();
         bool isIdle = allocated - _allocatedAtTick < MaxIdleAllocationBytes;
         _allocatedAtTick = allocated;
-        if ((isMemoryLow
-                || _peakJobs - jobs > Math.Max(MinFreedJobs, jobs)
-                || (isIdle && allocated - _allocatedAtCollection > MinGarbageBytes
-                    && GC.GetTotalMemory(forceFullCollection: false) < MaxHeapBytes))
-            && (_collectedAt is null || time.GetElapsedTime(_collectedAt.Value) > MinInterval))
+        bool hasQueueShrunk = _peakJobs - jobs > Math.Max(MinFreedJobs, jobs);
+        bool hasIdleGarbage = isIdle
+            && allocated - _allocatedAtCollection > MinGarbageBytes
+            && GC.GetTotalMemory(forceFullCollection: false) < MaxHeapBytes;
+        bool mayCollect = _collectedAt is null || time.GetElapsedTime(_collectedAt.Value) > MinInterval;
+        if (mayCollect && (isMemoryLow || hasQueueShrunk || hasIdleGarbage))
         {
             Collect(log);
-            (_collectedAt, _peakJobs, _allocatedAtCollection) = (time.GetTimestamp(), jobs, allocated);
+            _collectedAt = time.GetTimestamp();
+            _peakJobs = jobs;
+            _allocatedAtCollection = allocated;
         }
     }
 }

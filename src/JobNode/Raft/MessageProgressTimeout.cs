@@ -26,10 +26,14 @@ internal sealed class MessageProgressTimeout(
         while (true)
         {
             await reply.WaitAsync(PollInterval, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            string? steps = reply.IsCompleted ? null : await PollAsync(voter, reply, token);
-            if (steps is not null && steps != last)
+            if (!reply.IsCompleted)
             {
-                (progressAt, last) = (time.GetTimestamp(), steps);
+                string? steps = await PollAsync(voter, reply, token);
+                if (steps is not null && steps != last)
+                {
+                    progressAt = time.GetTimestamp();
+                    last = steps;
+                }
             }
 
             if (reply.IsCompleted || token.IsCancellationRequested || time.GetElapsedTime(progressAt) > timeout)

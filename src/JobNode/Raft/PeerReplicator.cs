@@ -51,7 +51,7 @@ internal sealed partial class PeerReplicator(
     private Message? _lastChecked;
     private int _pauses;
 
-    /// <summary>0 while the voter's position is unknown, which makes the next message a probe.</summary>
+    /// <summary>The next index to send. It is 0 while the voter's position is unknown, and the next message is a probe.</summary>
     private long _nextIndex;
     private long _matchIndex;
 
@@ -80,15 +80,25 @@ internal sealed partial class PeerReplicator(
         Message message;
         lock (_lock)
         {
-            // The first message is an empty probe, whose reply gives the voter's match index.
-            if (_connection is null || _inFlight is not null || _pauses > 0
-                || log.FindStreamable(term, _nextIndex) is not { } entries
-                || (_nextIndex > 0 && entries.Length == 0 && log.LastIndex < _nextIndex))
+            if (_connection is null || _inFlight is not null || _pauses > 0)
             {
                 return;
             }
 
-            message = _inFlight = new Message(_connection, _nextIndex, entries);
+            if (log.FindStreamable(term, _nextIndex) is not { } entries)
+            {
+                return;
+            }
+
+            // The first message is an empty probe, whose reply gives the voter's match index.
+            bool isProbe = _nextIndex == 0;
+            if (!isProbe && entries.Length == 0 && log.LastIndex < _nextIndex)
+            {
+                return;
+            }
+
+            message = new Message(_connection, _nextIndex, entries);
+            _inFlight = message;
         }
 
         if (message.Bytes < InlineBytes)
@@ -107,9 +117,13 @@ internal sealed partial class PeerReplicator(
     {
         lock (_lock)
         {
-            bool isIdle = _inFlight is not { Entries.Length: > 0 };
-            _pauses += isIdle ? 1 : 0;
-            return isIdle;
+            if (_inFlight is { Entries.Length: > 0 })
+            {
+                return false;
+            }
+
+            _pauses++;
+            return true;
         }
     }
 
@@ -119,7 +133,8 @@ internal sealed partial class PeerReplicator(
         {
             lock (_lock)
             {
-                (_pauses, _nextIndex) = (_pauses - 1, 0);
+                _pauses--;
+                _nextIndex = 0;
             }
 
             Send();
@@ -130,11 +145,15 @@ internal sealed partial class PeerReplicator(
     /// its connection is closed if the transfer stalls.</summary>
     public void CheckInFlight()
     {
-        Message? late;
+        Message? late = null;
         lock (_lock)
         {
-            late = _inFlight == _lastChecked && _inFlight is { Completion: null } ? _inFlight : null;
-            late?.Completion = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            if (_inFlight == _lastChecked && _inFlight is { Completion: null })
+            {
+                late = _inFlight;
+                late.Completion = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            }
+
             _lastChecked = _inFlight;
         }
 
@@ -183,12 +202,15 @@ internal sealed partial class PeerReplicator(
             while (true)
             {
                 _hasLargeMessage.Wait(_stopping.Token);
-                Message? message;
+                Message? message = null;
                 lock (_lock)
                 {
                     // The connection may have closed since the signal.
-                    message = _inFlight is { Bytes: >= InlineBytes, IsTaken: false } ? _inFlight : null;
-                    message?.IsTaken = true;
+                    if (_inFlight is { Bytes: >= InlineBytes, IsTaken: false })
+                    {
+                        message = _inFlight;
+                        message.IsTaken = true;
+                    }
                 }
 
                 if (message is not null)
@@ -227,8 +249,8 @@ internal sealed partial class PeerReplicator(
             }
             catch (Exception error)
             {
-                // A bug or a disk failure: FramedConnection wraps all network errors in IOException. On this thread, it would
-                // otherwise go unnoticed.
+                // This is a bug or a disk failure, since FramedConnection wraps all network errors in IOException. On this
+                // thread, it would otherwise go unnoticed.
                 log.Fail(error);
                 return;
             }
@@ -236,7 +258,10 @@ internal sealed partial class PeerReplicator(
             lock (_lock)
             {
                 _inFlight?.Completion?.SetResult();
-                (_connection, _inFlight, _lastChecked, _nextIndex) = (null, null, null, 0);
+                _connection = null;
+                _inFlight = null;
+                _lastChecked = null;
+                _nextIndex = 0;
             }
 
             IsStreaming = false;
@@ -285,7 +310,8 @@ internal sealed partial class PeerReplicator(
                 IsStreaming = matchIndex > 0 && (matchIndex >= _nextIndex || _inFlight.Entries.Length > 0);
                 Volatile.Write(ref _matchIndex, Math.Max(_matchIndex, matchIndex));
                 _inFlight.Completion?.SetResult();
-                (_inFlight, _nextIndex) = (null, matchIndex == 0 ? 0 : matchIndex + 1);
+                _inFlight = null;
+                _nextIndex = matchIndex == 0 ? 0 : matchIndex + 1;
             }
 
             onMatched(term);
@@ -317,7 +343,7 @@ internal sealed partial class PeerReplicator(
         /// <summary>Whether the sending thread has claimed this large message.</summary>
         public bool IsTaken { get; set; }
 
-        /// <summary>Created once the reply is late. Completes on the reply, or when the connection closes.</summary>
+        /// <summary>This is created once the reply is late. It completes on the reply, or when the connection closes.</summary>
         public TaskCompletionSource? Completion { get; set; }
     }
 }

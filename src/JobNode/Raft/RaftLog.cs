@@ -19,7 +19,7 @@ internal sealed class RaftLog : IDisposable
     private readonly long _segmentBytes;
     private readonly TimeProvider _time;
 
-    /// <summary>Guards the fields below. Never held while waiting for a sync.</summary>
+    /// <summary>Guards the fields below. It is never held while waiting for a sync.</summary>
     private readonly Lock _lock = new();
     private readonly LogTail _entries = new();
     private readonly CommitTracker _commit;
@@ -32,14 +32,18 @@ internal sealed class RaftLog : IDisposable
 
     public RaftLog(DataDirectory directory, VoterSet voters, ClusterIdentity identity, long segmentBytes, TimeProvider time)
     {
-        (_directory, _voters, _identity, _segmentBytes, _time) = (directory, voters, identity, segmentBytes, time);
+        _directory = directory;
+        _voters = voters;
+        _identity = identity;
+        _segmentBytes = segmentBytes;
+        _time = time;
         _commit = new CommitTracker(_entries);
     }
 
     /// <summary>Whether startup recovery is complete: the snapshot is loaded and the committed entries are applied.</summary>
     public bool IsOpen { get; set; }
 
-    /// <summary>Called when the commit index advances. Must not block: it may run on the thread that writes the
+    /// <summary>The log calls this when the commit index advances. It must not block: it may run on the thread that writes the
     /// journal.</summary>
     public Action? OnCommitted { get; set; }
 
@@ -79,9 +83,18 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    private Journal OpenJournal => Failure is { } failure
-        ? throw Fail(failure)
-        : _journal ?? throw new InvalidOperationException("the log is not open yet");
+    private Journal OpenJournal
+    {
+        get
+        {
+            if (Failure is { } failure)
+            {
+                throw Fail(failure);
+            }
+
+            return _journal ?? throw new InvalidOperationException("the log is not open yet");
+        }
+    }
 
     /// <exception cref="LogFailedException">The log has failed.</exception>
     public void RequireOpen() => _ = OpenJournal;
@@ -90,11 +103,12 @@ internal sealed class RaftLog : IDisposable
     /// <exception cref="IntegrityException">The journal is corrupt, or the snapshot that it builds on is missing.</exception>
     public async Task OpenAsync(SnapshotFile? snapshot)
     {
-        Journal journal = _journal = new Journal(
-            _directory.Journal, _entries.Add, _segmentBytes, mayBeNew: !_directory.HasLog, _time);
+        var journal = new Journal(_directory.Journal, _entries.Add, _segmentBytes, mayBeNew: !_directory.HasLog, _time);
+        _journal = journal;
         await journal.ClaimAsync(_directory);
         _identity.SetPersisted(ClusterId);
-        (_term, _vote) = (journal.Vote.Term, journal.Vote.Vote.ToArray());
+        _term = journal.Vote.Term;
+        _vote = journal.Vote.Vote.ToArray();
         long start = snapshot?.Index ?? 0;
         _entries.RequireAllAfter(start);
         if (journal.Owner.SnapshotIndex > start)
@@ -130,7 +144,13 @@ internal sealed class RaftLog : IDisposable
     /// record.</summary>
     public void ChangeTerm(long term, bool keepsVote) => AddVote(term, keepsVote ? _vote : []);
 
-    public void MarkLeaderTerm() => Locked(_ => _leaderTerm = _term);
+    public void MarkLeaderTerm()
+    {
+        lock (_lock)
+        {
+            _leaderTerm = _term;
+        }
+    }
 
     /// <summary>Appends the no-op entry that opens a leader's term. Does nothing if the term has already moved on: a deposed
     /// leader's entry must never be mistaken for one of its successor's.</summary>
@@ -215,9 +235,12 @@ internal sealed class RaftLog : IDisposable
     public JournalEntry[]? FindStreamable(long term, long first)
     {
         using Lock.Scope scope = _lock.EnterScope();
-        return _term != term || _leaderTerm != term
-            ? null
-            : _entries.TakeMessage(first, entry => entry.Term == term && !entry.IsConfiguration);
+        if (_term != term || _leaderTerm != term)
+        {
+            return null;
+        }
+
+        return _entries.TakeMessage(first, entry => entry.Term == term && !entry.IsConfiguration);
     }
 
     /// <summary>Builds the request for entries from <see cref="FindStreamable"/>. May read their content from disk.</summary>
@@ -260,7 +283,8 @@ internal sealed class RaftLog : IDisposable
                     break;
                 }
 
-                Add(index++, _term, isConfiguration: false, content.ToByteArray());
+                Add(index, _term, isConfiguration: false, content.ToByteArray());
+                index++;
             }
 
             last = _entries.Find(_entries.LastIndex);
@@ -349,7 +373,11 @@ internal sealed class RaftLog : IDisposable
         RequireOpen();
         try
         {
-            Locked(_ => _isInstalling = true);
+            lock (_lock)
+            {
+                _isInstalling = true;
+            }
+
             await installAsync();
             bool hasLastEntry;
             lock (_lock)
@@ -370,7 +398,10 @@ internal sealed class RaftLog : IDisposable
         }
         finally
         {
-            Locked(_ => _isInstalling = false);
+            lock (_lock)
+            {
+                _isInstalling = false;
+            }
         }
     }
 
@@ -380,7 +411,10 @@ internal sealed class RaftLog : IDisposable
         // While the journal is replayed, the entries change without the lock.
         if (IsOpen)
         {
-            Locked(_ => _entries.Evict(maxBytes: 0));
+            lock (_lock)
+            {
+                _entries.Evict(maxBytes: 0);
+            }
         }
     }
 
@@ -419,7 +453,8 @@ internal sealed class RaftLog : IDisposable
         using Lock.Scope scope = _lock.EnterScope();
         Assert(term >= _term, "the term never decreases");
         Assert(term > _term || _vote.Length == 0 || vote.SequenceEqual(_vote), "a node votes at most once per term");
-        (_vote, _term) = (vote, term);
+        _vote = vote;
+        _term = term;
         return OpenJournal.AddVote(term, vote);
     }
 

@@ -69,7 +69,8 @@ internal sealed class ReplicatedJobs(
         {
             JobTables tables = SnapshotFile.Load(snapshot.File.FullName);
             Replace(tables, snapshot.Index);
-            (_snapshot, _jobsInSnapshot) = (snapshot.RecordChecksum(), tables.Jobs.Count);
+            _snapshot = snapshot.RecordChecksum();
+            _jobsInSnapshot = tables.Jobs.Count;
         }
     }
 
@@ -114,9 +115,12 @@ internal sealed class ReplicatedJobs(
     }
 
     /// <summary>Lazily runs a query for each client, in pages.</summary>
-    public IEnumerable<T> ReadClients<T>(Func<JobTables, Client, T> query) => ReadPages<T, int>((tables, first) => (
-        Enumerable.Range(first, ClientsPerRead).Select(tables.Clients.Find).OfType<Client>().Select(each => query(tables, each)),
-        first + ClientsPerRead < tables.Clients.NumberLimit ? first + ClientsPerRead : null));
+    public IEnumerable<T> ReadClients<T>(Func<JobTables, Client, T> query) => ReadPages<T, int>((tables, first) =>
+    {
+        IEnumerable<Client> clients = Enumerable.Range(first, ClientsPerRead).Select(tables.Clients.Find).OfType<Client>();
+        int? next = first + ClientsPerRead < tables.Clients.NumberLimit ? first + ClientsPerRead : null;
+        return (clients.Select(client => query(tables, client)), next);
+    });
 
     /// <summary>Invariant: any two voters with the same applied index have the same checksum.</summary>
     public (long Index, UInt128 Checksum) Fingerprint()
@@ -156,7 +160,8 @@ internal sealed class ReplicatedJobs(
         {
             long secondBefore = _machine.Tables.LastTimeMs / 1_000;
             applied = _machine.Apply(commands);
-            (AppliedIndex, _checksum) = (entry.Index, null);
+            AppliedIndex = entry.Index;
+            _checksum = null;
             jobs = _machine.Tables.Jobs.Count;
             if (_machine.Tables.LastTimeMs / 1_000 != secondBefore)
             {
@@ -176,11 +181,8 @@ internal sealed class ReplicatedJobs(
         }
 
         _bytesSinceSnapshot += entry.Length;
-        bool isDue = ++_entriesSinceSnapshot >= entriesPerSnapshot
-            || _snapshot is { IsCorrupt: true }
-            || _bytesSinceSnapshot >= Math.Max(MinSnapshotBytes, _snapshot?.File.Length ?? 0)
-            || (_snapshot?.File.Length >= MinSnapshotBytes && jobs < _jobsInSnapshot / 2);
-        if (isDue && _writing.IsCompleted)
+        _entriesSinceSnapshot++;
+        if (IsSnapshotDue(jobs) && _writing.IsCompleted)
         {
             BeginSnapshot(entry.Term, jobs);
         }
@@ -196,6 +198,20 @@ internal sealed class ReplicatedJobs(
 
         _isSnapshotNew = false;
         return newest;
+    }
+
+    private bool IsSnapshotDue(int jobs)
+    {
+        SnapshotFile? last = _snapshot;
+        if (_entriesSinceSnapshot >= entriesPerSnapshot || last is { IsCorrupt: true })
+        {
+            return true;
+        }
+
+        long lastBytes = last?.File.Length ?? 0;
+        bool hasLogGrown = _bytesSinceSnapshot >= Math.Max(MinSnapshotBytes, lastBytes);
+        bool hasStateShrunk = lastBytes >= MinSnapshotBytes && jobs < _jobsInSnapshot / 2;
+        return hasLogGrown || hasStateShrunk;
     }
 
     private void BeginSnapshot(long term, int jobs)
@@ -268,14 +284,16 @@ internal sealed class ReplicatedJobs(
         }
     }
 
-    /// <summary>Not inlined, so that the loaded state is collectible if this throws.</summary>
+    /// <summary>This method is not inlined, so that the loaded state is collectible if it throws.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void Adopt(long index, long term, TransferProgress progress)
     {
         JobTables tables = SnapshotFile.Load(IncomingPath, progress);
         SnapshotFile snapshot = SnapshotFile.Adopt(IncomingPath, directory, index, term);
         Replace(tables, index);
-        (_snapshot, _jobsInSnapshot, _isSnapshotNew) = (snapshot, tables.Jobs.Count, true);
+        _snapshot = snapshot;
+        _jobsInSnapshot = tables.Jobs.Count;
+        _isSnapshotNew = true;
     }
 
     /// <summary>Rebuilds the state up to this index from the local snapshot and log.</summary>
@@ -302,7 +320,9 @@ internal sealed class ReplicatedJobs(
     {
         using (_lock.Enter())
         {
-            (_machine.Tables, AppliedIndex, _checksum) = (tables, index, null);
+            _machine.Tables = tables;
+            AppliedIndex = index;
+            _checksum = null;
             _recentChecksums.Clear();
         }
     }

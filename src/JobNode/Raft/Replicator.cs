@@ -31,7 +31,10 @@ internal sealed class Replicator : ILeaderService
         TimeProvider time,
         ILogger<Replicator> logger)
     {
-        (_log, _voters, _applier, _time) = (log, voters, applier, time);
+        _log = log;
+        _voters = voters;
+        _applier = applier;
+        _time = time;
         _createPeer = (name, term) => new(name, term, log, dialer.Connect, watcher.WatchAsync, Commit, time, logger);
         _matchIndexOf = (term, voter) => Find(voter, term)?.MatchIndex ?? 0;
         raft.CoordinateWith(Find);
@@ -61,7 +64,7 @@ internal sealed class Replicator : ILeaderService
         long term = _log.Term;
         try
         {
-            for (; ; await Task.Delay(CheckInterval, _time, leading))
+            while (true)
             {
                 string[] voters = [.. _voters.Names.Where(name => name != _voters.Self)];
                 PeerReplicator[] removed = [.. _peers.Where(peer => !voters.Contains(peer.Name))];
@@ -71,6 +74,7 @@ internal sealed class Replicator : ILeaderService
                 Array.ForEach(removed, peer => peer.Dispose());
                 Array.ForEach(added, peer => peer.Start());
                 Array.ForEach(_peers, peer => peer.CheckInFlight());
+                await Task.Delay(CheckInterval, _time, leading);
             }
         }
         finally

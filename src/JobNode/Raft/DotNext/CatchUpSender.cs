@@ -29,8 +29,9 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
     public async ValueTask<Task<Result<ReplicationStatus>>> BeginAsync(
         long lastIndex, PeerReplicator? stream, CancellationToken token)
     {
-        long match = _matchIndex = Math.Max(_matchIndex, Math.Min(stream?.ConnectionMatchIndex ?? 0, lastIndex));
-        long matchTerm = match == 0 ? 0 : log.FindTerm(match) ?? jobs.Snapshot?.Term ?? 0;
+        _matchIndex = Math.Max(_matchIndex, Math.Min(stream?.ConnectionMatchIndex ?? 0, lastIndex));
+        long match = _matchIndex;
+        long matchTerm = TermAt(match);
         JournalEntry[] entries = log.Find(match + 1, lastIndex) ?? throw new ArgumentOutOfRangeException(nameof(lastIndex));
         SnapshotFile? snapshot = match < lastIndex && entries.Length == 0 ? jobs.Snapshot : null;
         if (snapshot is null && entries.Sum(entry => (long)entry.Length) <= TransferProgress.SmallMessageBytes)
@@ -46,9 +47,17 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
         Task<Result<ReplicationStatus>>? reply = null;
         try
         {
-            return reply = snapshot is not null
-                ? TrackAsync(process.SendAsync(snapshot, token), snapshot.Index, isLarge: true, isSnapshot: true)
-                : SendEntriesAsync(await DedicatedThread.RunAsync(() => log.Load(entries)), isLarge: true);
+            if (snapshot is not null)
+            {
+                reply = TrackAsync(process.SendAsync(snapshot, token), snapshot.Index, isLarge: true, isSnapshot: true);
+            }
+            else
+            {
+                JournalEntry[] loaded = await DedicatedThread.RunAsync(() => log.Load(entries));
+                reply = SendEntriesAsync(loaded, isLarge: true);
+            }
+
+            return reply;
         }
         finally
         {
@@ -63,7 +72,8 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
         {
             // Assume that a large message arrives. If it is cut short, the node rejects the next probe and reports its last
             // index.
-            (_matchIndex, _isProbing) = (isLarge ? sentIndex : match, true);
+            _matchIndex = isLarge ? sentIndex : match;
+            _isProbing = true;
             Result<ReplicationStatus> result = await sending;
             _isProbing = false;
             result = Correct(result, isComplete: sentIndex == lastIndex, isSnapshot, process.Term);
@@ -86,8 +96,23 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
     {
         // A voter rejects a snapshot that its log already covers.
         bool isRedundant = isSnapshot && sent.Value.Result == HeartbeatResult.Rejected && sent.Term <= term;
-        return isRedundant || ((isSnapshot || !isComplete) && sent.Value.Result == HeartbeatResult.ReplicatedWithLeaderTerm)
-            ? sent with { Value = sent.Value with { Result = HeartbeatResult.Replicated } }
-            : sent;
+        bool isPartial = (isSnapshot || !isComplete) && sent.Value.Result == HeartbeatResult.ReplicatedWithLeaderTerm;
+        if (isRedundant || isPartial)
+        {
+            return sent with { Value = sent.Value with { Result = HeartbeatResult.Replicated } };
+        }
+
+        return sent;
+    }
+
+    /// <summary>An entry that is no longer in the log is taken to have the snapshot's term.</summary>
+    private long TermAt(long index)
+    {
+        if (index == 0)
+        {
+            return 0;
+        }
+
+        return log.FindTerm(index) ?? jobs.Snapshot?.Term ?? 0;
     }
 }

@@ -32,7 +32,7 @@ internal static class DotNextSetup
             raft.LowerElectionTimeout = RaftSettings.MinElectionMs;
             raft.UpperElectionTimeout = RaftSettings.MaxElectionMs;
 
-            // About the most that HttpClient allows. RaftHttpTransport enforces the real timeouts.
+            // This is about the most that HttpClient allows. RaftHttpTransport enforces the real timeouts.
             raft.RequestTimeout = TimeSpan.FromDays(24);
             raft.RpcTimeout = TimeSpan.FromDays(24);
 
@@ -81,7 +81,7 @@ internal static class DotNextSetup
                 await storage.RepairAsync(configuration);
                 if (http.Request.Headers[RaftHeaders.Type] == RaftHeaders.PreVote)
                 {
-                    // Not the leadership token, which a leader gets only with its first commit.
+                    // The leadership token would not do, because a leader gets it only with its first commit.
                     await storage.LearnFromCandidateAsync(configuration, isLeader: node.Leader == voters.Self);
                 }
 

@@ -93,9 +93,13 @@ internal sealed class LogAdapter(
     async ValueTask<long> IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(TEntry entry, CancellationToken token)
     {
         byte[] content = await entry.ToByteArrayAsync(token: token);
-        return entry is EmptyLogEntry
-            ? log.AppendFirst(entry.Term, content)
-            : log.Append(entry.Term, content, (entry as IInputLogEntry)?.Context as ProposedEntry, entry.IsConfiguration);
+        if (entry is EmptyLogEntry)
+        {
+            return log.AppendFirst(entry.Term, content);
+        }
+
+        var proposed = (entry as IInputLogEntry)?.Context as ProposedEntry;
+        return log.Append(entry.Term, content, proposed, entry.IsConfiguration);
     }
 
     /// <summary>Appends entries as a follower, and syncs them. Entries that the log already has are skipped, so that a stale
@@ -156,9 +160,13 @@ internal sealed class LogAdapter(
             return await reader.ReadAsync<EmptyLogEntry, EmptyLogEntry[]>([new EmptyLogEntry { Term = 0 }], null, token);
         }
 
-        return startIndex <= endIndex && entries.Length == 0 && jobs.Snapshot is { } snapshot
-            ? await reader.ReadAsync<IRaftLogEntry, IRaftLogEntry[]>([snapshot], snapshot.Index, token)
-            : await reader.ReadAsync<JournalEntry, JournalEntry[]>(entries, null, token);
+        bool isCompacted = startIndex <= endIndex && entries.Length == 0;
+        if (isCompacted && jobs.Snapshot is { } snapshot)
+        {
+            return await reader.ReadAsync<IRaftLogEntry, IRaftLogEntry[]>([snapshot], snapshot.Index, token);
+        }
+
+        return await reader.ReadAsync<JournalEntry, JournalEntry[]>(entries, null, token);
     }
 
     private static byte[] BytesOf(ClusterMemberId member)

@@ -36,7 +36,10 @@ internal sealed class RaftHttpTransport(
             int replied = 1;
             for (int i = 0; i < names.Count; i++)
             {
-                replied += _repliedAt.TryGetValue(names[i], out long at) && time.GetElapsedTime(at) <= timeout ? 1 : 0;
+                if (_repliedAt.TryGetValue(names[i], out long at) && time.GetElapsedTime(at) <= timeout)
+                {
+                    replied++;
+                }
             }
 
             return replied > names.Count / 2;
@@ -88,7 +91,12 @@ internal sealed class RaftHttpTransport(
             else
             {
                 bool isVote = type is RaftHeaders.RequestVote or RaftHeaders.PreVote;
-                long timeoutMs = isVote ? NextVoteTimeoutMs() : 2 * electionTimeout.MaxMs;
+                long timeoutMs = 2 * electionTimeout.MaxMs;
+                if (isVote)
+                {
+                    timeoutMs = NextVoteTimeoutMs();
+                }
+
                 using var timeout = new TimeoutTokenSource(TimeSpan.FromMilliseconds(timeoutMs), time, cancellationToken);
                 response = await base.SendAsync(request, timeout.Token);
             }

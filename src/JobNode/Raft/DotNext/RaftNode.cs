@@ -24,7 +24,7 @@ internal sealed class RaftNode
     private readonly AdaptiveElectionTimeout _electionTimeout;
     private readonly ReplicationRounds _rounds;
 
-    /// <summary>Held while standby is entered or left.</summary>
+    /// <summary>This lock is held while standby is entered or left.</summary>
     private readonly AsyncLock _changingStandby = AsyncLock.Semaphore(1, 1);
 
     /// <summary>Guards the three fields below.</summary>
@@ -43,11 +43,16 @@ internal sealed class RaftNode
         AdaptiveElectionTimeout electionTimeout,
         TimeProvider time)
     {
-        (_cluster, _standby, _log, _voters) = (cluster, standby, log, voters);
-        (_transport, _electionTimeout) = (transport, electionTimeout);
+        _cluster = cluster;
+        _standby = standby;
+        _log = log;
+        _voters = voters;
+        _transport = transport;
+        _electionTimeout = electionTimeout;
+        _rounds = new ReplicationRounds(cluster, log, voters, jobs, electionTimeout, time);
 
         // DotNext's cluster is constructed from its log, so the log cannot inject the cluster.
-        ((LogAdapter)cluster.AuditTrail).Rounds = _rounds = new(cluster, log, voters, jobs, electionTimeout, time);
+        ((LogAdapter)cluster.AuditTrail).Rounds = _rounds;
         cluster.LeaderChanged += (_, leader) =>
         {
             if (leader is not null)
@@ -77,8 +82,8 @@ internal sealed class RaftNode
     public bool IsTermBehind => _rounds.HighestTerm > _log.Term;
 
     /// <summary>
-    /// Canceled when this node stops leading. DotNext runs the callbacks of its own token under its lock, where they could keep
-    /// this voter out of every election. Those of this token run on the thread pool.
+    /// This token is canceled when the node stops leading. DotNext runs the callbacks of its own token under its lock, where they
+    /// could keep this voter out of every election. Those of this token run on the thread pool.
     /// </summary>
     public CancellationToken LeadershipToken
     {
@@ -93,7 +98,9 @@ internal sealed class RaftNode
                     _cancel();
                     var source = new CancellationTokenSource();
                     Action cancel = () => _ = source.CancelAsync();
-                    (_libraryToken, _token, _cancel) = (libraryToken, source.Token, cancel);
+                    _libraryToken = libraryToken;
+                    _token = source.Token;
+                    _cancel = cancel;
                     libraryToken.UnsafeRegister(_ => cancel(), null);
                 }
 
@@ -197,7 +204,12 @@ internal sealed class RaftNode
     {
         using AsyncLock.Scope changing = await _changingStandby.AcquireAsync(token);
         bool isFollower = _voters.IsVoter && Leader is { } leader && leader != _voters.Self && !_standby.Standby;
-        if (isFollower && _electionTimeout.HasFallen && await _standby.EnableStandbyModeAsync(token))
+        if (!isFollower || !_electionTimeout.HasFallen)
+        {
+            return;
+        }
+
+        if (await _standby.EnableStandbyModeAsync(token))
         {
             _electionTimeout.OnTimerRenewed();
             await _standby.RevertToNormalModeAsync(token);

@@ -13,7 +13,7 @@ namespace JobNode.Raft.DotNext;
 /// </remarks>
 internal sealed class RaftRequestBody(HttpContext http) : PipeReader, IRequestBodyPipeFeature
 {
-    /// <summary>Allows for a slow disk on the sender.</summary>
+    /// <summary>This allows for a slow disk on the sender.</summary>
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(10);
 
     private readonly PipeReader _body = http.Request.BodyReader;

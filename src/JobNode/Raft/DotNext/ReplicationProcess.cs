@@ -24,7 +24,8 @@ internal sealed class ReplicationProcess(ILogEntryConsumer<IRaftLogEntry, Result
     /// <summary>Sends AppendEntries with this index and term as prevLogIndex and prevLogTerm.</summary>
     public Task<Result<ReplicationStatus>> SendAsync(long index, long term, JournalEntry[] entries, CancellationToken token)
     {
-        (PrecedingIndexOf(reader), PrecedingTermOf(reader)) = (index, term);
+        PrecedingIndexOf(reader) = index;
+        PrecedingTermOf(reader) = term;
         return reader.ReadAsync<JournalEntry, JournalEntry[]>(entries, snapshotIndex: null, token).AsTask();
     }
 

@@ -44,7 +44,11 @@ internal sealed class ReplicationRounds(
     public async ValueTask<Result<ReplicationStatus>> SendAsync(
         ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>> reader, long first, long last, CancellationToken token)
     {
-        Voter voter = _byReader.TryGetValue(reader, out Voter? known) ? known : Add(reader, first - 1);
+        if (!_byReader.TryGetValue(reader, out Voter? voter))
+        {
+            voter = Add(reader, first - 1);
+        }
+
         long startedAt = time.GetTimestamp();
         bool hasReplied = false;
         lock (_lock)
@@ -77,7 +81,8 @@ internal sealed class ReplicationRounds(
         {
             lock (_lock)
             {
-                (voter.IsAwaited, voter.RepliedAt) = (false, hasReplied ? time.GetTimestamp() : null);
+                voter.IsAwaited = false;
+                voter.RepliedAt = hasReplied ? time.GetTimestamp() : null;
             }
         }
     }
@@ -162,7 +167,7 @@ internal sealed class ReplicationRounds(
 
     private sealed class Voter(IRaftClusterMember? member, long term, CatchUpSender sender)
     {
-        /// <summary>Null for a learner, which no round waits for.</summary>
+        /// <summary>The voter's member; null for a learner, which no round waits for.</summary>
         public IRaftClusterMember? Member => member;
 
         public long Term => term;

@@ -21,7 +21,7 @@ internal sealed partial class VoterStorage(
     DataDirectory directory, VoterSet voters, RaftLog log, AddressBook addresses, ILogger<VoterStorage> logger)
     : IClusterConfigurationStorage<UriEndPoint>
 {
-    /// <summary>Held during a save, so that DotNext learns of configurations in their order.</summary>
+    /// <summary>This lock is held during a save, so that DotNext learns of configurations in their order.</summary>
     private readonly SemaphoreSlim _saving = new(1);
     private bool _isDisposed;
 
@@ -51,7 +51,11 @@ internal sealed partial class VoterStorage(
 
             await DedicatedThread.RunAsync(() => directory.WriteVoters(configuration));
             addresses.LearnVoters(configuration.Names);
-            await (ConfigurationChanged?.Invoke(new Adapter(configuration), CancellationToken.None) ?? default);
+            if (ConfigurationChanged is { } onChanged)
+            {
+                await onChanged(new Adapter(configuration), CancellationToken.None);
+            }
+
             return true;
         }
         catch (Exception error)
