@@ -53,7 +53,11 @@ internal sealed class BackgroundWriter : IAsyncDisposable
         {
             Action[] writes = [.. _pending.Values];
             _pending.Clear();
-            _writing = writes.Length == 0 ? null : _writing;
+            if (writes.Length == 0)
+            {
+                _writing = null;
+            }
+
             return writes;
         }
     }

@@ -110,8 +110,15 @@ internal sealed class DataDirectory : IDisposable
     private static ReadOnlySpan<byte> ChecksumMarker => "sum:"u8;
 
     /// <summary>The voter list including its checksum; null if it is missing or an older build wrote it without one.</summary>
-    private byte[]? VotersWithChecksum => ReadBytes(SavedVoters) is { Length: > ChecksumBytes } list
-        && list.AsSpan(^ChecksumBytes..).StartsWith(ChecksumMarker) ? list : null;
+    private byte[]? VotersWithChecksum
+    {
+        get
+        {
+            byte[] list = ReadBytes(SavedVoters);
+            bool hasChecksum = list.Length > ChecksumBytes && list.AsSpan(^ChecksumBytes..).StartsWith(ChecksumMarker);
+            return hasChecksum ? list : null;
+        }
+    }
 
     private IEnumerable<string> LogPaths =>
         new[] { Journal, LogMarker, Snapshots, SavedVoters, PathOf("founders"), PathOf("node-id"), PathOf("voter-name") }
@@ -155,9 +162,13 @@ internal sealed class DataDirectory : IDisposable
     {
         const string NameFile = "voter-name";
         string? name = ReadLines(NameFile).FirstOrDefault();
-        if (name is null && VotersWithChecksum is null && (name = LegacyVoters.FindName(SavedVoters, address)) is not null)
+        if (name is null && VotersWithChecksum is null)
         {
-            WriteLines(NameFile, [name]);
+            name = LegacyVoters.FindName(SavedVoters, address);
+            if (name is not null)
+            {
+                WriteLines(NameFile, [name]);
+            }
         }
 
         // If the name is corrupt, this node discovers that it is not a voter, and rejoins.
@@ -239,7 +250,7 @@ internal sealed class DataDirectory : IDisposable
 
         if (Directory.Exists(PathOf(NextSnapshots)) && LogPaths.Any())
         {
-            // Interrupted before anything was archived: roll back.
+            // The archive was interrupted before anything was moved, so it is rolled back.
             Directory.Delete(PathOf(NextSnapshots), recursive: true);
         }
         else if (Directory.Exists(PathOf(NextSnapshots)))

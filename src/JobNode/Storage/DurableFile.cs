@@ -62,7 +62,8 @@ internal static class DurableFile
         FileSystem.Current.CreatePrivateDirectory(path);
         while (path != existing)
         {
-            SyncDirectory(path = Path.GetDirectoryName(path)!);
+            path = Path.GetDirectoryName(path)!;
+            SyncDirectory(path);
         }
     }
 
@@ -110,8 +111,13 @@ internal static class DurableFile
 
     private static void Sync(SyncRequest request)
     {
-        if (Simulator?.Invoke(request) != true
-            && FileSystem.Current.Sync(request.File, isDataOnly: request.Kind == SyncKind.Data) is not 0 and int error)
+        if (Simulator?.Invoke(request) == true)
+        {
+            return;
+        }
+
+        int error = FileSystem.Current.Sync(request.File, isDataOnly: request.Kind == SyncKind.Data);
+        if (error != 0)
         {
             throw new SyncFailedException(request.Path, error);
         }

@@ -28,7 +28,7 @@ internal sealed class Journal : IDisposable
     private readonly long _segmentBytes;
     private readonly TimeProvider _time;
 
-    /// <summary>Guards the segments. Held for the duration of a write, which may take seconds.</summary>
+    /// <summary>Guards the segments. It is held for the duration of a write, which may take seconds.</summary>
     private readonly Lock _diskLock = new();
     private readonly JournalSegments _segments;
     private JournalBlock _writing = new();
@@ -59,7 +59,8 @@ internal sealed class Journal : IDisposable
         bool mayBeNew = true,
         TimeProvider? time = null)
     {
-        (_segmentBytes, _time) = (segmentBytes, time ?? TimeProvider.System);
+        _segmentBytes = segmentBytes;
+        _time = time ?? TimeProvider.System;
         if (mayBeNew)
         {
             Directory.CreateDirectory(directory);
@@ -94,7 +95,7 @@ internal sealed class Journal : IDisposable
     /// <summary>The write latency above which a disk is considered slow.</summary>
     public static TimeSpan SlowWriteLatency { get; } = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Invoked after each write. Must return quickly, because it delays the next write.</summary>
+    /// <summary>The journal calls this after each write. It must return quickly, because it delays the next write.</summary>
     public Action? OnWritten { get; set; }
 
     /// <summary>The current term and the vote cast in it.</summary>
@@ -127,9 +128,15 @@ internal sealed class Journal : IDisposable
     /// The moving average of recent write times, or the age of the write in flight if that is greater, since it may never
     /// complete.
     /// </summary>
-    public TimeSpan WriteLatency => new(Math.Max(
-        Volatile.Read(ref _writeStartedAt) is not NotWriting and var startedAt ? _time.GetElapsedTime(startedAt).Ticks : 0,
-        Volatile.Read(ref _writeTicks)));
+    public TimeSpan WriteLatency
+    {
+        get
+        {
+            long startedAt = Volatile.Read(ref _writeStartedAt);
+            long inFlightTicks = startedAt == NotWriting ? 0 : _time.GetElapsedTime(startedAt).Ticks;
+            return new TimeSpan(Math.Max(inFlightTicks, Volatile.Read(ref _writeTicks)));
+        }
+    }
 
     /// <summary>The error that has made the journal unwritable, or null.</summary>
     public Exception? Failure { get; private set; }
@@ -288,7 +295,8 @@ internal sealed class Journal : IDisposable
         lock (_lock)
         {
             ApplyMetadata(record);
-            return _endOffset += _filling.Add(record.Kind, record.Index, record.Term, record.Content.Span);
+            _endOffset += _filling.Add(record.Kind, record.Index, record.Term, record.Content.Span);
+            return _endOffset;
         }
     }
 
@@ -389,7 +397,7 @@ internal sealed class Journal : IDisposable
     /// <summary>
     /// Writes an unsynced trailer after the last block, so that corruption of that block is not mistaken for a torn write. It
     /// does so even if another block is pending, which may never be written. The trailer survives anything but a power failure.
-    /// Skipped on a slow disk, where it would delay every entry.
+    /// A slow disk gets none, because it would delay every entry.
     /// </summary>
     private void ConfirmLastBlock()
     {
@@ -430,8 +438,12 @@ internal sealed class Journal : IDisposable
 
         // Clamp the sample, so that one hung write cannot inflate the election timeouts for minutes. On a disk that stays slow,
         // the average still nearly doubles with each write.
-        long ticks = _writes == 1 ? time.Ticks
-            : Math.Min(time.Ticks, WritesAveraged * Math.Max(_writeTicks, SlowWriteLatency.Ticks / 2));
+        long ticks = time.Ticks;
+        if (_writes > 1)
+        {
+            ticks = Math.Min(ticks, WritesAveraged * Math.Max(_writeTicks, SlowWriteLatency.Ticks / 2));
+        }
+
         Volatile.Write(ref _writeTicks, _writeTicks + ((ticks - _writeTicks) / _writes));
         LogMetrics.WriteMs.Record(time.TotalMilliseconds);
         LogMetrics.Sync.Record(time.TotalSeconds);

@@ -56,7 +56,11 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     /// <exception cref="IntegrityException">The content on disk is corrupt.</exception>
     public JournalEntry Load() => new(index, term, isConfiguration, _content ?? ReadContent());
 
-    public void SetLocation(SafeFileHandle file, long position) => (_position, _file) = (position, file);
+    public void SetLocation(SafeFileHandle file, long position)
+    {
+        _position = position;
+        _file = file;
+    }
 
     /// <summary>Drops the cached content. Returns false if the entry has not been written yet.</summary>
     public bool TryEvict()
@@ -78,9 +82,13 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     private byte[] ReadContent()
     {
         byte[] bytes = new byte[Length];
-        return RandomAccess.Read(_file!, bytes, _position) == Length && XxHash3.HashToUInt64(bytes) == _checksum
-            ? bytes
-            : throw new IntegrityException($"log entry {index} has a checksum mismatch");
+        int read = RandomAccess.Read(_file!, bytes, _position);
+        if (read != Length || XxHash3.HashToUInt64(bytes) != _checksum)
+        {
+            throw new IntegrityException($"log entry {index} has a checksum mismatch");
+        }
+
+        return bytes;
     }
 }
 

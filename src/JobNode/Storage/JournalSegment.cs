@@ -47,9 +47,16 @@ internal sealed class JournalSegment : IDisposable
     public long FirstIndex { get; private set; } = long.MaxValue;
 
     /// <summary>Opens all segments of a journal, in order. Returns none if the directory is missing.</summary>
-    public static IReadOnlyList<JournalSegment> OpenAll(string directory, FileAccess access) => !Directory.Exists(directory) ? []
-        : [.. Directory.GetFiles(directory, "*" + Extension).Order(StringComparer.Ordinal)
-            .Select(path => new JournalSegment(path, FileMode.Open, access))];
+    public static IReadOnlyList<JournalSegment> OpenAll(string directory, FileAccess access)
+    {
+        if (!Directory.Exists(directory))
+        {
+            return [];
+        }
+
+        IEnumerable<string> paths = Directory.GetFiles(directory, "*" + Extension).Order(StringComparer.Ordinal);
+        return [.. paths.Select(path => new JournalSegment(path, FileMode.Open, access))];
+    }
 
     /// <summary>Creates the segment after <paramref name="last"/>, or the first segment.</summary>
     public static JournalSegment Create(string directory, JournalSegment? last) => new(

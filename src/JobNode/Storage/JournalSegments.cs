@@ -7,7 +7,7 @@ namespace JobNode.Storage;
 /// <param name="access">Whether to open the segments for writing.</param>
 internal sealed class JournalSegments(string directory, FileAccess access) : IDisposable
 {
-    /// <summary>Retained so that a slightly lagging follower can catch up from the log instead of a snapshot.</summary>
+    /// <summary>This many are retained, so that a slightly lagging follower catches up from the log, not a snapshot.</summary>
     private const int MinSegments = 2;
 
     private readonly List<JournalSegment> _segments = [.. JournalSegment.OpenAll(directory, access)];
@@ -19,7 +19,9 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
     public void Read(Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata, bool mayBeNew)
     {
         _segments.ForEach(segment => segment.Read(onEntry, onMetadata));
-        if (_segments.LastOrDefault(segment => segment.Size > 0) is { } last ? last.IsContinued : !mayBeNew)
+        JournalSegment? last = _segments.LastOrDefault(segment => segment.Size > 0);
+        bool isMissing = last is null ? !mayBeNew : last.IsContinued;
+        if (isMissing)
         {
             throw new IntegrityException($"{directory} or its newest segment is missing");
         }
@@ -55,8 +57,8 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
         Last.Write(header);
         DurableFile.SyncDirectory(directory);
 
-        // Padded to the size of the trailer that it overwrites: older builds treat leftover bytes in any segment but the last as
-        // corruption.
+        // The record is padded to the size of the trailer that it overwrites: older builds treat leftover bytes in any segment
+        // but the last as corruption.
         previous?.Write(JournalBlock.Of(RecordKind.Continuation, new byte[sizeof(long)]));
     }
 

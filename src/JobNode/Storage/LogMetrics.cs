@@ -22,7 +22,7 @@ internal static class LogMetrics
     public static Histogram<double> Sync { get; } = ProcessMetrics.CreateLatencyHistogram(
         "jobnode.log_sync_duration", "Latency of writing and syncing a journal block in seconds");
 
-    /// <summary>Also keeps its version 0.1 name.</summary>
+    /// <summary>This metric also keeps its version 0.1 name.</summary>
     public static Histogram<double> Commit { get; } = ProcessMetrics.CreateLatencyHistogram(
         "jobnode.commit_duration", "Latency of committing and applying a log entry on the leader in seconds");
 

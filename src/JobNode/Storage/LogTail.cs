@@ -75,7 +75,8 @@ internal sealed class LogTail(long maxCachedBytes = 8 << 20)
     {
         while (_cachedBytes > maxBytes && _evicted < _entries.Count && _entries[_evicted].TryEvict())
         {
-            _cachedBytes -= _entries[_evicted++].Length;
+            _cachedBytes -= _entries[_evicted].Length;
+            _evicted++;
         }
 
         return _cachedBytes;

@@ -119,14 +119,29 @@ internal static class OfflineData
         byte[] magic = start.Buffer.Slice(0, Math.Min(LegacyBackup.Magic.Length, start.Buffer.Length)).ToArray();
         reader.AdvanceTo(start.Buffer.Start);
         Stream stream = reader.AsStream();
-        return magic is [0x1f, 0x8b, ..] ? await ReadBackupAsync(new GZipStream(stream, CompressionMode.Decompress))
-            : LegacyBackup.Magic.SequenceEqual(magic) ? LegacyBackup.Read(stream)
-            : JobSnapshot.Read(stream);
+        bool isGzip = magic is [0x1f, 0x8b, ..];
+        if (isGzip)
+        {
+            return await ReadBackupAsync(new GZipStream(stream, CompressionMode.Decompress));
+        }
+
+        if (LegacyBackup.Magic.SequenceEqual(magic))
+        {
+            return LegacyBackup.Read(stream);
+        }
+
+        return JobSnapshot.Read(stream);
     }
 
-    private static DataDirectory Open(string directory) => DataDirectory.Exists(directory) || LegacyDirectory.Is(directory)
-        ? new DataDirectory(directory)
-        : throw new IOException($"{directory} is not a jobnode data directory. Use the node's --data-dir.");
+    private static DataDirectory Open(string directory)
+    {
+        if (!DataDirectory.Exists(directory) && !LegacyDirectory.Is(directory))
+        {
+            throw new IOException($"{directory} is not a jobnode data directory. Use the node's --data-dir.");
+        }
+
+        return new DataDirectory(directory);
+    }
 
     private static string Describe(JobTables tables) =>
         $"{HumanFormat.Count(tables.Jobs.Count, "job")} ({tables.Queues.Pending.Count} pending, "
@@ -146,7 +161,8 @@ internal static class OfflineData
             string journal = data.Journal;
             if (LegacyLog.IsIn(data))
             {
-                await LegacyLog.CopyAsync(data, journal = converted, token);
+                journal = converted;
+                await LegacyLog.CopyAsync(data, journal, token);
             }
 
             var machine = new JobStateMachine();

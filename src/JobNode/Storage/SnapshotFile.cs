@@ -86,7 +86,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
             await pipe.Writer.CompleteAsync(error);
         }
 
-        // Rethrows a failure from either end of the pipe.
+        // This rethrows a failure from either end of the pipe.
         await writing;
     }
 

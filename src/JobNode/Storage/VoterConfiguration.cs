@@ -16,7 +16,9 @@ internal sealed class VoterConfiguration
     public VoterConfiguration(long version, IEnumerable<Uri> voters)
     {
         Uri[] uris = [.. voters.OrderBy(voter => voter.Authority, StringComparer.Ordinal)];
-        (Version, Uris, Names) = (version, uris, Array.ConvertAll(uris, voter => voter.Authority));
+        Version = version;
+        Uris = uris;
+        Names = Array.ConvertAll(uris, voter => voter.Authority);
 
         var writer = new ArrayBufferWriter<byte>();
         Span<byte> header = writer.GetSpan(HeaderBytes);
@@ -33,7 +35,7 @@ internal sealed class VoterConfiguration
     /// <summary>The index of the log entry that set these voters; 0 for the bootstrap members.</summary>
     public long Version { get; }
 
-    /// <summary>Sorted.</summary>
+    /// <summary>The voters' names, sorted.</summary>
     public IReadOnlyList<string> Names { get; }
 
     /// <summary>The same names as the URIs that raft uses.</summary>

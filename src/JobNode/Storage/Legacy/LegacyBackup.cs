@@ -97,7 +97,10 @@ internal sealed class LegacyBackup
             members.Add(($"{fields.ReadUInt64():x16}", fields.ReadString()));
             if (hasZones)
             {
-                _ = (fields.ReadByte(), fields.ReadString(), fields.ReadInt32());
+                // Skip the three fields that versions with zones append to a member.
+                _ = fields.ReadByte();
+                _ = fields.ReadString();
+                _ = fields.ReadInt32();
             }
         }
 
@@ -122,14 +125,16 @@ internal sealed class LegacyBackup
         int[] queues = [.. Enumerable.Range(0, Limits.MaxPriority + 1), .. Enumerable.Range(PendingQueue.QueueCount, 4)];
         foreach (int queue in queues)
         {
-            (ulong first, ulong next) = (NextUInt64(), NextUInt64());
+            ulong first = NextUInt64();
+            ulong next = NextUInt64();
             if (next > 0)
             {
                 (tables.QueueAt(queue) ?? tables.Queues.Pending.GetOrCreate(queue)).BeginRestore(first, next);
             }
         }
 
-        (uint jobs, uint pulls) = (NextUInt32(), NextUInt32());
+        uint jobs = NextUInt32();
+        uint pulls = NextUInt32();
         for (; jobs > 0; jobs--)
         {
             ReadJob(tables);
@@ -175,7 +180,14 @@ internal sealed class LegacyBackup
             FinishedMs = (long)NextUInt64(),
             Sequence = NextUInt64(),
         };
-        (UInt128 key, UInt128 fingerprint) = (state & HasKey) == 0 ? default : (NextId(), NextId());
+        UInt128 key = 0;
+        UInt128 fingerprint = 0;
+        if ((state & HasKey) != 0)
+        {
+            key = NextId();
+            fingerprint = NextId();
+        }
+
         Invariant.That(tables.Jobs.Restore(job, key, fingerprint), "a job fits the restored state");
     }
 
@@ -205,12 +217,18 @@ internal sealed class LegacyBackup
         bool isLast = length == Trailer;
         Invariant.That(isLast || length <= MaxBlockBytes, "the block size is in range");
         _buffer.AsSpan(_position.._end).CopyTo(_buffer);
-        (_position, _end) = (0, _end - _position);
+        _end -= _position;
+        _position = 0;
         Span<byte> block = _buffer.AsSpan(_end, isLast ? sizeof(long) : (int)length);
         _source.ReadExactly(block);
         _checksum = UpdateCrc(_checksum, block);
         Invariant.That(_checksum == BinaryPrimitives.ReadUInt32LittleEndian(start[4..]), "the block checksum matches");
-        _end += isLast ? 0 : block.Length;
-        return !isLast;
+        if (isLast)
+        {
+            return false;
+        }
+
+        _end += block.Length;
+        return true;
     }
 }

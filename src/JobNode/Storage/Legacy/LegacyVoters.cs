@@ -24,13 +24,19 @@ internal static partial class LegacyVoters
     /// <param name="address">The node's current address. A sole voter may have had a different one.</param>
     public static string? FindName(string list, Uri address)
     {
-        Uri[] names = !File.Exists(list) ? []
-            : [
-                .. Uris().Matches(Encoding.Latin1.GetString(File.ReadAllBytes(list))).Select(match => new Uri(match.Value))
-                    .Where(voter => !VoterName.HasId(voter)),
-            ];
-        return (names.FirstOrDefault(voter => voter.Authority == address.Authority) ?? (names is [var only] ? only : null))
-            ?.ToString();
+        if (!File.Exists(list))
+        {
+            return null;
+        }
+
+        string text = Encoding.Latin1.GetString(File.ReadAllBytes(list));
+        Uri[] names = [.. Uris().Matches(text).Select(match => new Uri(match.Value)).Where(voter => !VoterName.HasId(voter))];
+        if (names is [var only])
+        {
+            return only.ToString();
+        }
+
+        return names.FirstOrDefault(voter => voter.Authority == address.Authority)?.ToString();
     }
 
     [GeneratedRegex("https?://[^/]+/", RegexOptions.None, matchTimeoutMilliseconds: 1_000)]
