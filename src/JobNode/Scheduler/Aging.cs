@@ -26,7 +26,8 @@ internal sealed class Aging
         {
             if (known.Size == size)
             {
-                (known.Oldest, known.Newest) = (Math.Min(known.Oldest, job.Sequence), Math.Max(known.Newest, job.Sequence));
+                known.Oldest = Math.Min(known.Oldest, job.Sequence);
+                known.Newest = Math.Max(known.Newest, job.Sequence);
                 return;
             }
         }
@@ -56,7 +57,8 @@ internal sealed class Aging
             ref SizeClass waiting = ref CollectionsMarshal.AsSpan(_classes)[index];
             if (!pending.TryNext(waiting.Oldest, out ulong oldest, out int slot, skipHidden: true) || oldest > waiting.Newest)
             {
-                _classes.RemoveAt(index--);
+                _classes.RemoveAt(index);
+                index--;
                 continue;
             }
 
@@ -66,7 +68,8 @@ internal sealed class Aging
             {
                 if (oldest >= waiting.Horizon)
                 {
-                    (waiting.Horizon, waiting.Credit) = (pending.Next, 0);
+                    waiting.Horizon = pending.Next;
+                    waiting.Credit = 0;
                 }
 
                 double cost = SchedulingPolicy.AgingFactor * (job.Iterations - job.Done);
@@ -95,6 +98,6 @@ internal sealed class Aging
     /// <param name="Oldest">The cursor: no job with a lower sequence number still needs credit.</param>
     /// <param name="Newest">No job of the class has a higher sequence number.</param>
     /// <param name="Horizon">Jobs at or after this sequence number earn credit for those before it.</param>
-    /// <param name="Credit">In iterations.</param>
+    /// <param name="Credit">The work that has overtaken the class, in iterations.</param>
     private record struct SizeClass(int Size, ulong Oldest, ulong Newest, ulong Horizon = 0, double Credit = 0);
 }

@@ -3,14 +3,14 @@ using JobNode.Jobs;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// The nodes that recent long jobs were assigned to, for the job history. Not replicated: only the leader that made the
+/// The nodes that recent long jobs were assigned to, for the job history. They are not replicated: only the leader that made the
 /// assignments knows them.
 /// </summary>
 internal sealed class AssignmentHistory
 {
     private const int MaxAssignments = 32_768;
 
-    /// <summary>Oldest first. There is no index, because every long job is written here and hardly any is looked up.</summary>
+    /// <summary>The oldest comes first. There is no index, because every long job is written here and few are read.</summary>
     private readonly Queue<(JobId Job, long TimeMs, string Node)> _assignments = new();
 
     public IReadOnlyList<(long TimeMs, string Node)> Of(JobId job) =>

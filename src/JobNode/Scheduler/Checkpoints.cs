@@ -51,6 +51,11 @@ internal sealed class Checkpoints
         _stopped.RemoveWhere(job => job.Runner is not null || job.IsFinished || job.SinceCheckpoint == 0);
         double unsaved = _stopped.Sum(job => (double)job.SinceCheckpoint / job.Function.IterationsPerUnit);
         double limit = SchedulingPolicy.PreemptedCheckpointSeconds * runners.Sum(runner => runner.Member.FullRate);
-        return unsaved > limit ? [.. _stopped.Select(job => job.Checkpoint())] : [];
+        if (unsaved > limit)
+        {
+            return [.. _stopped.Select(job => job.Checkpoint())];
+        }
+
+        return [];
     }
 }

@@ -9,7 +9,7 @@ namespace JobNode.Scheduler;
 /// <param name="stale">The queues that may need a refill.</param>
 internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue> stale)
 {
-    /// <summary>By priority. Most clients use only the lowest.</summary>
+    /// <summary>The queues by priority. Most clients use only the lowest.</summary>
     private RunQueue?[] _queues = [];
 
     public int Number => number;

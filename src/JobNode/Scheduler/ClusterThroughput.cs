@@ -15,7 +15,8 @@ internal sealed class ClusterThroughput
     public ClusterThroughput(IReadOnlyCollection<Member> members, HashFunction function)
     {
         NodeSpeed[] nodes = [.. members.Select(member => NodeSpeed.Of(member, function)).Where(node => node.Lanes > 0)];
-        (Function, ShortPrefetch) = (function, nodes.Sum(node => node.ShortPrefetch));
+        Function = function;
+        ShortPrefetch = nodes.Sum(node => node.ShortPrefetch);
         var free = new PriorityQueue<(NodeSpeed Node, int Chains), double>(
             nodes.Select(node => ((node, 0), -node.ChainRateOf(1))));
         while (free.TryDequeue(out (NodeSpeed Node, int Chains) next, out _))

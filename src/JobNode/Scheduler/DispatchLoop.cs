@@ -50,7 +50,12 @@ internal sealed partial class DispatchLoop(
             },
             canWait);
         await Task.WhenAny(result.Task, _ended.Task).WaitAsync(token);
-        return result.Task.IsCompleted ? await result.Task : throw new LeaderLostException(mayBeLogged: false);
+        if (!result.Task.IsCompleted)
+        {
+            throw new LeaderLostException(mayBeLogged: false);
+        }
+
+        return await result.Task;
     }
 
     public async Task RunAsync(CancellationToken leading)
@@ -97,8 +102,8 @@ internal sealed partial class DispatchLoop(
     });
 
     /// <summary>
-    /// Adds a runner, replacing the node's previous session. Not cancelable, because the caller must always follow up with
-    /// <see cref="Leave"/>.
+    /// Adds a runner, replacing the node's previous session. This cannot be canceled, because the caller must always follow up
+    /// with <see cref="Leave"/>.
     /// </summary>
     public Task JoinAsync(NodeSession session, RunnerState runner, FromRunner hello) => QueryAsync(
         dispatcher =>
@@ -257,7 +262,7 @@ internal sealed partial class DispatchLoop(
     {
         foreach (Command[] chunk in commands.Chunk(CommandsPerProposal))
         {
-            // No retry: the next leader makes the same decisions.
+            // A failed proposal is not retried: the next leader makes the same decisions.
             _ = proposer.ProposeInBackgroundAsync(chunk).ContinueWith(task => _ = task.Exception, TaskScheduler.Default);
         }
     }

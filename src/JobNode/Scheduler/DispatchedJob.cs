@@ -50,13 +50,13 @@ internal sealed class DispatchedJob
 
     public bool HasProof { get; private set; }
 
-    /// <summary>Owned by <see cref="Lookahead"/>.</summary>
+    /// <summary>Where the job is on its runner. <see cref="Lookahead"/> owns this.</summary>
     public LanePhase Phase { get; set; }
 
-    /// <summary>Owned by <see cref="Preemption"/>.</summary>
+    /// <summary>The job's entry among those that may be preempted, or null. <see cref="Preemption"/> owns this.</summary>
     public Preemption.Candidate? Candidacy { get; set; }
 
-    /// <summary>Owned by <see cref="AssignmentHistory"/>.</summary>
+    /// <summary>The node of the last recorded assignment, or null. <see cref="AssignmentHistory"/> owns this.</summary>
     public string? RecordedNode { get; set; }
 
     /// <summary>The assigned runner, or null.</summary>
@@ -76,7 +76,7 @@ internal sealed class DispatchedJob
 
     public bool IsFinished => FinishedBy is not null;
 
-    /// <summary>Valid only if the job is finished.</summary>
+    /// <summary>The result is valid only if the job is finished.</summary>
     public JobResult Result => new(Id, Digest, FinishedBy!);
 
     /// <summary>The piece that must pass a spot check before the result is proposed, or null.</summary>
@@ -138,7 +138,9 @@ internal sealed class DispatchedJob
 
     public void AssignTo(RunnerState? runner)
     {
-        Client.UpdateAssigned((runner is null ? 0 : 1) - (Runner is null ? 0 : 1));
+        int before = Runner is null ? 0 : 1;
+        int after = runner is null ? 0 : 1;
+        Client.UpdateAssigned(after - before);
         Client.Shares.Preemption.Remove(this);
         Runner = runner;
         IsUnsent = false;
@@ -172,7 +174,8 @@ internal sealed class DispatchedJob
         Withdraw();
         if (!IsPaused)
         {
-            (ReadyKey, _readyQueue) = (Key, Queue);
+            ReadyKey = Key;
+            _readyQueue = Queue;
             _readyQueue.Add(this);
         }
     }
@@ -188,7 +191,8 @@ internal sealed class DispatchedJob
 
     public void MarkRevoked(RunnerState runner, long tick)
     {
-        (RevokedFrom, RevokedAt) = (runner, tick);
+        RevokedFrom = runner;
+        RevokedAt = tick;
         runner.Revoked.Add(this);
     }
 
@@ -201,7 +205,8 @@ internal sealed class DispatchedJob
         }
 
         OnProgress(message.Done - Done);
-        (Digest, Done) = (Digest512.From(message.Digest.Span), message.Done);
+        Digest = Digest512.From(message.Digest.Span);
+        Done = message.Done;
         if (by != _lastComputedBy)
         {
             _lastComputedBy = by;
@@ -244,7 +249,8 @@ internal sealed class DispatchedJob
 
     private void ResetProgress()
     {
-        (Digest, Done) = _origin;
+        Digest = _origin.Digest;
+        Done = _origin.Done;
         Checkpointed = Done;
         FinishedBy = null;
         Piece = null;

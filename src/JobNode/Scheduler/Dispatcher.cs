@@ -5,8 +5,8 @@ using JobNode.Protocol;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// The leader's scheduler: decides which runner computes which job. Uses no clock or I/O. Assignments are not replicated, because
-/// computing a job twice is harmless; a new leader rebuilds them from what the runners report.
+/// The leader's scheduler, which decides which runner computes which job. It uses no clock or I/O. Assignments are not
+/// replicated, because computing a job twice is harmless; a new leader rebuilds them from what the runners report.
 /// </summary>
 internal sealed class Dispatcher(double verifyFraction, Random random)
 {
@@ -37,16 +37,13 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         foreach (ChainState message in assigned)
         {
             JobId id = JobId.From(message.Id);
-            DispatchedJob? job = Jobs.Find(id) ?? (findPending(id) is { } pending ? Jobs.Add(pending) : null);
+            DispatchedJob? job = Jobs.Find(id);
+            if (job is null && findPending(id) is { } pending)
+            {
+                job = Jobs.Add(pending);
+            }
 
-            // On a tie in progress, the runner that is already assigned keeps the job.
-            if (job is null
-                || job.IsFinished
-                || job.IsPaused
-                || job.ChainId != id
-                || runner.IsQuarantined
-                || message.Done < job.Done
-                || (message.Done == job.Done && (job.Runner is not null || message.Digest != job.Digest.ToBytes())))
+            if (job is null || !MayKeep(runner, job, message))
             {
                 runner.Outbox.Drop(id);
                 if (job is { IsFinished: false, Runner: null, RevokedFrom: null })
@@ -206,7 +203,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             }
             else if (job is null)
             {
-                // Assigned by an earlier leader. The state machine decides whether this result is still needed.
+                // An earlier leader assigned this job. The state machine decides whether the result is still needed.
                 _decisions.Results.Add(new JobResult(id, result, runner));
             }
             else if (job.IsFinished)
@@ -218,20 +215,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             }
             else
             {
-                Saturation.OnWork(runner.LanesOf(job.Function), job.Left);
-                if (SampleNextPiece(job, runner))
-                {
-                    job.Piece = new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, runner);
-                }
-
-                if (job.Runner == runner)
-                {
-                    runner.Remove(job);
-                }
-
-                job.Runner?.Revoke(job);
-                job.Finish(result, runner);
-                AcceptOrCheck(job);
+                Finish(runner, job, result);
             }
         }
     }
@@ -285,12 +269,49 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
         if (isRight || expected == otherEnd)
         {
-            (RunnerState wrong, RunnerState right) = isRight ? (other, piece.By) : (piece.By, other);
+            RunnerState wrong = isRight ? other : piece.By;
+            RunnerState right = isRight ? piece.By : other;
             Quarantine(wrong);
             _decisions.Faulty.Add((
                 wrong,
                 $"Its result for job {piece.Job.Id} was wrong: {right.Member.ApiAddress} and the leader agree on another."));
         }
+    }
+
+    /// <summary>Whether a joining runner may keep a job for which it reports this state.</summary>
+    private static bool MayKeep(RunnerState runner, DispatchedJob job, ChainState held)
+    {
+        if (job.IsFinished || job.IsPaused || job.ChainId != JobId.From(held.Id) || runner.IsQuarantined)
+        {
+            return false;
+        }
+
+        if (held.Done == job.Done)
+        {
+            // On a tie in progress, the runner that is already assigned keeps the job.
+            return job.Runner is null && held.Digest == job.Digest.ToBytes();
+        }
+
+        return held.Done > job.Done;
+    }
+
+    /// <summary>Takes the first result of a job, which may come from a runner that it is no longer assigned to.</summary>
+    private void Finish(RunnerState runner, DispatchedJob job, Digest512 result)
+    {
+        Saturation.OnWork(runner.LanesOf(job.Function), job.Left);
+        if (SampleNextPiece(job, runner))
+        {
+            job.Piece = new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, runner);
+        }
+
+        if (job.Runner == runner)
+        {
+            runner.Remove(job);
+        }
+
+        job.Runner?.Revoke(job);
+        job.Finish(result, runner);
+        AcceptOrCheck(job);
     }
 
     private void InvalidatePlacements() => Array.ForEach(Placements, placement => placement.Invalidate());
@@ -358,11 +379,13 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         // The loaded jobs are scanned only if functions compete.
         bool isMixed = HashFunction.All.Count(function => Runners.Exists(runner => runner.LanesOf(function).HasJobs)) > 1;
-        double[] shares = !isMixed ? FunctionShares.Equal : FunctionShares.Of(Jobs.All
-            .Where(job => !job.IsPaused && !job.IsFinished)
-            .Select(job => (job.Client.Number, job.Rank, job.Priority, job.Function)));
+        double[] shares = isMixed ? MeasureShares() : FunctionShares.Equal;
         Runners.ForEach(runner => runner.SetShares(shares));
     }
+
+    private double[] MeasureShares() => FunctionShares.Of(Jobs.All
+        .Where(job => !job.IsPaused && !job.IsFinished)
+        .Select(job => (job.Client.Number, job.Rank, job.Priority, job.Function)));
 
     private void ExpireRevocations()
     {
@@ -479,7 +502,13 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             return false;
         }
 
-        bool isChecked = job.Pieces == 0 ? random.NextDouble() < verifyFraction : job.Piece is not null;
+        bool isChecked = job.Piece is not null;
+        if (job.Pieces == 0)
+        {
+            // The first piece decides whether the job is checked at all.
+            isChecked = random.NextDouble() < verifyFraction;
+        }
+
         job.Pieces++;
         return isChecked && random.Next(job.Pieces) == 0;
     }
@@ -487,10 +516,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <summary>Accepts a result, unless it needs a spot check and another runner is available to run it.</summary>
     private void AcceptOrCheck(DispatchedJob job)
     {
-        if (job.Piece is { } piece
-            && Runners.Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
-                .Where(runner => runner.LanesOf(job.Function).Speed.Lanes > 0)
-                .MinBy(runner => (runner.IsStraggler, runner.Jobs.Count)) is { } other)
+        if (job.Piece is { } piece && FindChecker(piece) is { } other)
         {
             other.Assign(piece);
         }
@@ -499,6 +525,12 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             _decisions.Results.Add(job.Result);
         }
     }
+
+    /// <summary>Returns the least busy runner that can recompute another one's piece, or null.</summary>
+    private RunnerState? FindChecker(ComputedPiece piece) => Runners
+        .Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
+        .Where(runner => runner.LanesOf(piece.Job.Function).Speed.Lanes > 0)
+        .MinBy(runner => (runner.IsStraggler, runner.Jobs.Count));
 
     private void ReassignChecks(RunnerState runner)
     {

@@ -20,14 +20,14 @@ internal sealed class FairShares(HashFunction function, bool isShort)
     private readonly SortedSet<Turn> _order = [];
     private readonly List<ClientQueues> _changed = [];
 
-    /// <summary>In iterations per client. A client that was idle resumes from here, so it cannot save up a share.</summary>
+    /// <summary>This counts iterations per client. A client that was idle resumes from here, so it cannot save up.</summary>
     private long _virtualTime;
 
     public HashFunction Function => function;
 
     public bool IsShort => isShort;
 
-    /// <summary>Has candidates only if the jobs are long.</summary>
+    /// <summary>The preemption has candidates only if the jobs are long.</summary>
     public Preemption Preemption => field ??= new Preemption(this);
 
     public void OnChanged(ClientQueues client)
@@ -78,9 +78,8 @@ internal sealed class FairShares(HashFunction function, bool isShort)
 
     private void Update(ClientQueues client)
     {
-        Turn? turn = client.First is { } next
-            ? new Turn(next.Rank, isShort ? 0 : client.Assigned, client.ServedUntil, client)
-            : null;
+        int lanes = isShort ? 0 : client.Assigned;
+        Turn? turn = client.First is { } next ? new Turn(next.Rank, lanes, client.ServedUntil, client) : null;
         if (client.Turn is { } previous && previous != turn)
         {
             _order.Remove(previous);
@@ -91,7 +90,8 @@ internal sealed class FairShares(HashFunction function, bool isShort)
             _order.Add(current);
         }
 
-        (client.Turn, client.HasChanged) = (turn, false);
+        client.Turn = turn;
+        client.HasChanged = false;
     }
 
     /// <summary>A copy of a client's sort key, which must not change while it is in the set.</summary>

@@ -9,7 +9,7 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal static class FunctionShares
 {
-    /// <summary>Lets spot checks and already assigned short jobs finish.</summary>
+    /// <summary>The least share of a function, which lets spot checks and already assigned short jobs finish.</summary>
     public const double Min = 0.02;
 
     public static double[] Equal => [.. HashFunction.All.Select(_ => 1.0 / HashFunction.All.Count)];

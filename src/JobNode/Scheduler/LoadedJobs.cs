@@ -13,14 +13,14 @@ internal sealed class LoadedJobs
     private const int JobsPerRefill = 4 * SchedulingPolicy.JobsPerRead;
     private const int MaxRecycled = 32_768;
 
-    /// <summary>By <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
+    /// <summary>The jobs, by <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
     private readonly Dictionary<JobId, DispatchedJob> _jobs = [];
 
-    /// <summary>By <see cref="KindOf"/>.</summary>
+    /// <summary>The shares, by <see cref="KindOf"/>.</summary>
     private readonly FairShares[] _shares =
         [.. HashFunction.All.SelectMany(function => (FairShares[])[new(function, isShort: false), new(function, isShort: true)])];
 
-    /// <summary>By client number × the number of kinds + <see cref="KindOf"/>.</summary>
+    /// <summary>The clients' queues, by client number × the number of kinds + <see cref="KindOf"/>.</summary>
     private readonly Dictionary<int, ClientQueues> _clients = [];
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
@@ -53,7 +53,11 @@ internal sealed class LoadedJobs
     /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
-        DispatchedJob job = _recycled.Count > 0 ? _recycled.Pop() : new DispatchedJob();
+        if (!_recycled.TryPop(out DispatchedJob? job))
+        {
+            job = new DispatchedJob();
+        }
+
         job.Load(pending, ClientOf(pending));
         _jobs.Add(job.Id, job);
         return job;
@@ -118,7 +122,12 @@ internal sealed class LoadedJobs
         for (int left = Math.Min(_stale.Count, QueuesPerRefill); left > 0; left--)
         {
             RunQueue queue = _stale.Dequeue();
-            bool isDone = tables.Queues.Pending[queue.PendingIndex] is not { } pending || Refill(tables, pending, queue);
+            bool isDone = true;
+            if (tables.Queues.Pending[queue.PendingIndex] is { } pending)
+            {
+                isDone = Refill(tables, pending, queue);
+            }
+
             queue.IsStale = false;
             if (!isDone)
             {
@@ -134,8 +143,10 @@ internal sealed class LoadedJobs
     private ClientQueues ClientOf(in JobRecord job)
     {
         int kind = KindOf(HashFunction.Of(job.Function), SchedulingPolicy.IsShort(job.Iterations, job.Function));
-        return CollectionsMarshal.GetValueRefOrAddDefault(_clients, (job.Client * _shares.Length) + kind, out _)
-            ??= new ClientQueues(job.Client, _shares[kind], _stale);
+        int key = (job.Client * _shares.Length) + kind;
+        ref ClientQueues? client = ref CollectionsMarshal.GetValueRefOrAddDefault(_clients, key, out _);
+        client ??= new ClientQueues(job.Client, _shares[kind], _stale);
+        return client;
     }
 
     private void MarkUnindexed(int queue)

@@ -25,7 +25,7 @@ internal sealed class LocalStream<T> : IClientStreamWriter<T>, IServerStreamWrit
         return Task.CompletedTask;
     }
 
-    /// <param name="error">Thrown to the reader after the last message; null for a normal end.</param>
+    /// <param name="error">The exception that the reader gets after the last message; null for a normal end.</param>
     public void Complete(Exception? error) => _messages.Writer.TryComplete(error);
 
     public async Task<bool> MoveNext(CancellationToken cancellationToken)

@@ -6,10 +6,10 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed class Lookahead(RunnerLanes lanes)
 {
-    /// <summary>In the order in which the runner starts them. Jobs that have left are removed lazily.</summary>
+    /// <summary>The jobs in the order in which the runner starts them. Those that have left are removed lazily.</summary>
     private readonly Queue<DispatchedJob> _standby = new();
 
-    /// <summary>By the tick at which they will be ending. Jobs that have left are removed lazily.</summary>
+    /// <summary>The jobs by the tick at which they will be ending. Those that have left are removed lazily.</summary>
     private readonly PriorityQueue<DispatchedJob, long> _watched = new();
 
     private int _started;

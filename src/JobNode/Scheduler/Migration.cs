@@ -16,7 +16,12 @@ internal static class Migration
         {
             double factor = runner.IsStraggler ? SchedulingPolicy.StragglerFactor / 2 : SchedulingPolicy.StragglerFactor;
             runner.IsStraggler = runner.Member.IsStarved && runner.Member.ChainRate * factor < fastest;
-            foreach (DispatchedJob job in runner.IsStraggler ? runner.Jobs.ToArray() : [])
+            if (!runner.IsStraggler)
+            {
+                continue;
+            }
+
+            foreach (DispatchedJob job in runner.Jobs.ToArray())
             {
                 revoke(job);
             }
@@ -41,13 +46,25 @@ internal static class Migration
         var sources = new PriorityQueue<RunnerLanes, double>(all
             .Where(lanes => lanes.Runner.CanWork && lanes.LongJobs.Count > 0)
             .Select(lanes => (lanes, lanes.Speed.ChainRateOf(lanes.LongJobs.Count))));
+
+        // The targets' rates are negated, so that the fastest comes first.
         while (sources.TryDequeue(out RunnerLanes? from, out double slow)
-            && targets.TryPeek(out (RunnerLanes Lanes, int Chains) to, out double negated)
-            && -negated >= SchedulingPolicy.MigrationSpeedup * slow)
+            && targets.TryPeek(out (RunnerLanes Lanes, int Chains) to, out double negated))
         {
-            if (to.Lanes == from
-                || from.LongJobs.Where(job => job.PinnedUntil <= tick).MaxBy(job => job.Left) is not { } job
-                || (job.Left / slow) - (job.Left / -negated) < SchedulingPolicy.MigrationGainSeconds)
+            double fast = -negated;
+            bool isMuchFaster = fast >= SchedulingPolicy.MigrationSpeedup * slow;
+            if (!isMuchFaster)
+            {
+                return;
+            }
+
+            if (to.Lanes == from || from.LongJobs.Where(job => job.PinnedUntil <= tick).MaxBy(job => job.Left) is not { } job)
+            {
+                continue;
+            }
+
+            double secondsSaved = (job.Left / slow) - (job.Left / fast);
+            if (secondsSaved < SchedulingPolicy.MigrationGainSeconds)
             {
                 continue;
             }

@@ -24,7 +24,7 @@ internal readonly record struct Pacing(TimeSpan MessageInterval, int HeartbeatsP
 
     private const int ReportsPerHeartbeat = 2_500;
 
-    /// <summary>Five seconds, which is half of <see cref="SchedulingPolicy.CheckpointSeconds"/>.</summary>
+    /// <summary>This is five seconds, which is half of <see cref="SchedulingPolicy.CheckpointSeconds"/>.</summary>
     private const int MaxHeartbeatsPerReport = 10;
 
     public static Pacing None { get; } = For(runners: 1, runnableJobs: 0, longJobs: 0);

@@ -51,7 +51,7 @@ internal sealed class Placement(IReadOnlyCollection<RunnerState> runners, HashFu
         private const double LongSpeedStep = 1.1;
         private const double ShortSpeedStep = 4;
 
-        /// <summary>More than the range of <see cref="RunnerLanes.Load"/>, so that speed decides first.</summary>
+        /// <summary>This exceeds the range of <see cref="RunnerLanes.Load"/>, so that speed decides first.</summary>
         private const double CostPerSpeedStep = 8;
 
         /// <summary>An entry with an outdated version has been replaced, and is removed lazily.</summary>

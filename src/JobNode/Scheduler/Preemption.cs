@@ -24,7 +24,7 @@ internal sealed class Preemption(FairShares shares)
     /// <summary>No set is empty.</summary>
     private readonly Dictionary<ClientQueues, SortedSet<Candidate>> _candidates = [];
 
-    /// <summary>How often a running job was considered. Used by tests.</summary>
+    /// <summary>How often a running job was considered, which tests read.</summary>
     public long Visits { get; private set; }
 
     /// <summary>Makes a job a candidate, if it is running and has used up its time slice.</summary>
@@ -42,7 +42,8 @@ internal sealed class Preemption(FairShares shares)
         }
 
         job.Candidacy = new Candidate(job, job.Rank, job.Priority, job.Key);
-        Invariant.That(candidates.Add(job.Candidacy), "running jobs have distinct keys");
+        bool isNew = candidates.Add(job.Candidacy);
+        Invariant.That(isNew, "running jobs have distinct keys");
     }
 
     public void Remove(DispatchedJob job)

@@ -13,20 +13,22 @@ internal sealed class RetentionSweeper(
     ReplicatedJobs jobs, Proposer proposer, ClusterMonitor monitor, NodeOptions options, EntryClock clock, TimeProvider time)
     : ILeaderService
 {
-    /// <summary>Short enough that a bulk enqueue does not fill the rest of a small queue in between.</summary>
+    /// <summary>This is so short that a bulk enqueue does not fill the rest of a small queue in between.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
 
     private static readonly TimeSpan MinRetention = TimeSpan.FromMilliseconds(Limits.MinPulledRetentionMs);
 
     public async Task RunAsync(CancellationToken leading)
     {
-        for (; ; await Task.Delay(Interval, time, leading))
+        while (true)
         {
             // Use small commands, so that other proposals can interleave.
             while (jobs.Read(tables => FindEviction(tables, options, clock, monitor.Report)) is { } eviction)
             {
                 await proposer.ProposeAsync([eviction], leading);
             }
+
+            await Task.Delay(Interval, time, leading);
         }
     }
 

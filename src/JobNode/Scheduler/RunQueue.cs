@@ -39,7 +39,8 @@ internal sealed class RunQueue(ClientQueues client, int priority, Queue<RunQueue
 
     public void Add(DispatchedJob job)
     {
-        Invariant.That(_ready.Add(job), "ready jobs have distinct keys");
+        bool isNew = _ready.Add(job);
+        Invariant.That(isNew, "ready jobs have distinct keys");
         client.OnChanged();
         MarkStale();
     }
@@ -85,7 +86,13 @@ internal readonly record struct SortKey(ulong Left, ulong Sequence, bool IsOverd
 {
     public static SortKey Of(in JobRecord job) => new(job.Iterations - job.Done, job.Sequence);
 
-    public int CompareTo(SortKey other) => IsOverdue != other.IsOverdue ? other.IsOverdue.CompareTo(IsOverdue)
-        : Left != other.Left ? Left.CompareTo(other.Left)
-        : Sequence.CompareTo(other.Sequence);
+    public int CompareTo(SortKey other)
+    {
+        if (IsOverdue != other.IsOverdue)
+        {
+            return IsOverdue ? -1 : 1;
+        }
+
+        return Left != other.Left ? Left.CompareTo(other.Left) : Sequence.CompareTo(other.Sequence);
+    }
 }

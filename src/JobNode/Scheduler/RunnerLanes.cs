@@ -48,7 +48,8 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
         int busy = jobs + runner.Jobs.Count - LongJobs.Count - _shortJobs;
         if (busy < speed.Threads)
         {
-            return isShort && runner.IsLocal && busy == 0 ? -1 : (double)busy / speed.Threads;
+            bool isIdleLeader = runner.IsLocal && busy == 0;
+            return isShort && isIdleLeader ? -1 : (double)busy / speed.Threads;
         }
 
         if (jobs < speed.Lanes)

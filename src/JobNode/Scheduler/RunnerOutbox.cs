@@ -62,7 +62,7 @@ internal sealed class RunnerOutbox(RunnerState runner)
     /// span several messages, so call this until it returns null.
     /// </summary>
     /// <param name="urgentOnly">If true, only assignments and drops trigger a message.</param>
-    /// <param name="onAssigned">Called for each job in the message.</param>
+    /// <param name="onAssigned">Receives each job in the message.</param>
     public FromLeader? Take(bool urgentOnly = false, Action<DispatchedJob>? onAssigned = null)
     {
         if (urgentOnly && !_isUrgent)
@@ -70,7 +70,8 @@ internal sealed class RunnerOutbox(RunnerState runner)
             return null;
         }
 
-        for (int jobs = 0; jobs < JobsPerMessage && _assigned.TryDequeue(out DispatchedJob? job);)
+        int jobs = 0;
+        while (jobs < JobsPerMessage && _assigned.TryDequeue(out DispatchedJob? job))
         {
             if (job.Runner == runner && job.IsUnsent)
             {

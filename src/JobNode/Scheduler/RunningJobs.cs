@@ -17,8 +17,12 @@ internal static class RunningJobs
         [.. dispatcher.Runners.SelectMany(runner => runner.Jobs).Select(job => job.Id).Order()];
 
     /// <summary>Returns the job if it is assigned, being revoked or finished; null if it is still queued.</summary>
-    public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id) =>
-        dispatcher.Jobs.Find(id) is { } job && (job.IsFinished || (job.Runner ?? job.RevokedFrom) is not null) ? job : null;
+    public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id)
+    {
+        DispatchedJob? job = dispatcher.Jobs.Find(id);
+        bool isQueued = job is { IsFinished: false, Runner: null, RevokedFrom: null };
+        return isQueued ? null : job;
+    }
 
     /// <summary>Iterations done since the last checkpoint, for each job that has any.</summary>
     public static IReadOnlyCollection<(JobId Id, double Iterations)> SinceCheckpoints(this Dispatcher dispatcher) =>

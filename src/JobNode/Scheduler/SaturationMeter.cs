@@ -10,7 +10,7 @@ internal sealed class SaturationMeter
     private const double SaturatedBelow = 0.75;
     private const double RecoveredAt = 0.85;
 
-    /// <summary>Long enough to ignore the start of a burst, or the pause of an election.</summary>
+    /// <summary>The window is long enough to ignore the start of a burst, or the pause of an election.</summary>
     private static readonly TimeSpan Window = TimeSpan.FromSeconds(8);
 
     /// <summary>Lane-seconds in the current window: those that existed, were reported as busy, and have yielded work.</summary>

@@ -26,7 +26,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     private readonly TimeProvider _failureClock;
     private readonly Func<DispatchLoop> _createLoop;
 
-    /// <summary>Null unless this node leads.</summary>
+    /// <summary>The loop of the current term; null unless this node leads.</summary>
     private volatile DispatchLoop? _loop;
 
     public SchedulerService(
@@ -40,7 +40,11 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         [FailureClock] TimeProvider failureClock,
         ILogger<SchedulerService> logger)
     {
-        (_raft, _voters, _monitor, _drainTarget, _time) = (raft, voters, monitor, options.DrainTarget, time);
+        _raft = raft;
+        _voters = voters;
+        _monitor = monitor;
+        _drainTarget = options.DrainTarget;
+        _time = time;
         _failureClock = failureClock;
         _createLoop = () => new DispatchLoop(new Dispatcher(options.VerifyShare, Random.Shared), jobs, proposer, time, logger);
         monitor.ReportOn(this);
@@ -88,7 +92,15 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     {
         EtaSnapshot? eta = Eta;
         bool isIdle = report.Pending + report.Running <= report.Paused;
-        report.SecondsLeft = isIdle ? 0 : eta?.OfQueue(_time.GetElapsedTime(0)).SecondsToEnd ?? -1;
+        if (isIdle)
+        {
+            report.SecondsLeft = 0;
+        }
+        else
+        {
+            report.SecondsLeft = eta?.OfQueue(_time.GetElapsedTime(0)).SecondsToEnd ?? -1;
+        }
+
         report.IterationsDue = 0;
         eta?.AddDemand(report, _drainTarget);
     }
@@ -167,7 +179,8 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         }
 
         FromRunner hello = fromRunner.Current;
-        for (FromRunner last = hello; last.Continues && await fromRunner.MoveNext(token);)
+        FromRunner last = hello;
+        while (last.Continues && await fromRunner.MoveNext(token))
         {
             last = fromRunner.Current;
             hello.Assigned.Add(last.Assigned);

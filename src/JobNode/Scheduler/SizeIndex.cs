@@ -19,7 +19,18 @@ internal sealed class SizeIndex
     private SortKey _openMin;
 
     /// <summary>A lower bound on the keys of the indexed jobs; null if the index is empty.</summary>
-    public SortKey? Min => IsOpenFirst ? _openMin : _blocks.TryPeek(out _, out SortKey min) ? min : null;
+    public SortKey? Min
+    {
+        get
+        {
+            if (IsOpenFirst)
+            {
+                return _openMin;
+            }
+
+            return _blocks.TryPeek(out _, out SortKey min) ? min : null;
+        }
+    }
 
     private bool IsOpenFirst => _open.Members != 0 && (!_blocks.TryPeek(out _, out SortKey min) || _openMin.CompareTo(min) < 0);
 
@@ -31,8 +42,17 @@ internal sealed class SizeIndex
             _open = default;
         }
 
-        _openMin = _open.Members == 0 || job.CompareTo(_openMin) < 0 ? job : _openMin;
-        _open = (_open.Members == 0 ? new Block(job.Sequence, 0) : _open).With(job.Sequence);
+        if (_open.Members == 0)
+        {
+            _open = new Block(job.Sequence, Members: 0);
+            _openMin = job;
+        }
+        else if (job.CompareTo(_openMin) < 0)
+        {
+            _openMin = job;
+        }
+
+        _open = _open.With(job.Sequence);
     }
 
     /// <summary>
@@ -43,7 +63,12 @@ internal sealed class SizeIndex
     {
         ulong smallest = Min!.Value.Left;
         bool isOpen = IsOpenFirst;
-        Block block = isOpen ? _open : _blocks.Dequeue();
+        Block block = _open;
+        if (!isOpen)
+        {
+            block = _blocks.Dequeue();
+        }
+
         SortKey restMin = default;
         while (block.Members != 0)
         {
@@ -104,7 +129,7 @@ internal sealed class SizeIndex
             }
         }
 
-        // An insertion sort that keeps only the first places.
+        // This insertion sort keeps only the first places.
         const int Places = sizeof(ulong);
         for (int i = 1; i < count; i++)
         {

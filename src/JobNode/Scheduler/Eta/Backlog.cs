@@ -12,7 +12,7 @@ namespace JobNode.Scheduler.Eta;
 /// <param name="startedJobs">The long jobs that the dispatcher has started.</param>
 internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs)
 {
-    /// <summary>Keeps each read under the lock below a millisecond.</summary>
+    /// <summary>This keeps each read under the lock below a millisecond.</summary>
     private const int JobsPerRead = 4_096;
 
     /// <summary>Simulating this many groups takes a few milliseconds.</summary>
@@ -34,7 +34,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     /// <summary>Caches the last lookup, because consecutive jobs usually have the same key.</summary>
     private ((int Queue, int Size) Key, List<JobGroup> Groups) _last = ((-1, 0), []);
 
-    /// <summary>Valid only after <see cref="Read"/> has returned false.</summary>
+    /// <summary>The groups are valid only after <see cref="Read"/> has returned false.</summary>
     public IReadOnlyCollection<JobGroup> Groups => field ??= [.. _groups.Values.SelectMany(groups => groups)];
 
     /// <summary>The log's clock at the last read.</summary>
@@ -53,7 +53,8 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
                 _queues.Add(_listed);
             }
 
-            _isListed = ++_listed >= tables.Queues.Pending.IndexLimit;
+            _listed++;
+            _isListed = _listed >= tables.Queues.Pending.IndexLimit;
         }
 
         _jobsPerGroup = Math.Max(_jobsPerGroup, 1 + (tables.Queues.Pending.Count / MaxGroups));
@@ -99,11 +100,19 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
             return null;
         }
 
-        (int low, int high) = (0, groups.Count);
+        int low = 0;
+        int high = groups.Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) = groups[middle].LastSequence < sequence ? (middle + 1, high) : (low, middle);
+            if (groups[middle].LastSequence < sequence)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
         }
 
         return low < groups.Count && groups[low].FirstSequence <= sequence ? groups[low] : null;
@@ -122,7 +131,9 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
         (int Queue, int Size) key = KeyOf(job);
         if (key != _last.Key)
         {
-            _last = (key, CollectionsMarshal.GetValueRefOrAddDefault(_groups, key, out _) ??= []);
+            ref List<JobGroup>? listed = ref CollectionsMarshal.GetValueRefOrAddDefault(_groups, key, out _);
+            listed ??= [];
+            _last = (key, listed);
         }
 
         StartedJob started = default;

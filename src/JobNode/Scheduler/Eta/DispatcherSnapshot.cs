@@ -13,18 +13,28 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
     {
         RunnerState[] runners = [.. dispatcher.Runners.Where(runner => runner.AcceptsJobs)];
         Member[] nodes = [.. runners.Select(runner => runner.Member)];
-        double[] laneRates = [.. HashFunction.All.Select(function =>
-            runners.Sum(runner => runner.LanesOf(function).LongJobs.Count) is > 0 and int running
-                ? new ClusterThroughput(nodes, function).RateOf(running) / running
-                : 0)];
+        double[] laneRates = [.. HashFunction.All.Select(MeanLaneRateOf)];
         return new(
             nodes,
             dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsUnstarted).ToDictionary(
                 job => job.Id, job => new StartedJob(job.Iterations, job.Left, job.IsOverdue, SlowdownOf(job))));
 
-        double SlowdownOf(DispatchedJob job) => job.Runner?.LanesOf(job.Function) is { Runner.AcceptsJobs: true } lanes
-            ? laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.LongJobs.Count)
-            : 1;
+        double MeanLaneRateOf(HashFunction function)
+        {
+            int running = runners.Sum(runner => runner.LanesOf(function).LongJobs.Count);
+            return running == 0 ? 0 : new ClusterThroughput(nodes, function).RateOf(running) / running;
+        }
+
+        double SlowdownOf(DispatchedJob job)
+        {
+            if (job.Runner is not { AcceptsJobs: true } runner)
+            {
+                return 1;
+            }
+
+            RunnerLanes lanes = runner.LanesOf(job.Function);
+            return laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.LongJobs.Count);
+        }
     }
 }
 

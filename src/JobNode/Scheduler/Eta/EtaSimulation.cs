@@ -28,7 +28,8 @@ internal static class EtaSimulation
         while (true)
         {
             (double longRate, double shortRate) = Rates();
-            (double untilLong, double untilShort) = (longJobs.UntilNext / longRate, shortJobs.UntilNext / shortRate);
+            double untilLong = longJobs.UntilNext / longRate;
+            double untilShort = shortJobs.UntilNext / shortRate;
             double step = Math.Min(untilLong, untilShort);
             if (!double.IsFinite(step))
             {
@@ -38,12 +39,19 @@ internal static class EtaSimulation
             now += step;
             longJobs.Advance(step * longRate);
             shortJobs.Advance(step * shortRate);
-            (untilLong <= untilShort ? longJobs : shortJobs).FinishNext(now);
+            SharedLanes due = untilLong <= untilShort ? longJobs : shortJobs;
+            due.FinishNext(now);
         }
 
-        (double Long, double Short) Rates() => shortJobs.Busy == 0
-            ? (throughput.RateOf(longJobs.Busy) / Math.Max(1, longJobs.Busy), 0)
-            : Divide(throughput, longJobs.Busy, shortJobs.JobLength, overhead);
+        (double Long, double Short) Rates()
+        {
+            if (shortJobs.Busy == 0)
+            {
+                return (throughput.RateOf(longJobs.Busy) / Math.Max(1, longJobs.Busy), 0);
+            }
+
+            return Divide(throughput, longJobs.Busy, shortJobs.JobLength, overhead);
+        }
     }
 
     /// <summary>
@@ -59,6 +67,8 @@ internal static class EtaSimulation
         double shortChains = Math.Max(throughput.ShortPrefetch / shortLength, throughput.Lanes - longJobs);
         double shortSlices = shortChains * shortLength / slice / Math.Ceiling(shortLength / slice);
         double longRate = laneRate * Math.Min(1, throughput.Lanes / (longJobs + shortSlices));
-        return (longRate, shortLength / ((shortLength / (throughput.FullRate - (longJobs * longRate))) + overhead));
+        double hashRateLeft = throughput.FullRate - (longJobs * longRate);
+        double secondsPerShortJob = (shortLength / hashRateLeft) + overhead;
+        return (longRate, shortLength / secondsPerShortJob);
     }
 }

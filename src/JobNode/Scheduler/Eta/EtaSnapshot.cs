@@ -9,10 +9,10 @@ namespace JobNode.Scheduler.Eta;
 /// <param name="at">The monotonic time at which the run began.</param>
 internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
 {
-    /// <summary>Keeps each read under the lock below a millisecond.</summary>
+    /// <summary>This keeps each read under the lock below a millisecond.</summary>
     private const int JobsPerRead = 2_048;
 
-    /// <summary>By batch key and client; null stands for the whole batch.</summary>
+    /// <summary>The end of each batch, by its key and client; a null client stands for the whole batch.</summary>
     private readonly Dictionary<(UInt128 Batch, int? Client), double> _batches = [];
     private readonly Dictionary<int, double> _clients = backlog.Groups
         .Where(group => !double.IsNaN(group.End))
@@ -22,13 +22,13 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     private readonly double _end =
         backlog.Groups.Select(group => group.End).Where(end => !double.IsNaN(end)).DefaultIfEmpty(double.NaN).Max();
 
-    /// <summary>Cached, because every status needs it, and it takes a pass over all groups.</summary>
+    /// <summary>The demand is cached, because every status needs it, and it takes a pass over all groups.</summary>
     private volatile Demand? _demand;
 
     /// <summary>The cursor of <see cref="ReadBatches"/>.</summary>
     private (int Slot, ulong Sequence) _next;
 
-    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
+    /// <summary>The cluster's throughputs, by <see cref="HashFunction.Index"/>.</summary>
     private ClusterThroughput[] Throughputs { get; init; } = [];
 
     /// <summary>The predicted initial rate of short jobs; 0 if there are none.</summary>
@@ -105,10 +105,14 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
             {
                 _next = (_next.Slot + 1, 0);
             }
-            else if (tables.Jobs[slot] is { IsPaused: false } job && OfJob(job, at).End is var end && !double.IsNaN(end))
+            else if (tables.Jobs[slot] is { IsPaused: false } job)
             {
-                _batches[(key, null)] = Math.Max(end, _batches.GetValueOrDefault((key, null), end));
-                _batches[(key, job.Client)] = Math.Max(end, _batches.GetValueOrDefault((key, job.Client), end));
+                double end = OfJob(job, at).End;
+                if (!double.IsNaN(end))
+                {
+                    _batches[(key, null)] = Math.Max(end, _batches.GetValueOrDefault((key, null), end));
+                    _batches[(key, job.Client)] = Math.Max(end, _batches.GetValueOrDefault((key, job.Client), end));
+                }
             }
         }
 

@@ -16,10 +16,10 @@ internal readonly record struct JobEta(double Start, double End)
     private const double JitterFraction = 0.2;
     private const double JitterSeconds = 5;
 
-    /// <summary>Null if unknown.</summary>
+    /// <summary>The start, but not in the past; null if it is unknown.</summary>
     public double? SecondsToStart => double.IsNaN(Start) ? null : Math.Max(0, Start);
 
-    /// <summary>Null if unknown.</summary>
+    /// <summary>The end, but not in the past; null if it is unknown.</summary>
     public double? SecondsToEnd => double.IsNaN(End) ? null : Math.Max(0, End);
 
     /// <summary>The same ETA as seen the given number of seconds later.</summary>
@@ -35,8 +35,7 @@ internal readonly record struct JobEta(double Start, double End)
     {
         double change = time - previous;
         double duration = Math.Clamp(SmoothingFraction * time, 1, SmoothingSeconds);
-        return Math.Abs(change) <= Math.Max(JitterSeconds, JitterFraction * time)
-            ? previous + (change * Math.Min(1, age / duration))
-            : time;
+        bool isJitter = Math.Abs(change) <= Math.Max(JitterSeconds, JitterFraction * time);
+        return isJitter ? previous + (change * Math.Min(1, age / duration)) : time;
     }
 }

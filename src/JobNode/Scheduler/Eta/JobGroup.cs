@@ -61,7 +61,8 @@ internal sealed class JobGroup(in JobRecord first, double left)
 
     public void Add(in JobRecord job)
     {
-        Left += (job.Iterations - job.Done - Left) / ++Jobs;
+        Jobs++;
+        Left += (job.Iterations - job.Done - Left) / Jobs;
         EnqueuedMs += (job.EnqueuedMs - EnqueuedMs) / Jobs;
         LastSequence = job.Sequence;
         Sizes = (Math.Min(Sizes.Min, job.Iterations), Math.Max(Sizes.Max, job.Iterations));
@@ -80,9 +81,16 @@ internal sealed class JobGroup(in JobRecord first, double left)
     /// <summary>Interpolates a job's ETA by size, or by sequence number if all sizes are equal.</summary>
     public JobEta At(ulong sequence, ulong size)
     {
-        double fraction = Sizes.Min < Sizes.Max ? Math.Clamp(((double)size - Sizes.Min) / (Sizes.Max - Sizes.Min), 0, 1)
-            : FirstSequence < LastSequence ? (double)(sequence - FirstSequence) / (LastSequence - FirstSequence)
-            : 0;
+        double fraction = 0;
+        if (Sizes.Min < Sizes.Max)
+        {
+            fraction = Math.Clamp(((double)size - Sizes.Min) / (Sizes.Max - Sizes.Min), 0, 1);
+        }
+        else if (FirstSequence < LastSequence)
+        {
+            fraction = (double)(sequence - FirstSequence) / (LastSequence - FirstSequence);
+        }
+
         return new JobEta(
             double.Lerp(First.Start, Last.Start, fraction), Math.Min(End, double.Lerp(First.End, Last.End, fraction)));
     }

@@ -44,7 +44,7 @@ internal sealed class SharedLanes
     /// <summary>The iterations that a lane does until the next group finishes; infinite if there is none.</summary>
     public double UntilNext => Math.Max(0, Math.Min(UntilFast, UntilSlow));
 
-    /// <summary>How often a client was visited. Used by tests.</summary>
+    /// <summary>How often a client was visited, which tests read.</summary>
     public long Visits { get; private set; }
 
     /// <summary>The lanes of each limited client.</summary>
@@ -56,7 +56,7 @@ internal sealed class SharedLanes
 
     private double UntilSlow => _slow.TryPeek(out _, out double end) ? (end - _clock.Slow) / SlowSpeed : double.PositiveInfinity;
 
-    /// <param name="iterations">Per lane; at most <see cref="UntilNext"/>.</param>
+    /// <param name="iterations">The iterations of each lane; at most <see cref="UntilNext"/>.</param>
     public void Advance(double iterations) => _clock = (_clock.Fast + iterations, _clock.Slow + (iterations * SlowSpeed));
 
     /// <summary>Finishes the group that is due, and gives its lane to the next.</summary>
@@ -85,7 +85,8 @@ internal sealed class SharedLanes
         {
             if (_limited.Count == 0)
             {
-                (_limited, _served) = (_ranks.Dequeue(), (-1, -1));
+                _limited = _ranks.Dequeue();
+                _served = (-1, -1);
             }
 
             (int, int) share = ((int)Share, (int)Math.Ceiling(Share));
@@ -147,7 +148,7 @@ internal sealed class SharedLanes
             Ends = new double[Groups.Length];
         }
 
-        /// <summary>In the order in which they start.</summary>
+        /// <summary>The groups, in the order in which they start.</summary>
         public JobGroup[] Groups { get; }
 
         /// <summary>For each started group, its end by the slow clock; NaN once it has finished.</summary>

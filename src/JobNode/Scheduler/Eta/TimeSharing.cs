@@ -22,11 +22,14 @@ internal sealed class TimeSharing
         {
             // Weighted max-min fairness: those that need less than their share come first, and leave the rest to the others.
             double[] speeds = Array.ConvertAll(ends, _ => 1.0);
-            (double free, double claims) = (1, active.Sum(i => shares[i]));
+            double free = 1;
+            double claims = active.Sum(i => shares[i]);
             foreach (int i in active)
             {
                 double used = Math.Min(demands[i], free * shares[i] / claims);
-                (speeds[i], free, claims) = (used / demands[i], free - used, claims - shares[i]);
+                speeds[i] = used / demands[i];
+                free -= used;
+                claims -= shares[i];
             }
 
             int first = active.MinBy(i => left[i] / speeds[i]);
@@ -54,7 +57,8 @@ internal sealed class TimeSharing
             FunctionShares.Of(groups.Select(group => (group.Client, group.Rank, group.Priority, group.Function))));
         foreach (JobGroup group in byFunction.SelectMany(some => some))
         {
-            (group.First, group.Last) = (Stretch(group.First), Stretch(group.Last));
+            group.First = Stretch(group.First);
+            group.Last = Stretch(group.Last);
 
             JobEta Stretch(JobEta eta) =>
                 new(sharing.Stretch(group.Function.Index, eta.Start), sharing.Stretch(group.Function.Index, eta.End));
@@ -74,7 +78,8 @@ internal sealed class TimeSharing
                 return elapsed + (alone / speeds[function]);
             }
 
-            (elapsed, alone) = (elapsed + seconds, alone - (seconds * speeds[function]));
+            elapsed += seconds;
+            alone -= seconds * speeds[function];
         }
 
         return elapsed + alone;
