@@ -28,10 +28,10 @@ internal sealed class Chain(ChainState job, long order)
     /// <summary>See <see cref="StandbyChains"/>.</summary>
     public bool IsStandby { get; set; } = job.IsStandby;
 
-    /// <summary>Increases in the order in which the leader assigned the chains.</summary>
+    /// <summary>This increases in the order in which the leader assigned the chains.</summary>
     public long Order => order;
 
-    /// <summary>The digest after <see cref="Done"/> iterations. Stale while the chain is in a lane.</summary>
+    /// <summary>The digest after <see cref="Done"/> iterations. It is stale while the chain is in a lane.</summary>
     public Digest512 Digest = Digest512.From(job.Digest.Span);
 
     public ulong Done { get; set; } = job.Done;
@@ -41,7 +41,7 @@ internal sealed class Chain(ChainState job, long order)
     /// <summary>Time spent in the current lane.</summary>
     public TimeSpan Slice { get; set; }
 
-    /// <summary>Set when the leader revokes the chain. A hash thread evicts it after the current kernel call.</summary>
+    /// <summary>Whether the leader has revoked the chain. A hash thread evicts it after the current kernel call.</summary>
     public volatile bool IsDropped;
 
     public bool IsWaiting { get; set; }

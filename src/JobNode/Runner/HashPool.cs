@@ -60,7 +60,8 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
     /// </summary>
     public TimeSpan Stalled => _calledAt
         .Select(at => at == 0 ? TimeSpan.Zero : Stopwatch.GetElapsedTime(at))
-        .Aggregate(TimeSpan.Zero, (sum, time) => time > MinStall ? sum + time : sum);
+        .Where(time => time > MinStall)
+        .Aggregate(TimeSpan.Zero, (sum, time) => sum + time);
 
     /// <summary>Stops all threads. Their jobs keep their progress.</summary>
     public void Stop()
@@ -96,10 +97,8 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
 
         while (true)
         {
-            if (lanes.Active == 0
-                || lanes.Ended.Count > 0
-                || (lanes.Free > 0 && HasWaiting)
-                || Stopwatch.GetElapsedTime(exchangedAt) >= Quantum)
+            bool needsChains = lanes.Active == 0 || (lanes.Free > 0 && HasWaiting);
+            if (needsChains || lanes.Ended.Count > 0 || Stopwatch.GetElapsedTime(exchangedAt) >= Quantum)
             {
                 Exchange(thread, lanes);
                 exchangedAt = Stopwatch.GetTimestamp();
@@ -121,13 +120,15 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
 
             ChainLanes kernel = lanes.Kernel;
             ulong steps = lanes.NextSteps((ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(lanes.Active, 1)));
-            lanes.OnAdvanced(steps, Call(thread, kernel, lanes.Active, steps, idle));
+            TimeSpan taken = Call(thread, kernel, lanes.Active, steps, idle);
+            lanes.OnAdvanced(steps, taken);
         }
     }
 
     private TimeSpan Call(int thread, ChainLanes kernel, int chains, ulong steps, IdleThread idle)
     {
-        long before = _calledAt[thread] = Stopwatch.GetTimestamp();
+        long before = Stopwatch.GetTimestamp();
+        _calledAt[thread] = before;
         kernel.Advance(chains, steps, idle);
         _calledAt[thread] = 0;
         return Stopwatch.GetElapsedTime(before);
@@ -141,7 +142,8 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
     {
         const int Calls = 10;
         ulong steps = (ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(1, 1));
-        (TimeSpan taken, double expected) = (TimeSpan.Zero, 0);
+        TimeSpan taken = TimeSpan.Zero;
+        double expected = 0;
         for (int call = 0; call < Calls && taken < ProbeInterval && (call == 0 || !HasWaiting); call++)
         {
             taken += Call(thread, kernel, 1, steps, idle);

@@ -15,10 +15,10 @@ internal abstract class HeldJobs
     private readonly Dictionary<JobId, Chain> _chains = [];
     private readonly Dictionary<JobId, ChainState> _unacked = [];
 
-    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
+    /// <summary>The chains that stand by, by <see cref="HashFunction.Index"/>.</summary>
     private readonly StandbyChains[] _standby;
 
-    /// <summary>Signaled while the outbox has something to send.</summary>
+    /// <summary>This is signaled while the outbox has something to send.</summary>
     private readonly Channel<bool> _outboxSignal = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
@@ -127,7 +127,8 @@ internal abstract class HeldJobs
         lock (Gate)
         {
             List<ChainState> progress = [];
-            long turn = _heartbeats++ % heartbeatsPerReport;
+            long turn = _heartbeats % heartbeatsPerReport;
+            _heartbeats++;
             foreach (Chain chain in _chains.Values)
             {
                 // A change of pace moves the turns, which must not make a job miss its report.

@@ -3,8 +3,8 @@ using JobNode.Jobs;
 
 namespace JobNode.Runner;
 
-/// <summary>The chains in one hash thread's lanes. Confined to that thread. They all have the same function.</summary>
-/// <param name="kernels">By <see cref="HashFunction.Index"/>.</param>
+/// <summary>The chains in one hash thread's lanes. Only that thread uses them. They all have the same function.</summary>
+/// <param name="kernels">The kernels, by <see cref="HashFunction.Index"/>.</param>
 internal sealed class Lanes(params ChainLanes[] kernels)
 {
     /// <summary>The timing of shorter kernel calls reflects context switches more than hashing speed.</summary>
@@ -41,14 +41,16 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     public void SwitchTo(HashFunction function)
     {
         Invariant.That(Active == 0, "only empty lanes change their function");
-        (Function, Slice) = (function, TimeSpan.Zero);
+        Function = function;
+        Slice = TimeSpan.Zero;
     }
 
     public void Take(Chain chain)
     {
         Kernel.Load(Active, chain.Digest.Bytes);
         chain.Slice = TimeSpan.Zero;
-        _chains[Active++] = chain;
+        _chains[Active] = chain;
+        Active++;
     }
 
     /// <summary>
@@ -68,13 +70,17 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     public void OnAdvanced(ulong steps, TimeSpan elapsed)
     {
         double expected = Kernel.ExpectedSeconds(Active, steps);
-        bool isSample = expected >= MinSampleSeconds;
-        Work = (
-            Work.Iterations + (steps * (ulong)Active),
-            Work.Time + (isSample ? elapsed : TimeSpan.Zero),
-            Work.ExpectedSeconds + (isSample ? expected : 0));
+        (ulong iterations, TimeSpan time, double expectedSeconds) = Work;
+        iterations += steps * (ulong)Active;
+        if (expected >= MinSampleSeconds)
+        {
+            time += elapsed;
+            expectedSeconds += expected;
+        }
 
-        (Slice, Elapsed) = (Slice + elapsed, Elapsed + elapsed);
+        Work = (iterations, time, expectedSeconds);
+        Slice += elapsed;
+        Elapsed += elapsed;
 
         // Iterate backward, so that a chain moved into a vacated lane has already been visited.
         for (int lane = Active - 1; lane >= 0; lane--)
@@ -115,7 +121,8 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     {
         Chain chain = _chains[lane];
         Kernel.Store(lane, chain.Digest.Bytes);
-        int last = --Active;
+        Active--;
+        int last = Active;
         if (lane != last)
         {
             Kernel.Move(last, lane);

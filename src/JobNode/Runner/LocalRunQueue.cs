@@ -11,7 +11,7 @@ internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : Hel
     /// <summary>The virtual time per thread that a function can save up while it cannot use its share.</summary>
     private const double MaxCreditSeconds = 2;
 
-    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
+    /// <summary>The waiting chains, by <see cref="HashFunction.Index"/>.</summary>
     private readonly WaitingChains[] _waiting = [.. FunctionShares.Equal.Select(share => new WaitingChains { Share = share })];
 
     /// <summary>Each thread's <see cref="Lanes"/>, as of its last exchange.</summary>
@@ -40,8 +40,8 @@ internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : Hel
     protected bool HasWaiting => _waitingCount > 0;
 
     /// <summary>
-    /// One per thread, signaled when the thread is idle and a chain is waiting. SemaphoreSlim spins before it blocks, which would
-    /// cost 3% of the CPU time of a tiny job.
+    /// Each thread has an event, which is signaled when it is idle and a chain is waiting. SemaphoreSlim spins before it blocks,
+    /// which would cost 3% of the CPU time of a tiny job.
     /// </summary>
     protected AutoResetEvent[] WakeEvents { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
 
@@ -57,8 +57,8 @@ internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : Hel
     }
 
     /// <summary>
-    /// Called by a hash thread between kernel calls: returns its finished chains, preempts those that have used up their time
-    /// slice, and refills its lanes, possibly with another function.
+    /// A hash thread calls this between kernel calls. It returns the thread's finished chains, preempts those that have used up
+    /// their time slice, and refills its lanes, possibly with another function.
     /// </summary>
     public void Exchange(int thread, Lanes lanes)
     {
@@ -126,8 +126,14 @@ internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : Hel
         lanes.Elapsed = TimeSpan.Zero;
         foreach (WaitingChains other in _waiting)
         {
-            other.VirtualTime = other.Assigned == 0 ? own.VirtualTime
-                : Math.Max(other.VirtualTime, own.VirtualTime - (MaxCreditSeconds * _threads.Length));
+            if (other.Assigned == 0)
+            {
+                other.VirtualTime = own.VirtualTime;
+            }
+            else
+            {
+                other.VirtualTime = Math.Max(other.VirtualTime, own.VirtualTime - (MaxCreditSeconds * _threads.Length));
+            }
         }
     }
 
@@ -136,9 +142,15 @@ internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : Hel
     {
         HashFunction best = lanes.Function;
         bool hasWork = lanes.Active + _waiting[best.Index].Count > 0;
-        if (_waitingCount == _waiting[best.Index].Count
-            || (hasWork && lanes.Slice < SchedulingPolicy.LaneSlice)
-            || (lanes.Active > 0 && Array.Exists(_threads, other => other.Active == 0)))
+        bool areOthersWaiting = _waitingCount != _waiting[best.Index].Count;
+        bool hasSliceLeft = hasWork && lanes.Slice < SchedulingPolicy.LaneSlice;
+        if (!areOthersWaiting || hasSliceLeft)
+        {
+            return null;
+        }
+
+        // A busy thread leaves the waiting chains to an idle one.
+        if (lanes.Active > 0 && Array.Exists(_threads, other => other.Active == 0))
         {
             return null;
         }
@@ -148,7 +160,8 @@ internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : Hel
             WaitingChains waiting = _waiting[function.Index];
             if (waiting.Count > 0 && (!hasWork || waiting.VirtualTime <= _waiting[best.Index].VirtualTime))
             {
-                (best, hasWork) = (function, true);
+                best = function;
+                hasWork = true;
             }
         }
 
@@ -160,12 +173,14 @@ internal class LocalRunQueue(int threads, Func<HashFunction, int> lanesOf) : Hel
     {
         WaitingChains waiting = _waiting[lanes.Function.Index];
         _threads[thread] = (lanes.Function, lanes.Active, lanes.Busy);
-        (int available, int fewest) = (0, int.MaxValue);
+        int available = 0;
+        int fewest = int.MaxValue;
         foreach ((HashFunction? function, int active, _) in _threads)
         {
             if (active == 0 || function == lanes.Function)
             {
-                (available, fewest) = (available + 1, Math.Min(fewest, active));
+                available++;
+                fewest = Math.Min(fewest, active);
             }
         }
 

@@ -88,10 +88,9 @@ internal sealed partial class RunnerService(
             _failure = (reason, time.GetTimestamp());
 
             // Two cases are not worth logging: a new leader that is not ready yet, and one that steps down (empty detail).
-            if (monitor.Report is not null
-                && _lostLeader != leader.Address
-                && error is not RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } }
-                && !token.IsCancellationRequested)
+            bool isExpected = error is RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } };
+            bool isNewLoss = monitor.Report is not null && _lostLeader != leader.Address;
+            if (isNewLoss && !isExpected && !token.IsCancellationRequested)
             {
                 LogLeaderLost(logger, leader.Address, reason);
                 _lostLeader = leader.Address;
@@ -104,11 +103,20 @@ internal sealed partial class RunnerService(
     private async Task WorkForAsync(Leader leader, CancellationToken token)
     {
         using var session = new RunnerSession(pool, MeasureAndDescribe, report => OnReport(leader.Address, report), time);
-        await session.RunAsync(
-            ended => leader.IsSelf ? scheduler.Connect(ended) : leader.Rpc.Work(cancellationToken: ended), _leaving.Task, token);
+        await session.RunAsync(Connect, _leaving.Task, token);
         if (session.WasRemoved)
         {
             await joiner.RejoinAsync(leader.Address, token);
+        }
+
+        AsyncDuplexStreamingCall<FromRunner, FromLeader> Connect(CancellationToken ended)
+        {
+            if (leader.IsSelf)
+            {
+                return scheduler.Connect(ended);
+            }
+
+            return leader.Rpc.Work(cancellationToken: ended);
         }
     }
 

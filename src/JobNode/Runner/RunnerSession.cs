@@ -59,15 +59,16 @@ internal sealed class RunnerSession(HeldJobs jobs, Func<Member> describe, Action
         {
             foreach (ChainState job in list(message))
             {
-                if (jobs++ == JobsPerMessage)
+                if (jobs == JobsPerMessage)
                 {
                     chunk.Continues = true;
                     yield return chunk;
                     chunk = new FromRunner { Node = message.Node };
-                    jobs = 1;
+                    jobs = 0;
                 }
 
                 list(chunk).Add(job);
+                jobs++;
             }
         }
 

@@ -5,7 +5,7 @@ namespace JobNode.Runner;
 /// <summary>The chains of one function that wait for a lane, and that function's use of the CPU. Not thread-safe.</summary>
 internal sealed class WaitingChains
 {
-    /// <summary>Round-robin order. Dropped chains are removed lazily, on dequeue.</summary>
+    /// <summary>The chains take turns in this order. Dropped ones are removed lazily, on dequeue.</summary>
     private readonly Queue<Chain> _all = new();
 
     /// <summary>
@@ -47,7 +47,11 @@ internal sealed class WaitingChains
     {
         while (_all.TryDequeue(out Chain? chain))
         {
-            chain = chain.IsShort ? _short.Dequeue() : chain;
+            if (chain.IsShort)
+            {
+                chain = _short.Dequeue();
+            }
+
             if (chain.IsWaiting)
             {
                 Remove(chain);
