@@ -18,8 +18,17 @@ internal sealed class Bootstrap(
     public async Task<string?> FindBlockerAsync(string[] others, GreetReply?[] replies, CancellationToken token)
     {
         Peers = SelectPeers(others, replies);
-        return DescribeExistingCluster(replies)
-            ?? (Peers.Count == 0 ? await DescribeUnreachableAsync(others, replies, token) : DescribeMismatch(replies));
+        if (DescribeExistingCluster(replies) is { } existing)
+        {
+            return existing;
+        }
+
+        if (Peers.Count == 0)
+        {
+            return await DescribeUnreachableAsync(others, replies, token);
+        }
+
+        return DescribeMismatch(replies);
     }
 
     /// <summary>Returns the node IDs of the bootstrap members, sorted so that all of them get the same list.</summary>
@@ -37,7 +46,7 @@ internal sealed class Bootstrap(
     /// advertised addresses, because a list may use aliases or omit the node that it was given to.</summary>
     private string[] SelectPeers(string[] others, GreetReply?[] replies)
     {
-        // Common case: all nodes share one list of advertised addresses, so the nodes further down it need not be running.
+        // Usually, all nodes share one list of advertised addresses, so the nodes further down it need not be running.
         string[] first = [.. self.Peers.Take(RaftSettings.BootstrapVoters)];
         if (self.Peers.Contains(self.Cluster)
             && first.All(peer => peer == self.Cluster || replies[Array.IndexOf(others, peer)]?.Address == peer))
@@ -73,20 +82,26 @@ internal sealed class Bootstrap(
     }
 
     /// <summary>Blocks the bootstrap if any peer has data: a new cluster must never replace an existing one.</summary>
-    private static string? DescribeExistingCluster(GreetReply?[] replies) =>
-        replies.FirstOrDefault(reply => reply?.IsMember == true) is not { } member ? null
-            : member.NotReadyReason.Length > 0 ? $"{member.Address} reports: {member.NotReadyReason}"
+    private static string? DescribeExistingCluster(GreetReply?[] replies)
+    {
+        if (replies.FirstOrDefault(reply => reply?.IsMember == true) is not { } member)
+        {
+            return null;
+        }
+
+        return member.NotReadyReason.Length > 0
+            ? $"{member.Address} reports: {member.NotReadyReason}"
             : $"{member.Address} belongs to a cluster that has no leader. Start the other nodes of that cluster.";
+    }
 
     /// <summary>Returns the reason why this node cannot bootstrap with <see cref="Peers"/>, or null if they all agree.</summary>
     private string? DescribeMismatch(GreetReply?[] replies)
     {
         GreetReply[] peers = [.. replies.OfType<GreetReply>()
             .Where(reply => reply.Node != directory.NodeId && Peers.Contains(reply.Address))];
-        if (options.ComputeOnly
-            || !Peers.Contains(self.Cluster)
-            || (peers.Length > 0 && peers.All(
-                other => other.BootstrapPeers.Count > 0 && !other.BootstrapPeers.Contains(self.Cluster))))
+        bool isLeftOut = peers.Length > 0
+            && peers.All(other => other.BootstrapPeers.Count > 0 && !other.BootstrapPeers.Contains(self.Cluster));
+        if (options.ComputeOnly || !Peers.Contains(self.Cluster) || isLeftOut)
         {
             return "The nodes in --peers have no leader yet. Run 'jobnode status' there to see what they are waiting for.";
         }

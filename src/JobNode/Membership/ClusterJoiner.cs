@@ -35,7 +35,7 @@ internal sealed partial class ClusterJoiner(
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>For bootstrap members only: after a power outage, hundreds of workers may be polling the same voters.</summary>
+    /// <summary>Only bootstrap members poll this often: after a power outage, hundreds of workers may poll one voter.</summary>
     private static readonly TimeSpan BootstrapPollInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Whether a former single node has probed its peers. Until then it may still abandon its own cluster, so it must
@@ -71,9 +71,14 @@ internal sealed partial class ClusterJoiner(
     /// <returns>Null if this node now accepts the leader's raft messages; otherwise the reason why it does not.</returns>
     public async Task<string?> AdmitAsync(AdmitRequest request)
     {
-        if (!log.IsOpen || IsRestored)
+        if (!log.IsOpen)
         {
-            return log.IsOpen ? "it is about to bootstrap its own cluster" : "it is still reading its data";
+            return "it is still reading its data";
+        }
+
+        if (IsRestored)
+        {
+            return "it is about to bootstrap its own cluster";
         }
 
         try
@@ -101,9 +106,21 @@ internal sealed partial class ClusterJoiner(
             lifetime.Restart("the cluster removed this voter while it was down, so it rejoins as a new node", archiveLog: true);
         }
 
-        async Task<bool> IsOwnAsync(GreetReply node) => discovery.IsOwn(node)
-            || (!identity.IsForeign(node) && (await Task.WhenAll(discovery.GreetOthers(token)))
-                .Any(other => other?.Leader == leader && discovery.IsOwn(other)));
+        async Task<bool> IsOwnAsync(GreetReply node)
+        {
+            if (discovery.IsOwn(node))
+            {
+                return true;
+            }
+
+            if (identity.IsForeign(node))
+            {
+                return false;
+            }
+
+            GreetReply?[] others = await Task.WhenAll(discovery.GreetOthers(token));
+            return others.Any(other => other?.Leader == leader && discovery.IsOwn(other));
+        }
     }
 
     public async Task<GreetReply> HandleGreetAsync(GreetRequest request)
@@ -117,7 +134,12 @@ internal sealed partial class ClusterJoiner(
         }
 
         bool isAlone = voters.IsSoleVoter;
-        string? leader = isAlone && !_hasProbedPeers ? null : _leaderToJoin ?? discovery.Current;
+        string? leader = null;
+        if (!isAlone || _hasProbedPeers)
+        {
+            leader = _leaderToJoin ?? discovery.Current;
+        }
+
         return new GreetReply
         {
             Node = directory.NodeId,
@@ -129,7 +151,7 @@ internal sealed partial class ClusterJoiner(
             IsMember = !voters.IsEmpty || !log.IsOpen || IsRestored,
             IsAlone = isAlone,
             ClusterId = identity.Id,
-            Leader = leader == request.Address ? "" : leader ?? "",
+            Leader = leader is null || leader == request.Address ? "" : leader,
             NotReadyReason = NotReadyReason ?? "",
             Duplicate = duplicate ?? "",
             Protocol = LogProtocol.Current,
@@ -194,37 +216,51 @@ internal sealed partial class ClusterJoiner(
     private async Task<string?> FindDuplicateAsync(string name, string address)
     {
         string? known = addresses.Find(name);
-        return known is not null
-            && known != address
-            && await discovery.GreetAsync(known, host.ApplicationStopping) is { } reply
-            && reply.Address == known
-            && VoterName.Of(reply.VoterName, reply.Address) == name
-                ? known
-                : null;
+        if (known is null || known == address)
+        {
+            return null;
+        }
+
+        GreetReply? reply = await discovery.GreetAsync(known, host.ApplicationStopping);
+        bool isStillThere = reply is not null && reply.Address == known && VoterName.Of(reply.VoterName, reply.Address) == name;
+        return isStillThere ? known : null;
     }
 
     /// <summary>Detects that too many voters have lost their data to ever form a quorum, and reports how to recover.</summary>
     private async Task WatchForLostQuorumAsync(CancellationToken token)
     {
-        for (; ; await Task.Delay(PollInterval, time, token))
+        while (true)
         {
-            if (discovery.Current is not null || !voters.IsVoter || voters.Count == 1)
-            {
-                NotReadyReason = null;
-                continue;
-            }
-
-            GreetReply[] replies = [.. (await Task.WhenAll(discovery.GreetOthers(token))).OfType<GreetReply>()
-                .DistinctBy(reply => reply.Node)];
-            int quorum = (voters.Count / 2) + 1;
-            int empty = replies.Count(reply => !reply.IsMember && reply.Leader.Length == 0);
-            bool isLost = empty > 0 && voters.Count - empty < quorum
-                && replies.Count(reply => voters.Contains(VoterName.Of(reply.VoterName, reply.Address))) + 1 < quorum;
-            NotReadyReason = !isLost ? null
-                : $"{empty} of {voters.Count} voters came back without their data, so the cluster has lost its quorum. This "
-                    + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
-                    + $"{Shell.Quote(directory.Root)}', and start it again. The others will then join it.";
+            NotReadyReason = await DescribeLostQuorumAsync(token);
+            await Task.Delay(PollInterval, time, token);
         }
+    }
+
+    private async Task<string?> DescribeLostQuorumAsync(CancellationToken token)
+    {
+        if (discovery.Current is not null || !voters.IsVoter || voters.Count == 1)
+        {
+            return null;
+        }
+
+        GreetReply?[] greetings = await Task.WhenAll(discovery.GreetOthers(token));
+        GreetReply[] replies = [.. greetings.OfType<GreetReply>().DistinctBy(reply => reply.Node)];
+        int quorum = (voters.Count / 2) + 1;
+        int empty = replies.Count(reply => !reply.IsMember && reply.Leader.Length == 0);
+        if (empty == 0 || voters.Count - empty >= quorum)
+        {
+            return null;
+        }
+
+        int answering = 1 + replies.Count(reply => voters.Contains(VoterName.Of(reply.VoterName, reply.Address)));
+        if (answering >= quorum)
+        {
+            return null;
+        }
+
+        return $"{empty} of {voters.Count} voters came back without their data, so the cluster has lost its quorum. This "
+            + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
+            + $"{Shell.Quote(directory.Root)}', and start it again. The others will then join it.";
     }
 
     /// <summary>Handles a node that used to run alone but now has <c>--peers</c>.</summary>
@@ -237,7 +273,7 @@ internal sealed partial class ClusterJoiner(
         }
 
         // Empty nodes can join this one. If they hold jobs too, the operator must decide whose jobs to keep.
-        for (; voters.Count == 1; await Task.Delay(PollInterval, time, token))
+        while (voters.Count == 1)
         {
             GreetReply[] replies = [.. (await GreetAsync(others, token)).OfType<GreetReply>()];
             _leaderToJoin = replies.Where(reply => !ShouldJoinThis(reply)).Select(reply => reply.Leader)
@@ -255,11 +291,13 @@ internal sealed partial class ClusterJoiner(
                     + "node, pull their results and restart them with an empty --data-dir.",
                 _ => null,
             };
+            await Task.Delay(PollInterval, time, token);
         }
 
-        (NotReadyReason, _leaderToJoin) = (null, null);
+        NotReadyReason = null;
+        _leaderToJoin = null;
 
-        // Tie-break between former single nodes: the lowest address keeps its cluster. Otherwise they would deadlock.
+        // Among former single nodes, the one with the lowest address keeps its cluster. Otherwise they would deadlock.
         bool ShouldJoinThis(GreetReply other) => other.IsAlone
             && other.Peers.Contains(self.Cluster)
             && string.CompareOrdinal(other.Address, self.Cluster) > 0;
@@ -270,45 +308,52 @@ internal sealed partial class ClusterJoiner(
     private async Task JoinOrBootstrapAsync(string[] others, CancellationToken token)
     {
         bool isInList = !options.ComputeOnly && self.Peers.Take(RaftSettings.BootstrapVoters).Contains(self.Cluster);
-        TimeSpan Interval() => isInList || bootstrap.Peers.Contains(self.Cluster) ? BootstrapPollInterval : PollInterval;
-        for (; ; await Task.Delay(Interval(), time, token))
+        while (!await TryJoinOrBootstrapAsync(others, token))
         {
-            GreetReply?[] replies = await GreetAsync(others, token);
-            if (replies.FirstOrDefault(reply => reply?.BootstrapIds.Contains(directory.NodeId) == true) is { } member)
-            {
-                NegotiateProtocol(member.BootstrapIds, replies);
-                await BootstrapAsync(member.BootstrapIds);
-                return;
-            }
-
-            string? leader = discovery.Current
-                ?? replies.OfType<GreetReply>().Select(reply => reply.Leader).FirstOrDefault(leader => leader.Length > 0);
-            if (leader is not null)
-            {
-                // The peers may have bootstrapped since they replied, in which case the leader is waiting for this member.
-                NotReadyReason = null;
-                if (await discovery.GreetAsync(leader, token) is not { } reply)
-                {
-                    continue;
-                }
-
-                if (reply.BootstrapIds.Contains(directory.NodeId))
-                {
-                    await BootstrapAsync(reply.BootstrapIds);
-                }
-
-                return;
-            }
-
-            NotReadyReason = await bootstrap.FindBlockerAsync(others, replies, token);
-            if (NotReadyReason is null)
-            {
-                IReadOnlyList<string> ids = bootstrap.IdsOf(replies);
-                NegotiateProtocol(ids, replies);
-                await BootstrapAsync(ids);
-                return;
-            }
+            bool isBootstrapMember = isInList || bootstrap.Peers.Contains(self.Cluster);
+            await Task.Delay(isBootstrapMember ? BootstrapPollInterval : PollInterval, time, token);
         }
+    }
+
+    private async Task<bool> TryJoinOrBootstrapAsync(string[] others, CancellationToken token)
+    {
+        GreetReply?[] replies = await GreetAsync(others, token);
+        if (replies.FirstOrDefault(reply => reply?.BootstrapIds.Contains(directory.NodeId) == true) is { } member)
+        {
+            NegotiateProtocol(member.BootstrapIds, replies);
+            await BootstrapAsync(member.BootstrapIds);
+            return true;
+        }
+
+        string? leader = discovery.Current
+            ?? replies.OfType<GreetReply>().Select(reply => reply.Leader).FirstOrDefault(leader => leader.Length > 0);
+        if (leader is not null)
+        {
+            // The peers may have bootstrapped since they replied, in which case the leader is waiting for this member.
+            NotReadyReason = null;
+            if (await discovery.GreetAsync(leader, token) is not { } reply)
+            {
+                return false;
+            }
+
+            if (reply.BootstrapIds.Contains(directory.NodeId))
+            {
+                await BootstrapAsync(reply.BootstrapIds);
+            }
+
+            return true;
+        }
+
+        NotReadyReason = await bootstrap.FindBlockerAsync(others, replies, token);
+        if (NotReadyReason is not null)
+        {
+            return false;
+        }
+
+        IReadOnlyList<string> ids = bootstrap.IdsOf(replies);
+        NegotiateProtocol(ids, replies);
+        await BootstrapAsync(ids);
+        return true;
     }
 
     /// <summary>
@@ -320,10 +365,11 @@ internal sealed partial class ClusterJoiner(
         addresses.LearnProtocols(ids.Select(id => new Member
         {
             VoterName = VoterName.Of(id).ToString(),
-            Protocol = id == directory.NodeId ? LogProtocol.Current
-                : Array.Find(replies, peer => peer?.Node == id)?.Protocol ?? 0,
+            Protocol = id == directory.NodeId ? LogProtocol.Current : GreetedProtocolOf(id),
         }));
         voters.SetProtocol(ids.Min(id => addresses.ProtocolOf(VoterName.Of(id).Authority)));
+
+        uint GreetedProtocolOf(string id) => Array.Find(replies, peer => peer?.Node == id)?.Protocol ?? 0;
     }
 
     /// <summary>Bootstraps a cluster from these node IDs. The first one becomes the cluster ID.</summary>

@@ -36,7 +36,7 @@ internal sealed partial class ClusterMonitor(
 
     private readonly RejectionLog _rejections = new(logger, time);
 
-    /// <summary>Null unless this node leads.</summary>
+    /// <summary>The tracker of the current term; null unless this node leads.</summary>
     private volatile LivenessTracker? _tracker;
 
     /// <summary>On the leader, the last report with all nodes; otherwise null.</summary>
@@ -83,7 +83,12 @@ internal sealed partial class ClusterMonitor(
             throw NotLeader();
         }
 
-        return node.IsVoter && !voters.Contains(VoterName.Of(node)) ? null : _tracker?.Connect(node) ?? throw NotLeader();
+        if (node.IsVoter && !voters.Contains(VoterName.Of(node)))
+        {
+            return null;
+        }
+
+        return _tracker?.Connect(node) ?? throw NotLeader();
     }
 
     /// <summary>On the leader: forgets a node that will not come back, unless it is connected.</summary>
@@ -132,15 +137,29 @@ internal sealed partial class ClusterMonitor(
     /// </summary>
     public async Task<Report?> FetchFullReportAsync(CancellationToken token)
     {
-        Report? full = leader.IsSelf ? ReadFullReport() : await leader.TryCallAsync(
-            (rpc, abort) => rpc.ReadReportAsync(new ReportRequest(), cancellationToken: abort), FetchTimeout, token);
+        Report? full;
+        if (leader.IsSelf)
+        {
+            full = ReadFullReport();
+        }
+        else
+        {
+            full = await leader.TryCallAsync(
+                (rpc, abort) => rpc.ReadReportAsync(new ReportRequest(), cancellationToken: abort), FetchTimeout, token);
+        }
+
         if (full is not null)
         {
             _workers = [.. full.Members.Where(member => !member.IsVoter)];
             return full;
         }
 
-        return Report is not { } last ? null : new Report(last)
+        if (Report is not { } last)
+        {
+            return null;
+        }
+
+        return new Report(last)
         {
             Members = { _workers.ExceptBy(last.Members.Select(member => member.Address), member => member.Address) },
         };
@@ -156,14 +175,17 @@ internal sealed partial class ClusterMonitor(
         {
             do
             {
-                Report full = _fullReport = await BuildReportAsync(tracker, leading);
+                Report full = await BuildReportAsync(tracker, leading);
+                _fullReport = full;
                 Publish(tracker, full.Summarize());
             }
             while (await timer.WaitForNextTickAsync(leading));
         }
         finally
         {
-            (_tracker, _fullReport, _diverged) = (null, null, "");
+            _tracker = null;
+            _fullReport = null;
+            _diverged = "";
         }
     }
 

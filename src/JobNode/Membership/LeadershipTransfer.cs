@@ -22,10 +22,10 @@ internal sealed class LeadershipTransfer(
     TimeProvider time,
     IHostApplicationLifetime host)
 {
-    /// <summary>Longer than a typical election, but shorter than a request waits for a leader.</summary>
+    /// <summary>This is longer than a typical election, but shorter than a request waits for a leader.</summary>
     private static readonly TimeSpan LeaderStandby = TimeSpan.FromSeconds(6);
 
-    /// <summary>Shorter, because the target cannot win if its log is behind, and another voter must then take over.</summary>
+    /// <summary>This is shorter, because the target cannot win if its log is behind, and another must then take over.</summary>
     private static readonly TimeSpan PeerStandby = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
@@ -53,7 +53,7 @@ internal sealed class LeadershipTransfer(
     /// <summary>Enters standby, either to let the target of a transfer win or because this node is shutting down.</summary>
     public async Task StandByAsync()
     {
-        // Empty on a follower: only the leader tracks the nodes.
+        // A follower finds none, because only the leader tracks the nodes.
         await Task.WhenAll(FindUnfit(monitor.Nodes, self.Cluster).Select(RequestStandbyAsync));
         await StandByAsync(PeerStandby);
     }
@@ -64,8 +64,12 @@ internal sealed class LeadershipTransfer(
     {
         NodeInfo[] others = [.. nodes.Where(node =>
             node is { IsUnreachable: false, Member: { IsVoter: true, Draining: false } } && node.Member.Address != leader)];
-        return others.All(node => node.HasUnhealthyDisk) ? []
-            : [.. others.Where(node => node.HasUnhealthyDisk).Select(node => node.Member.Address)];
+        if (others.All(node => node.HasUnhealthyDisk))
+        {
+            return [];
+        }
+
+        return [.. others.Where(node => node.HasUnhealthyDisk).Select(node => node.Member.Address)];
     }
 
     /// <summary>Enters standby until another node leads or the duration elapses. A draining node never leaves standby.</summary>
@@ -107,7 +111,7 @@ internal sealed class LeadershipTransfer(
         }
         catch (RpcException)
         {
-            // Best effort: a voter that misses the request may win the election.
+            // The request is best effort: a voter that misses it may win the election.
         }
     }
 }

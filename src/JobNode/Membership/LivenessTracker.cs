@@ -24,7 +24,7 @@ internal sealed class LivenessTracker(
     /// <summary>Raft detects a dead voter at once. This covers one that replies to raft but opens no session.</summary>
     private static readonly TimeSpan VoterGracePeriod = TimeSpan.FromSeconds(3);
 
-    /// <summary>By <see cref="NodeSession.Name"/>.</summary>
+    /// <summary>The sessions, by <see cref="NodeSession.Name"/>.</summary>
     private readonly ConcurrentDictionary<string, NodeSession> _sessions = new();
 
     /// <summary>Serializes <see cref="Connect"/> and <see cref="Dispose"/>.</summary>
@@ -48,8 +48,15 @@ internal sealed class LivenessTracker(
 
             // The reported heartbeat may predate its promotion.
             var expected = new Member(member) { AwaitsAdmission = false };
-            expected.Protocol = expected.Protocol > 0 ? expected.Protocol : addresses.ProtocolOf(name);
-            (_sessions[name] = new NodeSession(expected, addresses, time)).Dispose();
+            if (expected.Protocol == 0)
+            {
+                expected.Protocol = addresses.ProtocolOf(name);
+            }
+
+            // The voter counts as disconnected until it opens a session of its own.
+            var placeholder = new NodeSession(expected, addresses, time);
+            _sessions[name] = placeholder;
+            placeholder.Dispose();
         }
     }
 
@@ -68,7 +75,8 @@ internal sealed class LivenessTracker(
         var session = new NodeSession(member, addresses, time);
         session.OnHeartbeat(member);
         Find(session.Name)?.Dispose();
-        return _sessions[session.Name] = session;
+        _sessions[session.Name] = session;
+        return session;
     }
 
     /// <summary>Removes a node, unless it is connected.</summary>
@@ -84,11 +92,18 @@ internal sealed class LivenessTracker(
     public List<Member> Describe()
     {
         _lastIndexes.Enqueue(log.LastIndex);
-        long expectedIndex = _lastIndexes.Count > LagToleranceReports ? _lastIndexes.Dequeue() : 0;
+        long expectedIndex = 0;
+        if (_lastIndexes.Count > LagToleranceReports)
+        {
+            expectedIndex = _lastIndexes.Dequeue();
+        }
+
         var members = new List<Member>();
         foreach ((string name, NodeSession session) in _sessions)
         {
-            (Member member, bool isVoter, bool isSelf) = (session.Member, voters.Contains(name), name == voters.Self);
+            Member member = session.Member;
+            bool isVoter = voters.Contains(name);
+            bool isSelf = name == voters.Self;
 
             // A voter that was removed while it was down can only return as a new node.
             if (!isVoter && !session.IsConnected && (session.Downtime > WorkerTtl || member.Draining || member.IsVoter))
@@ -122,14 +137,27 @@ internal sealed class LivenessTracker(
 
     private bool IsUnreachable(NodeSession session, bool isVoter)
     {
-        if (session.IsConnected || session.Downtime > VoterGracePeriod)
+        if (session.IsConnected)
         {
-            return !session.IsConnected;
+            return false;
+        }
+
+        if (session.Downtime > VoterGracePeriod)
+        {
+            return true;
         }
 
         // A node that reports a failure is restarting in process, and gets the full grace period.
-        return session.Member.Failure.Length == 0
-            && (discovery.IsUnreachable(session.Member.Address)
-                || (isVoter ? raft.IsUnavailable(session.Name) : session.Downtime > WorkerGracePeriod));
+        if (session.Member.Failure.Length > 0)
+        {
+            return false;
+        }
+
+        if (discovery.IsUnreachable(session.Member.Address))
+        {
+            return true;
+        }
+
+        return isVoter ? raft.IsUnavailable(session.Name) : session.Downtime > WorkerGracePeriod;
     }
 }

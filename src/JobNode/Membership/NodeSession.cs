@@ -35,7 +35,7 @@ internal sealed class NodeSession(Member member, AddressBook addresses, TimeProv
         {
             Member = description;
 
-            // On every heartbeat, because the address may have been attributed to another node meanwhile.
+            // Every heartbeat repeats this, because the address may have been attributed to another node meanwhile.
             addresses.Learn(Name, description.Address);
         }
     }

@@ -24,7 +24,8 @@ internal static class Refusals
             yield return $"One client holds most of the nearly full queue, so its new jobs are refused. {EvictionAdvice}";
         }
 
-        if (tables.Jobs.Weight >= quota && tables.Clients.All.Count(client => client.Outstanding >= quota) is > 0 and int clients)
+        int clients = tables.Jobs.Weight >= quota ? tables.Clients.All.Count(client => client.Outstanding >= quota) : 0;
+        if (clients > 0)
         {
             yield return $"New jobs are refused for {HumanFormat.Count(clients, "client")} at the limit of "
                 + $"{HumanFormat.Count(quota, "unfinished or unpulled job")}. Pull results, or raise --max-jobs-per-client.";

@@ -8,7 +8,7 @@ internal static class ReportExtensions
     /// <summary>Every node receives the list once a second.</summary>
     private const int MaxListedPauses = 100;
 
-    /// <summary>Longer than it takes to replace a lost worker.</summary>
+    /// <summary>This is longer than it takes to replace a lost worker.</summary>
     private const double MaxFedRateSeconds = 300;
 
     /// <summary>Returns a copy without the workers, whose number is unbounded.</summary>
@@ -60,8 +60,12 @@ internal static class ReportExtensions
         report.HistoryMs = tables.HistoryMs;
         report.Refusals.Clear();
         report.Refusals.Add(Refusals.Of(tables, quota));
-        report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name))
-            + (tables.Pauses.All.Count > MaxListedPauses ? $"; and {tables.Pauses.All.Count - MaxListedPauses} more" : "");
+        report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name));
+        int unlisted = tables.Pauses.All.Count - MaxListedPauses;
+        if (unlisted > 0)
+        {
+            report.PausedWork += $"; and {unlisted} more";
+        }
     }
 
     /// <summary>

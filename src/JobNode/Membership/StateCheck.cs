@@ -49,12 +49,12 @@ internal static class StateCheck
     {
         (Member Voter, VoterConfiguration Has)[] all =
             [.. voters.Select(voter => (voter, VoterConfiguration.Parse(voter.Configuration.Memory)))];
-        return
-        [
-            .. all.Where(one => all.Any(other => one.Has.HasMissed(other.Has, one.Voter.AppliedIndex)
-                    || (other.Voter.IsLeader && one.Has.Version == other.Has.Version
-                        && !one.Has.Names.SequenceEqual(other.Has.Names))))
-                .Select(one => one.Voter),
-        ];
+        return [.. all.Where(one => IsStale(one.Voter, one.Has)).Select(one => one.Voter)];
+
+        bool IsStale(Member voter, VoterConfiguration own) => all.Any(other =>
+            own.HasMissed(other.Has, voter.AppliedIndex) || (other.Voter.IsLeader && Conflicts(own, other.Has)));
+
+        static bool Conflicts(VoterConfiguration one, VoterConfiguration other) =>
+            one.Version == other.Version && !one.Names.SequenceEqual(other.Names);
     }
 }

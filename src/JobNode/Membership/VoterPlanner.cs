@@ -23,22 +23,22 @@ internal sealed class VoterPlanner(
     {
         Live,
 
-        /// <summary>Not answering, and expected back.</summary>
+        /// <summary>The voter is not answering, and is expected back.</summary>
         Down,
 
-        /// <summary>Shutting down, or shut down. An orchestrator does not say whether for a restart or a scale-down.</summary>
+        /// <summary>It is shutting down, or has. An orchestrator does not say whether for a restart or a scale-down.</summary>
         Stopped,
 
-        /// <summary>Down for longer than <c>--replace-after</c>.</summary>
+        /// <summary>It has been down for longer than <c>--replace-after</c>.</summary>
         Dead,
 
-        /// <summary>Has lost its log, so it can return only as a new node.</summary>
+        /// <summary>It has lost its log, so it can return only as a new node.</summary>
         Wiped,
 
         /// <summary>An operator has asked for its removal.</summary>
         Unwanted,
 
-        /// <summary>Has asked for its own removal, and is about to stop.</summary>
+        /// <summary>It has asked for its own removal, and is about to stop.</summary>
         Leaving,
     }
 

@@ -67,7 +67,12 @@ internal sealed partial class VoterReconciler(
         {
             await WaitUntilAsync(() => !voters.Contains(name) || leading.IsCancellationRequested, token);
             bool isRemoved = !voters.Contains(name);
-            return isRemoved || !leading.IsCancellationRequested ? isRemoved : throw new LeaderLostException(mayBeLogged: true);
+            if (!isRemoved && leading.IsCancellationRequested)
+            {
+                throw new LeaderLostException(mayBeLogged: true);
+            }
+
+            return isRemoved;
         }
         finally
         {
@@ -102,7 +107,7 @@ internal sealed partial class VoterReconciler(
     /// <returns>False after <see cref="ChangeTimeout"/>.</returns>
     private async Task<bool> WaitUntilAsync(Func<bool> isDone, CancellationToken token)
     {
-        // Counts polls rather than time, which also passes while the process is suspended.
+        // The loop counts polls rather than time, which also passes while the process is suspended.
         for (double polls = ChangeTimeout / PollInterval; polls > 0 && !isDone(); polls--)
         {
             await Task.Delay(PollInterval, time, token);
@@ -181,7 +186,14 @@ internal sealed partial class VoterReconciler(
         Task<bool> adding = raft.AddVoterAsync(new Uri(node.VoterName), cts.Token);
         while (await Task.WhenAny(adding, Task.Delay(ReconcileInterval, time, CancellationToken.None)) != adding)
         {
-            await (Plan() is { RemovalReason: not null } ? cts.CancelAsync() : GreetIfVoterUnreachableAsync());
+            if (Plan() is { RemovalReason: not null })
+            {
+                await cts.CancelAsync();
+            }
+            else
+            {
+                await GreetIfVoterUnreachableAsync();
+            }
         }
 
         return await adding;
