@@ -1,0 +1,144 @@
+using DotNext.IO.Log;
+using JobNode.Platform;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
+
+namespace JobNode.Hosting;
+
+/// <summary>One run of a node, from its start to a shutdown or a restart. The caller disposes of the application.</summary>
+internal sealed class NodeRun(WebApplication app, NodeOptions options, DataDirectory directory, ShutdownSignals signals)
+{
+    private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
+
+    private readonly TimeProvider _time = app.Services.GetRequiredService<TimeProvider>();
+
+    public NodeLifetime Lifetime { get; } = app.Services.GetRequiredService<NodeLifetime>();
+
+    /// <summary>Returns the exception of the background service that stopped the node, or null.</summary>
+    public static Exception? FindFailure(IServiceProvider node) => node.GetServices<IHostedService>()
+        .OfType<BackgroundService>()
+        .Where(service => service.ExecuteTask is { IsCompleted: true, IsCompletedSuccessfully: false })
+        .Select(service => (Service: service.GetType().Name, Error: service.ExecuteTask!.Exception?.InnerException))
+        .OrderBy(failed => failed.Error is null)
+        .Select(failed => new InvalidOperationException(
+            $"{failed.Service} failed: {failed.Error?.Message ?? "it was cancelled"}", failed.Error))
+        .FirstOrDefault();
+
+    /// <summary>Starts the services. If the data or the disk prevents that, <see cref="Lifetime"/> says what follows.</summary>
+    public async Task StartAsync()
+    {
+        bool isAlone = options.Peers.All(peer => peer == (options.Advertise ?? options.ClusterListen));
+        try
+        {
+            await NodeApp.StartAsync(app);
+        }
+        catch (LogFailedException error) when (isAlone && error.InnerException is SyncFailedException)
+        {
+            Lifetime.Fail(
+                $"{error.Message} This node has no peers, so it has stopped. No accepted job is lost. Repair the disk (see "
+                + "'dmesg') or free space on its backing storage, and start the node again.");
+        }
+        catch (LogFailedException error)
+        {
+            Lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}", archiveLog: false);
+        }
+        catch (OutOfMemoryException)
+        {
+            Lifetime.Fail(
+                $"The jobs in {directory.Root} do not fit into this node's memory. They are intact. Give its machine or "
+                + "container more memory, and start it again.");
+        }
+        catch (Exception corruption) when (corruption is InvalidDataException or IntegrityException)
+        {
+            LogMetrics.Corruptions++;
+            if (isAlone)
+            {
+                Lifetime.Fail(
+                    $"The data in {directory.Root} is corrupt: {corruption.Message.TrimEnd('.')}. There are no --peers "
+                    + "to copy it from. Start from a backup with 'jobnode restore', or see which jobs are left: "
+                    + $"jobnode recover --data-dir {Shell.Quote(directory.Root)}");
+            }
+            else
+            {
+                Lifetime.Restart(
+                    $"the data is corrupt ({corruption.Message}) and will be copied from the other nodes", archiveLog: true);
+            }
+        }
+    }
+
+    /// <summary>Waits until a signal, a request or a failure ends this run.</summary>
+    public async Task WaitUntilStoppingAsync()
+    {
+        using (signals.Stop.Register(() => Lifetime.Stop(signals.Reason)))
+        using (app.Lifetime.ApplicationStopping.Register(OnServiceStopped))
+        {
+            await Task.Delay(Timeout.InfiniteTimeSpan, _time, Lifetime.Stopping)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Stops the services. Before an orderly shutdown, the node is drained.</summary>
+    /// <exception cref="IOException">The run has ended with a fatal error.</exception>
+    public async Task StopAsync()
+    {
+        if (!Lifetime.WillRestart && Lifetime.FatalError is null)
+        {
+            await NodeDrain.RunAsync(app.Services);
+        }
+
+        // A service may fail again or time out while stopping. It is disposed either way.
+        await app.StopAsync(CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (Lifetime.FatalError is { } fatalError)
+        {
+            throw new IOException(fatalError);
+        }
+    }
+
+    /// <summary>Archives the log if the node is to return as a new one, and waits before the next run.</summary>
+    public async Task PrepareRestartAsync()
+    {
+        if (Lifetime.WillArchiveLog)
+        {
+            // Windows cannot move a directory with open files.
+            await app.DisposeAsync();
+            await ArchiveAsync();
+        }
+
+        await PauseAsync();
+    }
+
+    private void OnServiceStopped()
+    {
+        Exception? error = FindFailure(app.Services);
+        Lifetime.Restart(error?.Message ?? "a service stopped the node", archiveLog: false, error);
+    }
+
+    /// <summary>Archives the log. If the disk is full, retries until there is room for a new one.</summary>
+    private async Task ArchiveAsync()
+    {
+        bool hasLogged = false;
+        while (!signals.Stop.IsCancellationRequested)
+        {
+            try
+            {
+                directory.Archive();
+                return;
+            }
+            catch (IOException error)
+            {
+                if (!hasLogged)
+                {
+                    Lifetime.Warn(
+                        $"Waiting until this node can write to {directory.Root}: {error.Message.TrimEnd('.')}. Free some space.");
+                    hasLogged = true;
+                }
+
+                await PauseAsync();
+            }
+        }
+    }
+
+    private async Task PauseAsync() =>
+        await Task.Delay(RestartDelay, _time, signals.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+}
