@@ -58,13 +58,25 @@ internal static partial class Banner
         }
 
         HostPort[] open = options.JoinTokenFile is null ? exposed : api;
-        string[] wildcards = [.. exposed.Where(port => port.IsWildcard).Select(port => port.Host).Distinct()];
-        return "Running with --insecure."
-            + (open.Length > 0 ? $" This node is open to anybody who can connect to {string.Join(" or ", open)}." : "")
-            + (cluster.Length > 0 ? " Traffic between nodes is not encrypted." : "")
-            + string.Concat(wildcards.Select(host => host == "::"
-                ? " [::] means every interface, and includes IPv4."
-                : $" {host} means every interface, and includes IPv6."));
+        List<string> sentences = ["Running with --insecure."];
+        if (open.Length > 0)
+        {
+            sentences.Add($"This node is open to anybody who can connect to {string.Join(" or ", open)}.");
+        }
+
+        if (cluster.Length > 0)
+        {
+            sentences.Add("Traffic between nodes is not encrypted.");
+        }
+
+        foreach (string host in exposed.Where(port => port.IsWildcard).Select(port => port.Host).Distinct())
+        {
+            sentences.Add(host == "::"
+                ? "[::] means every interface, and includes IPv4."
+                : $"{host} means every interface, and includes IPv6.");
+        }
+
+        return string.Join(' ', sentences);
     }
 
     [LoggerMessage(4, LogLevel.Warning, "{Exposure}", EventName = "LogInsecure")]

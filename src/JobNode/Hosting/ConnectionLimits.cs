@@ -36,41 +36,18 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
         }
 
         http.Response.Headers.Connection = "close";
-        return http.Request.Path.Value is "/livez" or "/readyz" or "/readyz/voter" or "/status"
-            ? next(http)
-            : Problems.TooManyConnections().ExecuteAsync(http);
+        if (http.Request.Path.Value is "/livez" or "/readyz" or "/readyz/voter" or "/status")
+        {
+            return next(http);
+        }
+
+        return Problems.TooManyConnections().ExecuteAsync(http);
     }
 
     private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
-        bool isOverflow = false;
-        lock (_lock)
-        {
-            int fromAddress = _byAddress.GetValueOrDefault(address);
-            if (_count >= _max || fromAddress >= _max / 4)
-            {
-                isOverflow = true;
-                _rejections.Write(
-                    address,
-                    fromAddress >= _max / 4 ? $"it has {fromAddress} connections, a quarter of this port's limit"
-                    : $"this port has reached its limit of {_count} connections");
-                if (_overflow.Count == MaxOverflow)
-                {
-                    // Health checks finish quickly, so the oldest connection is probably idle.
-                    _overflow[0].Abort();
-                    _overflow.RemoveAt(0);
-                }
-
-                _overflow.Add(connection);
-            }
-            else
-            {
-                _count++;
-                _byAddress[address] = fromAddress + 1;
-            }
-        }
-
+        bool isOverflow = !TryAdmit(connection, address);
         try
         {
             using CancellationTokenSource? timeout = isOverflow ? new CancellationTokenSource(OverflowLifetime, time) : null;
@@ -84,21 +61,52 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
         }
         finally
         {
-            lock (_lock)
-            {
-                if (isOverflow)
-                {
-                    _overflow.Remove(connection);
-                }
-                else
-                {
-                    _count--;
-                    if (--_byAddress[address] == 0)
-                    {
-                        _byAddress.Remove(address);
-                    }
-                }
-            }
+            Release(connection, address, isOverflow);
+        }
+    }
+
+    /// <returns>False if the connection is over a limit, and has joined the overflow instead.</returns>
+    private bool TryAdmit(ConnectionContext connection, IPAddress address)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        int fromAddress = _byAddress.GetValueOrDefault(address);
+        bool isAddressFull = fromAddress >= _max / 4;
+        if (_count < _max && !isAddressFull)
+        {
+            _count++;
+            _byAddress[address] = fromAddress + 1;
+            return true;
+        }
+
+        string reason = isAddressFull
+            ? $"it has {fromAddress} connections, a quarter of this port's limit"
+            : $"this port has reached its limit of {_count} connections";
+        _rejections.Write(address, reason);
+        if (_overflow.Count == MaxOverflow)
+        {
+            // Health checks finish quickly, so the oldest connection is probably idle.
+            _overflow[0].Abort();
+            _overflow.RemoveAt(0);
+        }
+
+        _overflow.Add(connection);
+        return false;
+    }
+
+    private void Release(ConnectionContext connection, IPAddress address, bool isOverflow)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        if (isOverflow)
+        {
+            _overflow.Remove(connection);
+            return;
+        }
+
+        _count--;
+        _byAddress[address]--;
+        if (_byAddress[address] == 0)
+        {
+            _byAddress.Remove(address);
         }
     }
 }

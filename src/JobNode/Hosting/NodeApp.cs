@@ -77,7 +77,7 @@ internal static class NodeApp
         {
             host.ShutdownTimeout = TimeSpan.FromSeconds(4);
 
-            // Lets the API respond while the log is still being replayed.
+            // This lets the API respond while the log is still being replayed.
             host.ServicesStartConcurrently = true;
 
             // Kestrel takes a second or two to close its connections, and raft must not wait for that.
@@ -171,7 +171,12 @@ internal static class NodeApp
             || path.StartsWithSegments(GrpcPath, StringComparison.Ordinal);
         if (http.Connection.LocalPort != clusterPort)
         {
-            return isForNodes ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
+            if (isForNodes)
+            {
+                return Problems.PathUnknown().ExecuteAsync(http);
+            }
+
+            return next(http);
         }
 
         if (path.StartsWithSegments(LeaderProxy.Prefix, StringComparison.Ordinal, out PathString rest))
@@ -180,15 +185,18 @@ internal static class NodeApp
             return next(http);
         }
 
-        return isForNodes
-            ? next(http)
-            : Problems.RequestMalformed(
-                "This is the port for the other nodes of the cluster. Clients must use the API port (5000 by default).")
-                .ExecuteAsync(http);
+        if (isForNodes)
+        {
+            return next(http);
+        }
+
+        const string Detail = "This is the port for the other nodes of the cluster. Clients must use the API port "
+            + "(5000 by default).";
+        return Problems.RequestMalformed(Detail).ExecuteAsync(http);
     }
 
     /// <summary>
-    /// The default lifetime would stop the host on a signal, before <see cref="NodeHost"/> has drained the node.
+    /// The default lifetime would stop the host on a signal, before <see cref="NodeDrain"/> has drained the node.
     /// </summary>
     private sealed class NoopLifetime : IHostLifetime
     {

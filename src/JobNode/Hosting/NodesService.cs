@@ -32,10 +32,15 @@ internal sealed class NodesService(
     public override Task<GreetReply> Greet(GreetRequest request, ServerCallContext context) =>
         joiner.HandleGreetAsync(request);
 
-    public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context) =>
-        await joiner.AdmitAsync(request) is { } reason
-            ? throw new RpcException(new Status(StatusCode.FailedPrecondition, reason))
-            : new AdmitReply();
+    public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context)
+    {
+        if (await joiner.AdmitAsync(request) is { } reason)
+        {
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, reason));
+        }
+
+        return new AdmitReply();
+    }
 
     public override async Task Propose(
         IAsyncStreamReader<Proposals> requestStream,

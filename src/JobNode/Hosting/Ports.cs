@@ -13,21 +13,8 @@ internal static class Ports
     /// <exception cref="IOException">A port cannot be bound. The message gives the cause and the remedy.</exception>
     public static void RequireUsable(NodeOptions options)
     {
-        foreach ((string flag, HostPort endpoint) in ((string, HostPort)[])
-            [("--listen", options.Listen), ("--cluster-listen", options.ClusterListen)])
-        {
-            try
-            {
-                // Probe IPv4 only: Kestrel falls back by itself on a machine without IPv6.
-                IPAddress address = endpoint.IsWildcard ? IPAddress.Any
-                    : endpoint.Host == "localhost" ? IPAddress.Loopback : FindAddress(endpoint.Host);
-                SocketTransportOptions.CreateDefaultBoundListenSocket(new IPEndPoint(address, endpoint.Port)).Dispose();
-            }
-            catch (SocketException error)
-            {
-                throw new IOException($"{flag} {endpoint} cannot be used: {Explain(flag, endpoint, error)}", error);
-            }
-        }
+        RequireUsable("--listen", options.Listen);
+        RequireUsable("--cluster-listen", options.ClusterListen);
     }
 
     public static void Listen(KestrelServerOptions kestrel, HostPort endpoint, Action<ListenOptions> configure)
@@ -46,11 +33,33 @@ internal static class Ports
         }
     }
 
+    private static void RequireUsable(string flag, HostPort endpoint)
+    {
+        try
+        {
+            // Probe IPv4 only: Kestrel falls back by itself on a machine without IPv6.
+            IPAddress address = endpoint switch
+            {
+                { IsWildcard: true } => IPAddress.Any,
+                { Host: "localhost" } => IPAddress.Loopback,
+                _ => FindAddress(endpoint.Host),
+            };
+            SocketTransportOptions.CreateDefaultBoundListenSocket(new IPEndPoint(address, endpoint.Port)).Dispose();
+        }
+        catch (SocketException error)
+        {
+            throw new IOException($"{flag} {endpoint} cannot be used: {Explain(flag, endpoint, error)}", error);
+        }
+    }
+
     private static IPAddress FindAddress(string host) =>
         IPAddress.TryParse(host, out IPAddress? address) ? address : Dns.GetHostAddresses(host)[0];
 
-    private static string SuggestPort(string flag, HostPort endpoint) => $"choose another port, such as {flag} "
-        + $"{endpoint with { Port = endpoint.Port < 60_000 ? endpoint.Port + 10 : endpoint.Port - 10 }}";
+    private static string SuggestPort(string flag, HostPort endpoint)
+    {
+        int port = endpoint.Port < 60_000 ? endpoint.Port + 10 : endpoint.Port - 10;
+        return $"choose another port, such as {flag} {endpoint with { Port = port }}";
+    }
 
     private static string Explain(string flag, HostPort endpoint, SocketException error) => error.SocketErrorCode switch
     {

@@ -16,7 +16,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
 {
     public const int LargeBytes = 128 << 10;
 
-    /// <summary>32 MiB in total: enough for the uploads in all lanes of several cores, plus those queued behind them.</summary>
+    /// <summary>These take 32 MiB, which is enough for the uploads in all lanes of several cores, and those queued.</summary>
     public const int MaxLargeBlocks = 256;
 
     public static readonly TimeSpan TrimInterval = TimeSpan.FromSeconds(30);
@@ -26,7 +26,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
     /// <summary>Guards the fields below. Nothing is called under it.</summary>
     private readonly Lock _lock = new();
 
-    /// <summary>LIFO, because the most recently returned block is the most likely to be in the CPU cache.</summary>
+    /// <summary>This is a stack, because the most recently returned block is the most likely to be in the CPU cache.</summary>
     private readonly Stack<Block> _free = new();
     private readonly ITimer _trimming;
     private int _rented;
@@ -62,7 +62,8 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
                 return MemoryPool<byte>.Shared.Rent(SmallBytes);
             }
 
-            _peak = Math.Max(_peak, ++_rented);
+            _rented++;
+            _peak = Math.Max(_peak, _rented);
             if (_free.TryPop(out Block? block))
             {
                 return block;
@@ -104,7 +105,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
 
         protected override void Dispose(bool disposing)
         {
-            // Nothing to release: the pools share their blocks.
+            // There is nothing to release: the pools share their blocks.
         }
     }
 

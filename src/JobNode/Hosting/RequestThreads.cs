@@ -8,7 +8,7 @@ namespace JobNode.Hosting;
 /// Under load, runs the threads that serve requests as SCHED_BATCH. Otherwise, each request that wakes one preempts a thread that
 /// is serving earlier ones. They keep their share of the CPU.
 /// </summary>
-/// <remarks>Not at low rates, and never for the log's threads: beside busy programs, that would halve their speed.</remarks>
+/// <remarks>Low rates and the log's threads are exempt: beside busy programs, the policy would halve their speed.</remarks>
 internal sealed class RequestThreads(TimeProvider time) : BackgroundService
 {
     private const int MinRequestsPerSecond = 1_000;
@@ -24,17 +24,21 @@ internal sealed class RequestThreads(TimeProvider time) : BackgroundService
         }
 
         bool areAllNormal = true;
-        for (long before = RequestMetrics.Total; ; await Task.Delay(Interval, time, stoppingToken))
+        long before = RequestMetrics.Total;
+        while (true)
         {
             long requests = RequestMetrics.Total;
             bool isBusy = requests - before >= MinRequestsPerSecond * Interval.TotalSeconds;
             before = requests;
 
-            // Repeated while busy, because a new thread inherits the policy of the one that started it.
+            // The policy is set again while busy, because a new thread inherits that of the one that started it.
             if (isBusy || !areAllNormal)
             {
-                areAllNormal = Threads.TrySetBatchPolicy(isBusy) && !isBusy;
+                bool isSet = Threads.TrySetBatchPolicy(isBusy);
+                areAllNormal = isSet && !isBusy;
             }
+
+            await Task.Delay(Interval, time, stoppingToken);
         }
     }
 }

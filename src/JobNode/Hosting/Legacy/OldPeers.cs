@@ -16,7 +16,7 @@ namespace JobNode.Hosting.Legacy;
 /// </summary>
 internal sealed class OldPeers(IServiceProvider node)
 {
-    /// <summary>Generous, since a busy peer must not pass for an absent one. A connection attempt gives up much sooner.</summary>
+    /// <summary>This is generous, since a busy peer must not pass for an absent one. Connecting gives up much sooner.</summary>
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ClusterNetwork _network = node.GetRequiredService<ClusterNetwork>();
@@ -44,9 +44,10 @@ internal sealed class OldPeers(IServiceProvider node)
         var time = node.GetRequiredService<TimeProvider>();
         using var timeout = new CancellationTokenSource(ProbeTimeout, time);
         string? old = null;
-        await foreach (Task<(string, Peer)> probe in Task.WhenEach(voters.Union(_self.Peers)
+        IEnumerable<Task<(string, Peer)>> probes = voters.Union(_self.Peers)
             .Where(address => address != _self.Cluster)
-            .Select(async address => (address, await ProbeAsync(address, knowsVoters: voters.Length > 0, timeout.Token)))))
+            .Select(async address => (address, await ProbeAsync(address, knowsVoters: voters.Length > 0, timeout.Token)));
+        await foreach (Task<(string, Peer)> probe in Task.WhenEach(probes))
         {
             (string address, Peer peer) = await probe;
             if (peer == Peer.SupportedLeader)
@@ -56,7 +57,10 @@ internal sealed class OldPeers(IServiceProvider node)
                 return;
             }
 
-            old ??= peer == Peer.Old ? address : null;
+            if (peer == Peer.Old)
+            {
+                old ??= address;
+            }
         }
 
         if (old is not null)
@@ -73,17 +77,23 @@ internal sealed class OldPeers(IServiceProvider node)
                 new GreetRequest { Address = _self.Cluster, VoterName = _name.ToString() }, cancellationToken: token);
 
             // A node of another cluster may have taken over a voter's address.
-            return knowsVoters && !_addresses.IsVoter(VoterName.Of(reply.VoterName, reply.Address)) ? Peer.Other
-                : reply.Protocol < LogProtocol.Oldest && await LacksSendersAsync(address, token) ? Peer.Old
-                : reply.Leader == reply.Address ? Peer.SupportedLeader
-                : Peer.Other;
+            if (knowsVoters && !_addresses.IsVoter(VoterName.Of(reply.VoterName, reply.Address)))
+            {
+                return Peer.Other;
+            }
+
+            if (reply.Protocol < LogProtocol.Oldest && await LacksSendersAsync(address, token))
+            {
+                return Peer.Old;
+            }
+
+            return reply.Leader == reply.Address ? Peer.SupportedLeader : Peer.Other;
         }
         catch (Exception error) when (error is RpcException or HttpRequestException or OperationCanceledException)
         {
             // With a join token, a node up to 0.9 fails the handshake.
-            return node.GetRequiredService<PeerAuthFailures>().Current.GetValueOrDefault(address) == Upgrades.DescribeOld()
-                ? Peer.Old
-                : Peer.Other;
+            string? rejection = node.GetRequiredService<PeerAuthFailures>().Current.GetValueOrDefault(address);
+            return rejection == Upgrades.DescribeOld() ? Peer.Old : Peer.Other;
         }
     }
 

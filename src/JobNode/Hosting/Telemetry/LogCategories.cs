@@ -31,7 +31,7 @@ internal static class LogCategories
         [typeof(CheapChainChecks)] = "JobNode.Work.WorkDesk",
         [typeof(ClockCorrection)] = "JobNode.Cluster.ClusterTime",
         [typeof(ClusterJoiner)] = "JobNode.Cluster.Formation",
-        // Split off from SchedulerService, whose category its event must keep.
+        // This was split off from SchedulerService, whose category its event must keep.
         [typeof(ClusterMonitor)] = "JobNode.Work.WorkDesk",
         [typeof(ConnectionLimits)] = "JobNode.Hosting.ConnectionLimits",
         [typeof(EtaService)] = "JobNode.Work.Forecaster",

@@ -40,7 +40,7 @@ internal static class LoggingSetup
             .AddFilter("Microsoft.AspNetCore.Diagnostics", LogLevel.None)
             // Otherwise every request gets an Activity and a logging scope, a tenth of its allocations.
             .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
-            // Silences warnings about clients that disconnect in the middle of a body.
+            // This silences warnings about clients that disconnect in the middle of a body.
             .AddFilter("Microsoft.AspNetCore.Server.Kestrel", LogLevel.Error)
             .AddFilter("Microsoft.Extensions.Hosting", LogLevel.None)
             .AddFilter("Microsoft.Hosting.Lifetime", LogLevel.Warning);

@@ -59,15 +59,15 @@ internal sealed class NodeMetrics : IDisposable
             description: "Total number of iterations computed by this node");
         Gauges("condition", "Whether each condition that impairs this node is active (1 or 0)", () =>
         {
-            string failure = node.GetRequiredService<NodeLifetime>().Failure ?? "";
-            int Fails(string prefix) => failure.StartsWith(prefix, StringComparison.Ordinal) ? 1 : 0;
+            var lifetime = node.GetRequiredService<NodeLifetime>();
+            string failure = lifetime.Failure ?? "";
             return (Measurement<int>[])
             [
-                new(node.GetRequiredService<NodeLifetime>().IsDraining ? 1 : 0, Tag("condition", "draining")),
-                new(health.IsDiskLow ? 1 : 0, Tag("condition", "disk_low")),
-                new(Fails(NodeLifetime.LogFailed), Tag("condition", "disk_blocked")),
-                new(Fails(NodeLifetime.SnapshotFailed), Tag("condition", "snapshot_failed")),
-                new(LogMetrics.Corruptions > 0 ? 1 : 0, Tag("condition", "damaged_at_rest")),
+                Condition("draining", lifetime.IsDraining),
+                Condition("disk_low", health.IsDiskLow),
+                Condition("disk_blocked", failure.StartsWith(NodeLifetime.LogFailed, StringComparison.Ordinal)),
+                Condition("snapshot_failed", failure.StartsWith(NodeLifetime.SnapshotFailed, StringComparison.Ordinal)),
+                Condition("damaged_at_rest", LogMetrics.Corruptions > 0),
             ];
         });
         Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => health.IsDiskLow ? 1 : 0);
@@ -97,12 +97,7 @@ internal sealed class NodeMetrics : IDisposable
         Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
             .Select(variable => (Name: (string)variable.Key, Value: (string?)variable.Value ?? ""))
             .Where(variable => variable.Name.StartsWith("OTEL_", StringComparison.Ordinal))
-            .Select(variable => KeyValuePair.Create<string, string?>(
-                variable.Name,
-                variable.Name.EndsWith("_ENDPOINT", StringComparison.Ordinal) && variable.Value.Length > 0
-                    && !variable.Value.Contains("://", StringComparison.Ordinal)
-                    ? $"http://{variable.Value}"
-                    : variable.Value));
+            .Select(variable => KeyValuePair.Create<string, string?>(variable.Name, WithScheme(variable.Name, variable.Value)));
 
     public static void AddTelemetry(IServiceCollection services, string nodeId)
     {
@@ -111,7 +106,7 @@ internal sealed class NodeMetrics : IDisposable
             .ConfigureResource(node => node
                 .AddService(Name, serviceVersion: BuildInfo.Version, serviceInstanceId: nodeId)
                 .AddAttributes([new("host.name", Environment.MachineName)])
-                // Added last, so that OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
+                // This comes last, so that OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
                 .AddEnvironmentVariableDetector())
             .WithMetrics(metrics => metrics
                 .AddMeter(Name, "DotNext.*", "Microsoft.AspNetCore.Hosting", "System.Runtime")
@@ -154,6 +149,14 @@ internal sealed class NodeMetrics : IDisposable
         };
     }
 
+    private static Measurement<int> Condition(string name, bool isActive) => new(isActive ? 1 : 0, Tag("condition", name));
+
+    private static string WithScheme(string variable, string value)
+    {
+        bool isEndpoint = variable.EndsWith("_ENDPOINT", StringComparison.Ordinal) && value.Length > 0;
+        return isEndpoint && !value.Contains("://", StringComparison.Ordinal) ? $"http://{value}" : value;
+    }
+
     private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
     {
         Gauges("jobs", "Number of jobs in the cluster by state", () =>
@@ -170,7 +173,10 @@ internal sealed class NodeMetrics : IDisposable
             .Where(jobs => jobs.Value >= 0);
         });
         Gauges("iterations_remaining", "Number of iterations left to compute in the cluster", () =>
-            view.DescribeWork().Iterations is >= 0 and var left ? (Measurement<double>[])[new(left)] : []);
+        {
+            double left = view.DescribeWork().Iterations;
+            return left >= 0 ? (Measurement<double>[])[new(left)] : [];
+        });
         Gauge("history_seconds", "Age of the oldest retained pull or cancellation in seconds", () =>
             view.DescribeWork().Queue.HistorySeconds);
         Gauge("queue_memory_bytes", "Memory that the queue takes on each voter", () => view.DescribeWork().Queue.MemoryBytes);
@@ -178,9 +184,10 @@ internal sealed class NodeMetrics : IDisposable
             view.DescribeWork().Queue.RoomBytes ?? double.NaN);
 
         Gauge<double>("oldest_pending_job_age_seconds", "Age of the oldest unfinished job in seconds", () =>
-            jobs.ReadClients((tables, client) => tables.Queues.OldestPendingMs(client)).Min() is { } oldest
-            ? Math.Max(0, (time.GetUtcNow().ToUnixTimeMilliseconds() - oldest) / 1e3)
-            : 0);
+        {
+            long? oldestMs = jobs.ReadClients((tables, client) => tables.Queues.OldestPendingMs(client)).Min();
+            return oldestMs is null ? 0 : Math.Max(0, (time.GetUtcNow().ToUnixTimeMilliseconds() - oldestMs.Value) / 1e3);
+        });
         _meter.CreateObservableCounter(
             "jobnode.result_mismatches",
             () => (long)jobs.Read(tables => tables.DifferentResults),

@@ -55,9 +55,16 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
     {
         try
         {
-            HttpResponseMessage response = await (_usesGrpc
-                ? SendByGrpcAsync(request, cancellationToken)
-                : base.SendAsync(request, cancellationToken));
+            HttpResponseMessage response;
+            if (_usesGrpc)
+            {
+                response = await SendByGrpcAsync(request, cancellationToken);
+            }
+            else
+            {
+                response = await base.SendAsync(request, cancellationToken);
+            }
+
             if (mayUseGrpc && !_usesGrpc && response.StatusCode == HttpStatusCode.BadRequest)
             {
                 throw new HttpRequestException(HttpRequestError.VersionNegotiationError, "it does not support HTTP/1.1");
@@ -75,8 +82,10 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
         catch (HttpRequestException error)
         {
             _usesGrpc = false;
-            RecordResult(request, error.HttpRequestError != HttpRequestError.SecureConnectionError ? error.Message
-                : "the TLS handshake failed. Set OTEL_EXPORTER_OTLP_CERTIFICATE to its CA, or use http:// if it has no TLS");
+            string failure = error.HttpRequestError == HttpRequestError.SecureConnectionError
+                ? "the TLS handshake failed. Set OTEL_EXPORTER_OTLP_CERTIFICATE to its CA, or use http:// if it has no TLS"
+                : error.Message;
+            RecordResult(request, failure);
             throw;
         }
     }

@@ -12,22 +12,24 @@ internal static class LegacyMetrics
 {
     public static void AddTo(Meter meter, StatusView view, ReplicatedJobs jobs)
     {
-        // Replaced by jobnode.nodes and jobnode.entries_behind.
+        // jobnode.nodes and jobnode.entries_behind replace these.
         Gauge("voters", voters => [new(voters.Count)]);
         Gauge("voters_heard", voters => [new(voters.Count(voter => voter.Alive))]);
         Gauge("member_entries_behind", voters => voters.Select(voter => new Measurement<long>(
             voter.EntriesBehind ?? 0, NodeMetrics.Tag("node", voter.Id), NodeMetrics.Tag("address", voter.Address))));
 
-        // Replaced by jobnode.condition.
+        // jobnode.condition replaces this.
         meter.CreateObservableCounter("jobnode.scrub_damage", () => LogMetrics.Corruptions);
 
-        // Replaced by jobnode.quarantined_nodes. Nodes can be released, so only increases are counted.
-        (int quarantined, long differed) = (0, 0);
+        // jobnode.quarantined_nodes replaces this. Nodes can be released, so only increases are counted.
+        int quarantined = 0;
+        long differed = 0;
         meter.CreateObservableCounter("jobnode.verify_differed", () =>
         {
             int before = quarantined;
             quarantined = jobs.Read(tables => tables.Quarantines.All.Count);
-            return differed += Math.Max(0, quarantined - before);
+            differed += Math.Max(0, quarantined - before);
+            return differed;
         });
 
         // Only the leader reports cluster-wide metrics.
