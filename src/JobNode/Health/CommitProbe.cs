@@ -27,13 +27,20 @@ internal sealed class CommitProbe
         bool hasReply = now.Replies != _last.Replies;
         _sinceReply = hasReply ? TimeSpan.Zero : _sinceReply + elapsed;
         _sinceCommit = now.LeaderIndex != _last.LeaderIndex ? TimeSpan.Zero : _sinceCommit + elapsed;
-        Stall = !hasReply && (now.Pending > 0 || Stall > TimeSpan.Zero) ? Stall + elapsed : TimeSpan.Zero;
+        bool isStalled = !hasReply && (now.Pending > 0 || Stall > TimeSpan.Zero);
+        Stall = isStalled ? Stall + elapsed : TimeSpan.Zero;
         _last = now;
 
+        bool isClusterQuiet = _sinceCommit >= (now.IsLeader ? Interval : Interval + ReportDelay);
+
         // Commits by other nodes do not prove that this node's own path to the leader works.
-        bool isDue = _sinceCommit >= (now.IsLeader ? Interval : Interval + ReportDelay)
-            || (now.Pending == 0 && (Stall > TimeSpan.Zero || _sinceReply >= Interval * Math.Max(1, now.Nodes)));
-        _sinceCommit = isDue ? TimeSpan.Zero : _sinceCommit;
+        bool isOwnPathUnproven = Stall > TimeSpan.Zero || _sinceReply >= Interval * Math.Max(1, now.Nodes);
+        bool isDue = isClusterQuiet || (now.Pending == 0 && isOwnPathUnproven);
+        if (isDue)
+        {
+            _sinceCommit = TimeSpan.Zero;
+        }
+
         return isDue;
     }
 

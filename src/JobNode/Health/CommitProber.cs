@@ -52,7 +52,7 @@ internal sealed class CommitProber(
     {
         try
         {
-            // A no-op that every version understands: no node has this ID.
+            // Every version understands this command, and it does nothing: no node has this ID.
             await router.SendAsync(new Command { Release = "probe" }, token);
         }
         catch (Exception error) when (error is NoQuorumException or OperationCanceledException)

@@ -6,7 +6,7 @@ internal sealed class CpuContention(int cores)
 {
     private const double LowFraction = 0.25;
 
-    /// <summary>Filters out short bursts, such as a build or a backup.</summary>
+    /// <summary>This filters out short bursts, such as a build or a backup.</summary>
     private const int MinSamples = 10;
 
     private int _lowSamples;
@@ -17,6 +17,9 @@ internal sealed class CpuContention(int cores)
     /// for example.</summary>
     /// <param name="relativeHashRate">The current hash rate as a fraction of the rate measured at startup.</param>
     /// <param name="coresUsed">CPU seconds per second used by this process since the last sample.</param>
-    public void Sample(double relativeHashRate, double coresUsed) =>
-        _lowSamples = relativeHashRate < LowFraction && coresUsed < LowFraction * cores ? _lowSamples + 1 : 0;
+    public void Sample(double relativeHashRate, double coresUsed)
+    {
+        bool isLow = relativeHashRate < LowFraction && coresUsed < LowFraction * cores;
+        _lowSamples = isLow ? _lowSamples + 1 : 0;
+    }
 }

@@ -29,7 +29,7 @@ internal sealed class MemoryBudget(RaftLog log, ReplicatedJobs jobs, NodeOptions
 
     public long Limit { get; } = options.MaxMemoryBytes ?? DefaultLimitOf(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
 
-    /// <summary>Negative if the process exceeds its limit even without jobs.</summary>
+    /// <summary>The room is negative if the process exceeds its limit even without jobs.</summary>
     public long Room => Math.Min(UsualRoomOf(Limit), Limit - Volatile.Read(ref _measuredOverhead));
 
     /// <summary>Whether the queue exceeded <see cref="Room"/> at the last sample.</summary>

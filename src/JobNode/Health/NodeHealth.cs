@@ -38,7 +38,7 @@ internal sealed partial class NodeHealth(
     /// <summary>Only persistent warnings are logged, because some appear briefly on every startup.</summary>
     private const int SamplesBeforeLogged = 10;
 
-    /// <summary>Filters out short latency spikes, such as during a backup.</summary>
+    /// <summary>This filters out short latency spikes, such as during a backup.</summary>
     private const int SamplesBeforeSlow = 5;
 
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
@@ -64,34 +64,7 @@ internal sealed partial class NodeHealth(
     public bool IsCpuLow { get; private set; }
 
     /// <summary>Current problems of this node, each with its remedy.</summary>
-    public IReadOnlyList<string> Warnings =>
-    [
-        .. new[]
-        {
-            joiner.NotReadyReason,
-            !stalls.IsDiskHung ? null
-                : $"The disk of {directory.Root} does not complete writes, so this voter cannot store entries. Check the disk "
-                    + "('dmesg' may say more), or replace the machine.",
-            stalls.CannotCommit && discovery.Current is not null ? CannotCommit : null,
-            !IsDiskLow ? null
-                : $"The disk of {directory.Root} has less than {options.MinFreeDiskBytes >> 20} MiB left. Free some space: "
-                    + (voters.IsVoter ? "new jobs are refused while most voters are low on disk space."
-                        : "this node cannot replace a voter until then."),
-
-            // The latency is rounded down, because a warning is logged only if its text stays the same.
-            !IsDiskSlow ? null
-                : $"The disk of {directory.Root} needs more than {RoundedWriteLatencyMs} ms for a write, and new jobs "
-                    + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.",
-            !memory.IsLow ? null
-                : $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so "
-                    + (voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one."),
-            !IsCpuLow ? null
-                : "Other processes are starving jobnode of CPU time, so jobs run slowly here or move to other nodes. Stop "
-                    + "those processes, or give jobnode dedicated cores.",
-            _legacyDataWarning,
-        }.OfType<string>(),
-        .. certificates.Warnings,
-    ];
+    public IReadOnlyList<string> Warnings => [.. FindWarnings(), .. certificates.Warnings];
 
     private double RoundedWriteLatencyMs =>
         Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds;
@@ -123,7 +96,7 @@ internal sealed partial class NodeHealth(
         AuthFailures = { authFailures.Current },
         StateDigests = { voters.IsVoter ? jobs.RecentChecksums() : [] },
 
-        // In this order, so that a change in between cannot make the configuration look stale.
+        // The index is read first, so that a change in between cannot make the configuration look stale.
         AppliedIndex = voters.IsVoter ? log.AppliedIndex : 0,
         Configuration = voters.IsVoter ? UnsafeByteOperations.UnsafeWrap(voters.Configuration.Bytes) : ByteString.Empty,
     };
@@ -137,7 +110,7 @@ internal sealed partial class NodeHealth(
         var trimmer = new MemoryTrimmer(log, time);
         var warningAges = new Dictionary<string, int>();
         Task measuring = Task.CompletedTask;
-        for (; ; await Task.Delay(SampleInterval, time, stoppingToken))
+        while (true)
         {
             memory.Sample();
             if (options.OwnsProcess)
@@ -157,7 +130,8 @@ internal sealed partial class NodeHealth(
                 measuring = DedicatedThread.RunAsync(MeasureFreeSpace);
             }
 
-            slowSamples = voters.IsVoter && stalls.WriteLatency > Journal.SlowWriteLatency ? slowSamples + 1 : 0;
+            bool isSlow = voters.IsVoter && stalls.WriteLatency > Journal.SlowWriteLatency;
+            slowSamples = isSlow ? slowSamples + 1 : 0;
             IsDiskSlow = slowSamples >= SamplesBeforeSlow;
             TimeSpan used = Environment.CpuUsage.TotalTime - cpuTime;
             cpuTime += used;
@@ -174,6 +148,60 @@ internal sealed partial class NodeHealth(
                 lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}", archiveLog: false);
                 return;
             }
+
+            await Task.Delay(SampleInterval, time, stoppingToken);
+        }
+    }
+
+    private IEnumerable<string> FindWarnings()
+    {
+        if (joiner.NotReadyReason is { } reason)
+        {
+            yield return reason;
+        }
+
+        if (stalls.IsDiskHung)
+        {
+            yield return $"The disk of {directory.Root} does not complete writes, so this voter cannot store entries. Check the "
+                + "disk ('dmesg' may say more), or replace the machine.";
+        }
+
+        if (stalls.CannotCommit && discovery.Current is not null)
+        {
+            yield return CannotCommit;
+        }
+
+        if (IsDiskLow)
+        {
+            string effect = voters.IsVoter
+                ? "new jobs are refused while most voters are low on disk space."
+                : "this node cannot replace a voter until then.";
+            yield return $"The disk of {directory.Root} has less than {options.MinFreeDiskBytes >> 20} MiB left. "
+                + $"Free some space: {effect}";
+        }
+
+        if (IsDiskSlow)
+        {
+            // The latency is rounded down, because a warning is logged only if its text stays the same.
+            yield return $"The disk of {directory.Root} needs more than {RoundedWriteLatencyMs} ms for a write, and new jobs "
+                + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.";
+        }
+
+        if (memory.IsLow)
+        {
+            string effect = voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one.";
+            yield return $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so {effect}";
+        }
+
+        if (IsCpuLow)
+        {
+            yield return "Other processes are starving jobnode of CPU time, so jobs run slowly here or move to other nodes. Stop "
+                + "those processes, or give jobnode dedicated cores.";
+        }
+
+        if (_legacyDataWarning is not null)
+        {
+            yield return _legacyDataWarning;
         }
     }
 

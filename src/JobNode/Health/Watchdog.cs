@@ -59,8 +59,13 @@ internal sealed partial class Watchdog(
         TimeSpan writeLatency = log.WriteLatency;
         bool isGrowing = writeLatency > _lastWriteLatency && writeLatency > Journal.SlowWriteLatency;
         _lastWriteLatency = writeLatency;
-        stalls.WriteLatency = isGrowing ? stalls.WriteLatency : writeLatency;
-        stalls.DiskStall = isGrowing || !_syncing.IsCompleted ? stalls.DiskStall + TickInterval : TimeSpan.Zero;
+        if (!isGrowing)
+        {
+            stalls.WriteLatency = writeLatency;
+        }
+
+        bool isWaiting = isGrowing || !_syncing.IsCompleted;
+        stalls.DiskStall = isWaiting ? stalls.DiskStall + TickInterval : TimeSpan.Zero;
         if (_syncing.IsCompleted)
         {
             await _syncing;
@@ -76,7 +81,7 @@ internal sealed partial class Watchdog(
             .Max(member => (double?)member.WriteSeconds) ?? 0;
         raft.AdaptElectionTimeout(TimeSpan.FromSeconds(Math.Max(slowest, stalls.WriteLatency.TotalSeconds)));
 
-        // Not awaited at once, because DotNext holds its lock while it installs a snapshot.
+        // The renewal is not awaited at once, because DotNext holds its lock while it installs a snapshot.
         if (_renewing.IsCompleted)
         {
             await _renewing;
@@ -90,10 +95,9 @@ internal sealed partial class Watchdog(
     {
         bool isStuck = _applied == log.AppliedIndex && discovery.IsSelf && stalls.PendingCommands > 0
             && log.CommitIndex == log.LastIndex;
-        (_applied, _applyStall) = (log.AppliedIndex, isStuck ? _applyStall + TickInterval : TimeSpan.Zero);
-        string? reason = stalls.IsDiskHung ? "its disk does not complete writes"
-            : _applyStall >= stalls.Timeout ? "it is not applying pending commands"
-            : null;
+        _applied = log.AppliedIndex;
+        _applyStall = isStuck ? _applyStall + TickInterval : TimeSpan.Zero;
+        string? reason = FindReasonToStepDown();
         if (reason is not null && raft.Leader == voters.Self && voters.Count > 1 && _steppingDown.IsCompleted)
         {
             await _steppingDown;
@@ -104,6 +108,16 @@ internal sealed partial class Watchdog(
         }
     }
 
+    private string? FindReasonToStepDown()
+    {
+        if (stalls.IsDiskHung)
+        {
+            return "its disk does not complete writes";
+        }
+
+        return _applyStall >= stalls.Timeout ? "it is not applying pending commands" : null;
+    }
+
     private async Task SyncAsync()
     {
         try
@@ -112,7 +126,7 @@ internal sealed partial class Watchdog(
         }
         catch (LogFailedException)
         {
-            // Recorded in RaftLog.Failure.
+            // RaftLog.Failure has recorded it.
         }
     }
 
