@@ -32,7 +32,10 @@ internal sealed class AddressBook
     /// <param name="writer">Null to write synchronously.</param>
     public AddressBook(DataDirectory directory, NodeAddress self, BackgroundWriter? writer = null)
     {
-        (_directory, _writer, _self, _saved) = (directory, writer, directory.VoterName!.Authority, directory.KnownVoters);
+        _directory = directory;
+        _writer = writer;
+        _self = directory.VoterName!.Authority;
+        _saved = directory.KnownVoters;
 
         // Line format: "name [protocol] address". Up to version 0.3, a line held only the address, which was also the name.
         // Corrupt lines are skipped.
@@ -94,7 +97,8 @@ internal sealed class AddressBook
             foreach (string name in names.Where(name => name.Contains(':', StringComparison.Ordinal)
                 && !_addresses.ContainsKey(name) && !_names.ContainsKey(name)))
             {
-                (_addresses, _names) = (_addresses.SetItem(name, name), _names.SetItem(name, name));
+                _addresses = _addresses.SetItem(name, name);
+                _names = _names.SetItem(name, name);
             }
 
             Save();
@@ -125,12 +129,15 @@ internal sealed class AddressBook
         }
     }
 
+    private string LineOf(string name)
+    {
+        uint protocol = ProtocolOf(name);
+        return protocol > 0 ? $"{name} {protocol} {_addresses[name]}" : $"{name} {_addresses[name]}";
+    }
+
     private void Save()
     {
-        string[] known = [.. _voters.Where(_addresses.ContainsKey).Order(StringComparer.Ordinal)
-            .Select(name => ProtocolOf(name) is > 0 and var protocol
-                ? $"{name} {protocol} {_addresses[name]}"
-                : $"{name} {_addresses[name]}")];
+        string[] known = [.. _voters.Where(_addresses.ContainsKey).Order(StringComparer.Ordinal).Select(LineOf)];
         if (known.SequenceEqual(_saved))
         {
             return;

@@ -17,7 +17,7 @@ internal sealed class ClusterIdentity
 
     private volatile string _id = "";
 
-    /// <summary>Empty if unknown.</summary>
+    /// <summary>The cluster ID; empty if it is unknown.</summary>
     public string Id => _id;
 
     /// <summary>Until its log is open, only a bootstrap member knows its cluster ID: it is the first bootstrap ID.</summary>

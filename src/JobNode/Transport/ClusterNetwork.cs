@@ -20,7 +20,7 @@ internal sealed class ClusterNetwork(
 
     private readonly ConcurrentDictionary<string, GrpcChannel> _channels = new();
 
-    /// <summary>For requests other than gRPC. It has no timeout.</summary>
+    /// <summary>The client for requests other than gRPC. It has no timeout.</summary>
     public HttpClient Http { get; } = new(createHandler()) { Timeout = Timeout.InfiniteTimeSpan };
 
     /// <summary>Whether a failed peer or connection can cause this exception. Which one is thrown depends on timing.</summary>

@@ -10,7 +10,7 @@ namespace JobNode.Transport;
 /// sockets, TLS and buffers each report a closed stream differently, even as <see cref="NotSupportedException"/>.
 /// </summary>
 /// <param name="connection">The stream, which this instance owns.</param>
-/// <param name="progress">Advanced as <see cref="Receive"/> reads the chunks of a large message.</param>
+/// <param name="progress">Advances as <see cref="Receive"/> reads the chunks of a large message.</param>
 internal sealed class FramedConnection(Stream connection, TransferProgress? progress = null) : IDisposable
 {
     public const int MaxMessageBytes = 1 << 30;
@@ -21,7 +21,7 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
     private readonly byte[] _sendBuffer = new byte[BufferBytes];
     private readonly byte[] _receiveBuffer = new byte[BufferBytes];
 
-    /// <summary>Buffered, so that one system call reads a small message along with its length prefix.</summary>
+    /// <summary>Reads are buffered, so that one system call gets a small message along with its length prefix.</summary>
     private BufferedStream Incoming => field ??= new(connection);
 
     /// <exception cref="IOException">The connection is closed.</exception>
@@ -49,7 +49,8 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
             Span<byte> rest = message;
             while (rest.Length > TransferProgress.SmallMessageBytes)
             {
-                rest = rest[Incoming.ReadAtLeast(rest, minimumBytes: 1)..];
+                int read = Incoming.ReadAtLeast(rest, minimumBytes: 1);
+                rest = rest[read..];
                 progress?.Step();
             }
 
@@ -62,7 +63,7 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
         }
     }
 
-    /// <summary>May be called from any thread, to unblock the sender and the receiver.</summary>
+    /// <summary>Any thread may call this, to unblock the sender and the receiver.</summary>
     public void Dispose() => connection.Dispose();
 
     private static IOException Closed(Exception cause) => new($"The connection is closed: {cause.Message}", cause);
@@ -80,9 +81,12 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
     private Memory<byte> GetReceiveBuffer(int maxBytes)
     {
         int length = BinaryPrimitives.ReadInt32LittleEndian(_receiveBuffer);
-        return length < 0 || length > maxBytes
-            ? throw new IOException($"Invalid frame length: {length} bytes.")
-            : BufferFor(length, _receiveBuffer);
+        if (length < 0 || length > maxBytes)
+        {
+            throw new IOException($"Invalid frame length: {length} bytes.");
+        }
+
+        return BufferFor(length, _receiveBuffer);
     }
 
     /// <summary>Large messages are rare, so their buffers are not retained.</summary>

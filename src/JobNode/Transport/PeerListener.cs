@@ -27,7 +27,7 @@ internal sealed partial class PeerListener(
     /// <summary>The first byte of a framed connection. HTTP/2 starts with a letter, and TLS with 22.</summary>
     public const byte Preface = 0;
 
-    /// <summary>One per other voter, plus headroom for dead connections that have not been detected yet.</summary>
+    /// <summary>This allows one per other voter, plus headroom for dead connections that have not been detected yet.</summary>
     private const int MaxConnections = 16;
     private const int MaxHelloBytes = 16 << 10;
     private static readonly TimeSpan HelloTimeout = TimeSpan.FromSeconds(3);
@@ -120,8 +120,8 @@ internal sealed partial class PeerListener(
         {
             _owner = owner;
 
-            // Saves two thread switches per forwarded command. Only HTTP/2 framing and TLS run inline: Kestrel still dispatches
-            // each stream to the thread pool.
+            // This saves two thread switches per forwarded command. Only HTTP/2 framing and TLS run inline: Kestrel still
+            // dispatches each stream to the thread pool.
             _connections = new(new SocketConnectionFactoryOptions { UnsafePreferInlineScheduling = true }, logger);
             _socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
             _acceptor = DeferredAcceptor.Listen(_socket);
