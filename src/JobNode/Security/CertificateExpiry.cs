@@ -24,13 +24,19 @@ internal static class CertificateExpiry
         // A certificate from 'jobnode certs' never outlives its CA, so reissuing it would not help.
         X509Certificate2? expiringCa = authorities.FirstOrDefault(
             authority => authority.Subject == own.Issuer && authority.NotAfter <= own.NotAfter.AddDays(1));
-        return expiringCa is not null && Describe(expiringCa, now) is { } end
-            ? $"The cluster's CA in {files.Ca} {end}. Replace it, and then the certificates of all nodes, as docs/security.md "
-                + $"describes. {Deployments}"
-            : Describe(own, now) is { } ownEnd
-            ? $"The certificate {files.Certificate} {ownEnd}. Renew it, for example with 'jobnode certs node NAME --replace'; "
-                + $"no restart is needed. {Deployments}"
-            : null;
+        if (expiringCa is not null && Describe(expiringCa, now) is { } end)
+        {
+            return $"The cluster's CA in {files.Ca} {end}. Replace it, and then the certificates of all nodes, as "
+                + $"docs/security.md describes. {Deployments}";
+        }
+
+        if (Describe(own, now) is { } ownEnd)
+        {
+            return $"The certificate {files.Certificate} {ownEnd}. Renew it, for example with "
+                + $"'jobnode certs node NAME --replace'; no restart is needed. {Deployments}";
+        }
+
+        return null;
     }
 
     /// <summary>
@@ -52,10 +58,12 @@ internal static class CertificateExpiry
         var end = new DateTimeOffset(certificate.NotAfter);
         TimeSpan left = end - now;
         string date = $"{end.UtcDateTime:yyyy-MM-dd HH:mm} UTC";
-        return left < TimeSpan.Zero
-            ? $"expired on {date}, according to the local clock, so others refuse to connect to this node"
-            : left < MaxWarningPeriod && left < (end - start) / 5
-            ? $"expires in {HumanFormat.Duration(left.TotalSeconds)}, on {date}"
-            : null;
+        if (left < TimeSpan.Zero)
+        {
+            return $"expired on {date}, according to the local clock, so others refuse to connect to this node";
+        }
+
+        bool isSoon = left < MaxWarningPeriod && left < (end - start) / 5;
+        return isSoon ? $"expires in {HumanFormat.Duration(left.TotalSeconds)}, on {date}" : null;
     }
 }

@@ -79,7 +79,8 @@ internal sealed class Certificates(
                 {
                     if (await StartsWithTlsAsync(connection) is { } isTls)
                     {
-                        await (isTls ? next : plaintext!)(connection);
+                        ConnectionDelegate serve = isTls ? next : plaintext!;
+                        await serve(connection);
                     }
                 });
             }
@@ -176,14 +177,12 @@ internal sealed class Certificates(
         X509Certificate2Collection trusted = files.Ca is null ? [] : CertificateFile.Read(files.Ca);
         try
         {
-            string? rejection = files.Ca is not null
-                ? FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid)
-                    ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid)
-                : DateTime.Now > own.NotAfter
-                ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
-            return rejection is null
-                ? new(SslStreamCertificateContext.Create(Crypto.PrepareForTls(own), chain, offline: true), trusted, files)
-                : throw new IOException($"{files.Certificate}: {rejection}");
+            if (FindOwnRejection(own, chain, trusted, hasCa: files.Ca is not null) is { } rejection)
+            {
+                throw new IOException($"{files.Certificate}: {rejection}");
+            }
+
+            return new(SslStreamCertificateContext.Create(Crypto.PrepareForTls(own), chain, offline: true), trusted, files);
         }
         catch (CryptographicException)
         {
@@ -192,6 +191,22 @@ internal sealed class Certificates(
             CertificateFile.RequireNamedCurves(files.Ca ?? files.Certificate, trusted);
             throw;
         }
+    }
+
+    /// <summary>
+    /// Returns why others would reject this node's certificate, or null. Without a CA, only its expiry is checked.
+    /// </summary>
+    private static string? FindOwnRejection(
+        X509Certificate2 own, X509Certificate2Collection chain, X509Certificate2Collection trusted, bool hasCa)
+    {
+        if (hasCa)
+        {
+            return FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid)
+                ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid);
+        }
+
+        bool hasExpired = DateTime.Now > own.NotAfter;
+        return hasExpired ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
     }
 
     /// <exception cref="PeerRejectedException">
@@ -249,15 +264,23 @@ internal sealed class Certificates(
             or X509ChainStatusFlags.NotSignatureValid);
         string? early = CertificateExpiry.FindNotYetValid(
             chain.ChainElements.Select(element => element.Certificate), DateTimeOffset.UtcNow);
-        string reason = isUntrusted
-            ? "was not signed by the cluster's CA"
-            : early ?? $"is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: "
-                + string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation));
+
         // The names are untrusted: strip control characters to prevent log forging and terminal escape injection.
         string names = string.Concat(
             $"{certificate.Subject}, issued by {certificate.Issuer}".Select(c => char.IsControl(c) ? ' ' : c));
-        return $"its certificate ({names}) {reason}"
-            + (reason == early ? "" : ". Create a new one with 'jobnode certs node'.");
+        const string Remedy = "Create a new one with 'jobnode certs node'.";
+        if (isUntrusted)
+        {
+            return $"its certificate ({names}) was not signed by the cluster's CA. {Remedy}";
+        }
+
+        if (early is not null)
+        {
+            return $"its certificate ({names}) {early}";
+        }
+
+        string problems = string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation));
+        return $"its certificate ({names}) is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: {problems}. {Remedy}";
     }
 
     private static X509ChainPolicy Policy(X509Certificate2Collection trusted, string usage)

@@ -21,10 +21,14 @@ internal sealed class JoinToken
 
     public JoinToken(NodeOptions options, PeerAuthFailures authFailures, TimeProvider time, ILogger<JoinToken> logger)
     {
-        (_authFailures, _time, _log) = (authFailures, time, new RejectionLog(logger, time));
-        _file = options.JoinTokenFile is { } path
-            ? new("join token", [path], () => new TokenFile(path, hasScopes: false), time, logger)
-            : null;
+        _authFailures = authFailures;
+        _time = time;
+        _log = new RejectionLog(logger, time);
+        if (options.JoinTokenFile is { } path)
+        {
+            _file = new("join token", [path], () => new TokenFile(path, hasScopes: false), time, logger);
+        }
+
         _first = _file?.Current.First ?? "";
     }
 
@@ -81,8 +85,9 @@ internal sealed class JoinToken
     {
         string nonce = http.Request.Headers[TokenProof.NonceHeader].ToString();
         string presented = http.Request.Headers[TokenProof.Header].ToString();
-        if (_file?.Current.All.FirstOrDefault(own => TokenProof.Matches(TokenProof.OfClient(own, binding, nonce), presented))
-            is { } token)
+        string? token = _file?.Current.All.FirstOrDefault(
+            own => TokenProof.Matches(TokenProof.OfClient(own, binding, nonce), presented));
+        if (token is not null)
         {
             http.Response.Headers[TokenProof.Header] = TokenProof.OfServer(token, binding, nonce);
         }

@@ -2,7 +2,7 @@ namespace JobNode.Security;
 
 /// <summary>A stream wrapper that invokes a callback when it is disposed.</summary>
 /// <param name="inner">The wrapped stream.</param>
-/// <param name="closed">Invoked at most once.</param>
+/// <param name="closed">The callback, which is invoked at most once.</param>
 internal sealed class NotifyingStream(Stream inner, Action closed) : Stream
 {
     private Action? _closed = closed;

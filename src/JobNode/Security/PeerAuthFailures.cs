@@ -76,9 +76,10 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             {
                 HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
                 bool isFromApi = response.Headers.Contains(ClusterHeaders.Node);
-                authFailures.Record(node.Authority, response.StatusCode == HttpStatusCode.Forbidden && !isFromApi
-                    ? "it has a different join token. Use the same --join-token-file on all nodes."
-                    : null);
+                bool isTokenRejected = response.StatusCode == HttpStatusCode.Forbidden && !isFromApi;
+                string? reason =
+                    isTokenRejected ? "it has a different join token. Use the same --join-token-file on all nodes." : null;
+                authFailures.Record(node.Authority, reason);
                 return response;
             }
             catch (HttpRequestException error)

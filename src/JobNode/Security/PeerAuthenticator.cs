@@ -55,7 +55,7 @@ internal sealed class PeerAuthenticator(
         Task<Handshake> handshake;
         lock (peer.Lock)
         {
-            if (peer.Handshake is not { } last || (last.IsCompleted && !(last.IsCompletedSuccessfully && IsValid(last.Result))))
+            if (peer.Handshake is null || !IsReusable(peer.Handshake))
             {
                 // The handshake is shared, so it must outlive callers with short timeouts.
                 peer.Handshake = HandshakeAsync(node, peer, tokens);
@@ -65,9 +65,14 @@ internal sealed class PeerAuthenticator(
         }
 
         Handshake result = await handshake.WaitAsync(token);
-        return result.Rejection is { } reason
-            ? throw new HttpRequestException($"{node.Authority}: {reason}", new PeerRejectedException(reason))
-            : result.Tokens.First;
+        if (result.Rejection is { } reason)
+        {
+            throw new HttpRequestException($"{node.Authority}: {reason}", new PeerRejectedException(reason));
+        }
+
+        return result.Tokens.First;
+
+        bool IsReusable(Task<Handshake> last) => !last.IsCompleted || (last.IsCompletedSuccessfully && IsValid(last.Result));
 
         bool IsValid(Handshake last) =>
             last.Tokens == tokens && (last.Rejection is null || time.GetElapsedTime(last.At) < RetryDelay);
@@ -152,12 +157,15 @@ internal sealed class PeerAuthenticator(
             using HttpResponseMessage response = await client.SendAsync(request, timeout.Token);
             bool isProved = response.Headers.TryGetValues(TokenProof.Header, out IEnumerable<string>? proofs)
                 && TokenProof.Matches(TokenProof.OfServer(tokens.First, binding, nonce), proofs.First());
-            string? rejection = isProved ? null
-                : response.StatusCode == HttpStatusCode.BadRequest ? Upgrades.DescribeOld()
-                : DifferentToken;
-            var result = new Handshake(tokens, binding, rejection, time.GetTimestamp());
-            peer.Accepted = rejection is null ? result : peer.Accepted;
-            return result;
+            if (!isProved)
+            {
+                string rejection = response.StatusCode == HttpStatusCode.BadRequest ? Upgrades.DescribeOld() : DifferentToken;
+                return new Handshake(tokens, binding, rejection, time.GetTimestamp());
+            }
+
+            var accepted = new Handshake(tokens, binding, Rejection: null, time.GetTimestamp());
+            peer.Accepted = accepted;
+            return accepted;
         }
         catch (OperationCanceledException error)
         {
@@ -188,7 +196,10 @@ internal sealed class PeerAuthenticator(
         {
             lock (Lock)
             {
-                Handshake = Handshake is { IsCompleted: false } ? Handshake : null;
+                if (Handshake is { IsCompleted: true })
+                {
+                    Handshake = null;
+                }
             }
         }
     }

@@ -12,7 +12,7 @@ internal sealed partial class WatchedFiles<T>(
 {
     private readonly Lock _lock = new();
 
-    // Taken before the files are read, so that a concurrent change is caught by the next check.
+    // The fingerprint is taken before the files are read, so that a concurrent change is caught by the next check.
     private string _fingerprint = FingerprintOf(paths);
     private volatile T _value = read();
     private string? _invalidFingerprint;
