@@ -41,16 +41,30 @@ internal static class CertificateFile
         string[] keys = [.. FindBlocks(pem, "PRIVATE KEY")];
         X509Certificate2? leaf = keys.SelectMany(_ => all, TryAttachKey).OfType<X509Certificate2>().FirstOrDefault();
         RequireNamedCurves(certificate, leaf is null ? all : [leaf]);
-        return leaf is not null ? (leaf, all) : throw new IOException(
-            pem.Contains("ENCRYPTED", StringComparison.Ordinal)
-                ? $"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey "
-                    + $"-in {Shell.Quote(key)} -out {Shell.Quote($"{key}.plain")}"
-                : keys.Length == 0
-                ? $"{key} has no private key: it must contain a line such as -----BEGIN PRIVATE KEY-----"
-                : keys.Any(HasExplicitCurve)
-                ? $"{key} has explicit curve parameters instead of a curve name. Convert it with: openssl ec -param_enc "
-                    + $"named_curve -in {Shell.Quote(key)} -out {Shell.Quote($"{key}.named")}"
-                : $"{key} is not the key of the certificate in {certificate}: use a matching certificate and key");
+        if (leaf is not null)
+        {
+            return (leaf, all);
+        }
+
+        if (pem.Contains("ENCRYPTED", StringComparison.Ordinal))
+        {
+            throw new IOException($"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey "
+                + $"-in {Shell.Quote(key)} -out {Shell.Quote($"{key}.plain")}");
+        }
+
+        if (keys.Length == 0)
+        {
+            throw new IOException($"{key} has no private key: it must contain a line such as -----BEGIN PRIVATE KEY-----");
+        }
+
+        if (keys.Any(HasExplicitCurve))
+        {
+            throw new IOException(
+                $"{key} has explicit curve parameters instead of a curve name. Convert it with: openssl ec -param_enc "
+                + $"named_curve -in {Shell.Quote(key)} -out {Shell.Quote($"{key}.named")}");
+        }
+
+        throw new IOException($"{key} is not the key of the certificate in {certificate}: use a matching certificate and key");
     }
 
     /// <summary>Rejects certificates that spell out their curve (RFC 5480, section 2.1.1), as OpenSSL does.</summary>
@@ -78,8 +92,13 @@ internal static class CertificateFile
             throw new IOException($"{path} has a corrupt certificate: copy the file again", error);
         }
 
-        return found.Count > 0 ? found : throw new IOException(
-            $"{path} has no certificate in PEM, DER or PKCS#12. 'openssl pkcs7 -print_certs' converts PKCS#7 to PEM");
+        if (found.Count == 0)
+        {
+            throw new IOException(
+                $"{path} has no certificate in PEM, DER or PKCS#12. 'openssl pkcs7 -print_certs' converts PKCS#7 to PEM");
+        }
+
+        return found;
     }
 
     private static bool HasExplicitCurve(X509Certificate2 certificate) =>
@@ -143,13 +162,11 @@ internal static class CertificateFile
         catch (CryptographicException error)
         {
             const int InvalidPassword = unchecked((int)0x80070056);
+            string problem = error.HResult == InvalidPassword
+                ? $"{path} has a password, which a node cannot enter. Remove it"
+                : $"{path} has a key that a node cannot load, such as one with explicit curve parameters. Convert it to PEM";
             throw new IOException(
-                (error.HResult == InvalidPassword
-                    ? $"{path} has a password, which a node cannot enter. Remove it"
-                    : $"{path} has a key that a node cannot load, such as one with explicit curve parameters. Convert it to PEM")
-                + " with: openssl pkcs12 -nodes "
-                + $"-in {Shell.Quote(path)} -out {Shell.Quote($"{path}.pem")}",
-                error);
+                $"{problem} with: openssl pkcs12 -nodes -in {Shell.Quote(path)} -out {Shell.Quote($"{path}.pem")}", error);
         }
     }
 

@@ -30,7 +30,7 @@ internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
     public static FileLimit DigestList { get; } =
         new("a list of digests", 16 << 20, "Specify a text file with one hex digest per line, or verify a list in parts");
 
-    /// <summary>About six million files.</summary>
+    /// <summary>The limit allows for about six million files.</summary>
     public static FileLimit Sums { get; } = new("a list of sums", 1 << 30, "Specify the list, or split it into parts");
 
     public static FileLimit Tokens { get; } = new("a token file", 16 << 20, "Specify a text file with one token per line");

@@ -39,37 +39,56 @@ internal readonly partial record struct HostPort(string Host, int Port)
             return false;
         }
 
+        if (hint is not null)
+        {
+            return false;
+        }
+
         int portNumber = defaultPort ?? 0;
-        if (hint is not null || (port.Length > 0
-            && (!int.TryParse(port, NumberStyles.None, CultureInfo.InvariantCulture, out portNumber) || portNumber > 65535)))
+        if (port.Length > 0 && !TryParsePort(port, out portNumber))
         {
             return false;
         }
 
         endpoint = new HostPort(host, portNumber);
-        hint = port.Length == 0 && defaultPort is null ? $"it has no port, so write {endpoint with { Port = DefaultApiPort }}"
-            : url.Groups["path"].Length > 0 ? $"it has a path, so write {endpoint}"
-            : url.Groups["scheme"].Length == "https".Length && defaultPort is null
-            ? $"HTTPS depends on the certificates, so write {endpoint}"
-            : null;
+        bool isListenAddress = defaultPort is null;
+        if (isListenAddress && port.Length == 0)
+        {
+            hint = $"it has no port, so write {endpoint with { Port = DefaultApiPort }}";
+        }
+        else if (url.Groups["path"].Length > 0)
+        {
+            hint = $"it has a path, so write {endpoint}";
+        }
+        else if (isListenAddress && url.Groups["scheme"].Length == "https".Length)
+        {
+            hint = $"HTTPS depends on the certificates, so write {endpoint}";
+        }
+
         return hint is null;
     }
 
     /// <summary>The canonical form: always with a port, and with brackets around an IPv6 address.</summary>
     public override string ToString() => Host.Contains(':') ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
 
+    private static bool TryParsePort(string text, out int port) =>
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out port) && port <= IPEndPoint.MaxPort;
+
     /// <summary>Splits the text into host and port. If it is ambiguous, returns true and sets the hint.</summary>
     private static bool TrySplit(string text, out string host, out string port, out string? hint)
     {
         hint = null;
         int colon = text.LastIndexOf(':');
-        (string hostPart, port) = colon < 0 || text.EndsWith(']') ? (text, "") : (text[..colon], text[(colon + 1)..]);
+        bool hasPort = colon >= 0 && !text.EndsWith(']');
+        string hostPart = hasPort ? text[..colon] : text;
+        port = hasPort ? text[(colon + 1)..] : "";
         bool hasBrackets = hostPart.StartsWith('[') && hostPart.EndsWith(']');
         bool isSplit = TryParseV6(hasBrackets ? hostPart[1..^1] : hostPart, out host) && port.All(char.IsAsciiDigit);
         if (!hasBrackets && TryParseV6(text, out string v6Host))
         {
             hint = isSplit ? $"it could mean [{text}]:{DefaultClusterPort} or [{hostPart}]:{port}, so write one of these" : null;
-            (host, port) = (v6Host, "");
+            host = v6Host;
+            port = "";
             return true;
         }
 
@@ -107,7 +126,7 @@ internal readonly partial record struct HostPort(string Host, int Port)
         InputParser.RegexTimeoutMs)]
     private static partial Regex UrlRegex();
 
-    // "*" for listening, or a DNS name (RFC 1123). Underscores are allowed because container networks use them.
+    // A host is "*" for listening, or a DNS name (RFC 1123). Underscores are allowed because container networks use them.
     [GeneratedRegex(@"^(?:\*|[a-z0-9._-]{1,253})$", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex HostNameRegex();
 

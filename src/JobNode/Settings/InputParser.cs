@@ -10,7 +10,7 @@ namespace JobNode.Settings;
 /// </summary>
 internal static partial class InputParser
 {
-    /// <summary>100 years.</summary>
+    /// <summary>The longest duration is 100 years.</summary>
     public static readonly TimeSpan MaxDuration = TimeSpan.FromDays(36_500);
 
     /// <summary>
@@ -83,9 +83,16 @@ internal static partial class InputParser
             number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal percent)
             && percent <= 100 && (unit == "%" || (unit.Length == 0 && percent == 0));
         fraction = isValid ? (double)(percent / 100) : 0;
-        hint = number.Contains(',') ? CommaHint(number, unit)
-            : unit.Length == 0 && percent > 0 ? $"it has no unit, so write {number}%"
-            : null;
+        hint = null;
+        if (number.Contains(','))
+        {
+            hint = CommaHint(number, unit);
+        }
+        else if (unit.Length == 0 && percent > 0)
+        {
+            hint = $"it has no unit, so write {number}%";
+        }
+
         return isValid;
     }
 
@@ -130,8 +137,10 @@ internal static partial class InputParser
             }
         }
         while (end < text.Length);
-        duration = seconds <= MaxDuration.TotalSeconds ? TimeSpan.FromSeconds(seconds) : default;
-        return seconds <= MaxDuration.TotalSeconds;
+
+        bool isInRange = seconds <= MaxDuration.TotalSeconds;
+        duration = isInRange ? TimeSpan.FromSeconds(seconds) : default;
+        return isInRange;
     }
 
     /// <summary>Parses a size, such as 64KiB, 10MB or 2G, into bytes.</summary>
@@ -150,9 +159,20 @@ internal static partial class InputParser
             return false;
         }
 
-        decimal? size = value * (decimal?)(unit.Length == 0 ? 1 : FindUnit(SizeUnits, unit));
-        bytes = size <= long.MaxValue ? (long)size : 0;
-        return size <= long.MaxValue;
+        double? unitBytes = unit.Length == 0 ? 1 : FindUnit(SizeUnits, unit);
+        if (unitBytes is null)
+        {
+            return false;
+        }
+
+        decimal size = value * (decimal)unitBytes.Value;
+        if (size > long.MaxValue)
+        {
+            return false;
+        }
+
+        bytes = (long)size;
+        return true;
     }
 
     /// <summary>Parses true/false, yes/no, on/off or 1/0, ignoring case.</summary>
@@ -170,7 +190,14 @@ internal static partial class InputParser
     public static bool TryParsePath(string text, out string path, out string? hint)
     {
         hint = null;
-        if (Path.Exists(path = text) || Path.Exists(path = Unwrap(text)))
+        path = text;
+        if (Path.Exists(path))
+        {
+            return true;
+        }
+
+        path = Unwrap(text);
+        if (Path.Exists(path))
         {
             return true;
         }
@@ -196,10 +223,14 @@ internal static partial class InputParser
 
     private static bool TryParsePower(string radix, string exponent, out ulong count)
     {
-        BigInteger value = uint.TryParse(radix, NumberStyles.None, CultureInfo.InvariantCulture, out uint number)
-            && byte.TryParse(exponent, NumberStyles.None, CultureInfo.InvariantCulture, out byte power)
-                ? BigInteger.Pow(number, power)
-                : BigInteger.MinusOne;
+        count = 0;
+        if (!uint.TryParse(radix, NumberStyles.None, CultureInfo.InvariantCulture, out uint number)
+            || !byte.TryParse(exponent, NumberStyles.None, CultureInfo.InvariantCulture, out byte power))
+        {
+            return false;
+        }
+
+        BigInteger value = BigInteger.Pow(number, power);
         count = ulong.CreateSaturating(value);
         return count == value;
     }
@@ -256,17 +287,15 @@ internal static partial class InputParser
             }
         }
 
-        return decimal.TryParse(
-            DigitGroupsRegex().IsMatch(text) ? string.Concat(text.Where(char.IsDigit)) : text,
-            NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent,
-            CultureInfo.InvariantCulture,
-            out number) && number >= 0;
+        string digits = DigitGroupsRegex().IsMatch(text) ? string.Concat(text.Where(char.IsDigit)) : text;
+        const NumberStyles Styles = NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+        return decimal.TryParse(digits, Styles, CultureInfo.InvariantCulture, out number) && number >= 0;
     }
 
     private static string CommaHint(string number, string unit) =>
         $"it has a comma, so write {number.Replace(',', '.')}{unit}";
 
-    // A value that is quoted, followed by a comment, or both.
+    // This matches a value that is quoted, followed by a comment, or both.
     [GeneratedRegex(
         """
         ^(?:(?<mark>["'])(?<value>.*?)\k<mark>(?:\s+\#(?:\s.*)?)?|(?<value>.+?)(?<=\S)\s+\#(?:\s.*)?)$

@@ -14,7 +14,7 @@ internal sealed record NodeOptions
     public HostPort ClusterListen { get; init; } = new("127.0.0.1", HostPort.DefaultClusterPort);
     public HostPort? Advertise { get; init; }
 
-    /// <summary>May include this node's own address. Empty for a single-node cluster.</summary>
+    /// <summary>The list may include this node's own address. It is empty for a single-node cluster.</summary>
     public IReadOnlyList<HostPort> Peers { get; init; } = [];
 
     public int? BootstrapExpect { get; init; }
@@ -28,10 +28,10 @@ internal sealed record NodeOptions
     /// <summary>The fraction of work that is spot-checked, from 0 to 1.</summary>
     public double VerifyShare { get; init; } = 0.001;
 
-    /// <summary>Null for cleartext HTTP/2 between nodes.</summary>
+    /// <summary>The files for TLS between nodes; null for cleartext HTTP/2.</summary>
     public TlsFiles? ClusterTls { get; init; }
 
-    /// <summary>Null for cleartext HTTP.</summary>
+    /// <summary>The files for TLS on the API port; null for cleartext HTTP.</summary>
     public TlsFiles? ApiTls { get; init; }
 
     public bool ApiAlsoPlain { get; init; }

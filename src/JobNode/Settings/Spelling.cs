@@ -14,13 +14,16 @@ internal static class Spelling
     public static string? FindNearest(string input, IEnumerable<string> names)
     {
         string canonical = Canonical(input);
-        (string? nearest, int best) = (null, MaxDistance + 1);
+        string? nearest = null;
+        int best = MaxDistance + 1;
         foreach (string name in names)
         {
             int limit = Math.Min(best - 1, Math.Max(1, name.Length / 3));
-            if (EditDistance(canonical, Canonical(name), limit) is var distance && distance <= limit)
+            int distance = EditDistance(canonical, Canonical(name), limit);
+            if (distance <= limit)
             {
-                (nearest, best) = (name, distance);
+                nearest = name;
+                best = distance;
             }
         }
 
@@ -51,7 +54,8 @@ internal static class Spelling
                 int end = Math.Min(a.Length, b.Length - k);
                 bool isSwap = same >= 0 && same + 2 <= end && a[same] == b[same + k + 1] && a[same + 1] == b[same + k];
                 int i = Math.Min(end, Math.Max(same + (isSwap ? 2 : 1), Math.Max(left, reach[Middle + k + 1] + 1)));
-                (left, reach[Middle + k]) = (same, i + a[i..].CommonPrefixLength(b[(i + k)..]));
+                reach[Middle + k] = i + a[i..].CommonPrefixLength(b[(i + k)..]);
+                left = same;
             }
 
             if (reach[Middle + goal] == a.Length)

@@ -67,7 +67,8 @@ internal static class StoredName
             }
             else
             {
-                length = name[1..].IndexOf(Marker) is >= 0 and int next ? next + 1 : name.Length;
+                int next = name[1..].IndexOf(Marker);
+                length = next < 0 ? name.Length : next + 1;
                 Encoding.UTF8.GetBytes(name[..length], path);
             }
         }
@@ -85,9 +86,10 @@ internal static class StoredName
         }
 
         ReadOnlySpan<char> tail = name;
-        for (excess += Encoding.UTF8.GetByteCount(Ellipsis); excess > 0;)
+        excess += Encoding.UTF8.GetByteCount(Ellipsis);
+        while (excess > 0)
         {
-            int length = StartsWithEscape(tail) ? 3 : char.IsHighSurrogate(tail[0]) ? 2 : 1;
+            int length = LengthOfFirst(tail);
             excess -= Encoding.UTF8.GetByteCount(tail[..length]);
             tail = tail[length..];
         }
@@ -100,6 +102,17 @@ internal static class StoredName
         5 * path.Length > Limits.MaxNameBytes && Encoding.UTF8.GetByteCount(Escape(path)) > Limits.MaxNameBytes;
 
     public static bool IsShortened(string? name) => name?.StartsWith(Ellipsis, StringComparison.Ordinal) == true;
+
+    /// <summary>Returns the length of the escape or the character with which a name starts.</summary>
+    private static int LengthOfFirst(ReadOnlySpan<char> name)
+    {
+        if (StartsWithEscape(name))
+        {
+            return 3;
+        }
+
+        return char.IsHighSurrogate(name[0]) ? 2 : 1;
+    }
 
     private static bool StartsWithEscape(ReadOnlySpan<char> text) =>
         text is [Marker, var high, var low, ..] && HexDigits.Contains(high) && HexDigits.Contains(low);

@@ -31,14 +31,21 @@ internal static class TextFile
         // Count the bytes too, since pipes and devices have no length, and files in /proc misreport it.
         using var content = new MemoryStream();
         Span<byte> buffer = stackalloc byte[4096];
-        while (file.Read(buffer) is var count and > 0)
+        while (true)
         {
-            content.Write(content.Length + count <= limit.MaxBytes
-                ? buffer[..count]
-                : throw new FileTooLargeException(path, limit));
-        }
+            int count = file.Read(buffer);
+            if (count == 0)
+            {
+                return content.ToArray();
+            }
 
-        return content.ToArray();
+            if (content.Length + count > limit.MaxBytes)
+            {
+                throw new FileTooLargeException(path, limit);
+            }
+
+            content.Write(buffer[..count]);
+        }
     }
 
     /// <summary>

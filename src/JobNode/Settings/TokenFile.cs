@@ -15,7 +15,7 @@ internal sealed partial class TokenFile
 
     private static readonly string[] KnownScopes = ["enqueue", "pull", "priority", "own", "admin"];
 
-    /// <summary>In file order, by the hash of the secret, so that the time of a lookup reveals nothing about it.</summary>
+    /// <summary>The tokens are in file order, keyed by the secret's hash, so that the time of a lookup reveals nothing.</summary>
     private readonly OrderedDictionary<Digest512, Token> _tokens = [];
     private readonly Token? _anonymous;
 
@@ -117,7 +117,8 @@ internal sealed partial class TokenFile
         }
 
         string first = entry.Label.Split(' ', ',')[0].ToLowerInvariant();
-        if (KnownScopes.Contains(first) && (first == "own" ? !entry.IsConfined : !entry.HasScope(first)))
+        bool isInEffect = first == "own" ? entry.IsConfined : entry.HasScope(first);
+        if (KnownScopes.Contains(first) && !isInEffect)
         {
             Warnings.Add($"{location}: \"{first}\" is read as part of the client's name. If it is a scope, join the scopes with "
                 + $"commas: {string.Join(',', entry.Scopes)},{first}");
@@ -138,7 +139,7 @@ internal sealed partial class TokenFile
         return new Token(entry.Secret, [.. earlier.Scopes.Union(entry.Scopes)], label);
     }
 
-    // The b64token character set of RFC 6750, section 2.1.
+    // A token has the b64token character set of RFC 6750, section 2.1.
     private static bool IsToken(string text) => text.Length > 0
         && text.All(static c => char.IsAsciiLetterOrDigit(c) || "-._~+/=".Contains(c, StringComparison.Ordinal));
 
@@ -153,8 +154,8 @@ internal sealed partial class TokenFile
     private static partial Regex LineRegex();
 
     /// <summary>One entry of the file.</summary>
-    /// <param name="Secret">Empty for anonymous callers.</param>
-    /// <param name="Scopes">In lowercase.</param>
+    /// <param name="Secret">The token itself; empty for anonymous callers.</param>
+    /// <param name="Scopes">Its scopes, in lowercase.</param>
     /// <param name="Label">The name on its line; may be empty.</param>
     public sealed record Token(string Secret, string[] Scopes, string Label)
     {

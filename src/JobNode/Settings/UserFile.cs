@@ -10,15 +10,20 @@ internal static class UserFile
     /// <summary>The stream is unbuffered, so that it can be disposed while a read from a pipe is blocked.</summary>
     /// <param name="path">The file path, or "-" for standard input.</param>
     /// <exception cref="IOException">The file cannot be opened. The message names the remedy.</exception>
-    public static FileStream OpenRead(string path) => new(
-        path == "-" ? FileSystem.Current.Open(StandardStream.Input)
-        : Directory.Exists(path) ? throw new IOException($"{path} is a directory: specify a file in it")
-        : Open(path),
-        FileAccess.Read,
-        bufferSize: 0);
+    public static FileStream OpenRead(string path) => new(Open(path), FileAccess.Read, bufferSize: 0);
 
     private static SafeFileHandle Open(string path)
     {
+        if (path == "-")
+        {
+            return FileSystem.Current.Open(StandardStream.Input);
+        }
+
+        if (Directory.Exists(path))
+        {
+            throw new IOException($"{path} is a directory: specify a file in it");
+        }
+
         try
         {
             return FileSystem.Current.OpenRead(Encoding.UTF8.GetBytes(path));
