@@ -11,7 +11,7 @@ internal sealed class DeferredAcceptor
 
     private readonly Socket _listener;
 
-    /// <summary>Null if the kernel defers the connections.</summary>
+    /// <summary>The connections whose first bytes have arrived; null if the kernel defers them.</summary>
     private readonly Channel<Socket>? _ready;
 
     /// <param name="listener">A bound socket. Disposing it stops this acceptor.</param>
@@ -37,10 +37,20 @@ internal sealed class DeferredAcceptor
     public static DeferredAcceptor Listen(Socket listener) => new(listener, usesKernel: OperatingSystem.IsLinux());
 
     /// <returns>Null once the listener is disposed.</returns>
-    public async ValueTask<Socket?> AcceptAsync(CancellationToken cancellation) =>
-        _ready is null ? await AcceptAnyAsync(cancellation)
-        : await _ready.Reader.WaitToReadAsync(cancellation) && _ready.Reader.TryRead(out Socket? socket) ? socket
-        : null;
+    public async ValueTask<Socket?> AcceptAsync(CancellationToken cancellation)
+    {
+        if (_ready is null)
+        {
+            return await AcceptAnyAsync(cancellation);
+        }
+
+        if (await _ready.Reader.WaitToReadAsync(cancellation) && _ready.Reader.TryRead(out Socket? socket))
+        {
+            return socket;
+        }
+
+        return null;
+    }
 
     private static async Task WaitForDataAsync(Socket socket, ChannelWriter<Socket> ready)
     {

@@ -12,10 +12,7 @@ namespace JobNode.Platform;
 /// </remarks>
 internal abstract class FileSystem
 {
-    public static FileSystem Current { get; } =
-        OperatingSystem.IsWindows() ? new WindowsFileSystem()
-        : OperatingSystem.IsMacOS() ? new MacFileSystem()
-        : new LinuxFileSystem();
+    public static FileSystem Current { get; } = CreateCurrent();
 
     /// <summary>Returns the paths that command-line arguments stand for, with forward slashes.</summary>
     /// <exception cref="FileNotFoundException">A pattern matches nothing.</exception>
@@ -110,4 +107,14 @@ internal abstract class FileSystem
 
     /// <summary>.NET does not tell pipes and devices from regular files.</summary>
     protected virtual FileType TypeOf(FileSystemInfo entry) => FileType.Unknown;
+
+    private static FileSystem CreateCurrent()
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            return new WindowsFileSystem();
+        }
+
+        return OperatingSystem.IsMacOS() ? new MacFileSystem() : new LinuxFileSystem();
+    }
 }

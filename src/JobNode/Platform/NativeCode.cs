@@ -44,7 +44,11 @@ internal static unsafe partial class NativeCode
 
         // Hardened systems require MFD_EXEC, but Linux rejects that flag before 6.3.
         int descriptor = CreateMemoryFile(name, CloseOnExec | Executable);
-        descriptor = descriptor >= 0 ? descriptor : CreateMemoryFile(name, CloseOnExec);
+        if (descriptor < 0)
+        {
+            descriptor = CreateMemoryFile(name, CloseOnExec);
+        }
+
         if (descriptor < 0)
         {
             throw new DllNotFoundException($"memfd_create: {Marshal.GetLastPInvokeErrorMessage()}");

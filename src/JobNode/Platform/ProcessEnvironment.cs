@@ -18,7 +18,13 @@ internal static partial class ProcessEnvironment
     }
 
     /// <summary>Makes new files private to their owner. On Windows, they inherit that from the data directory.</summary>
-    public static void RestrictUmask() => _ = OperatingSystem.IsWindows() ? 0 : Libc.Umask(Convert.ToUInt32("077", 8));
+    public static void RestrictUmask()
+    {
+        if (!OperatingSystem.IsWindows())
+        {
+            _ = Libc.Umask(Convert.ToUInt32("077", 8));
+        }
+    }
 
     /// <summary>
     /// Init scripts may close the standard streams. The next files opened would reuse their descriptors, and log output would be

@@ -27,19 +27,21 @@ internal static unsafe class ResourceLimits
     /// <exception cref="IOException">A limit is too low. The message says how to raise it.</exception>
     public static void RequireEnough()
     {
-        foreach ((string name, long limit, long min, string remedy) in ((string, long, long, string)[])
-        [
-            ("Max address space", AddressSpaceBytes, 3_000_000_000,
-                "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead"),
-            ("Max open files", OpenFiles, MinOpenFiles, "'ulimit -n', or LimitNOFILE= in systemd"),
-            ("Max file size", FileBytes, 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd"),
-        ])
+        Require(
+            "Max address space",
+            AddressSpaceBytes,
+            min: 3_000_000_000,
+            "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead");
+        Require("Max open files", OpenFiles, MinOpenFiles, "'ulimit -n', or LimitNOFILE= in systemd");
+        Require("Max file size", FileBytes, min: 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd");
+    }
+
+    private static void Require(string name, long limit, long min, string remedy)
+    {
+        if (limit < min)
         {
-            if (limit < min)
-            {
-                throw new IOException(
-                    $"The process limit \"{name}\" is {limit}, but a node needs at least {min}. Raise it: {remedy}.");
-            }
+            throw new IOException(
+                $"The process limit \"{name}\" is {limit}, but a node needs at least {min}. Raise it: {remedy}.");
         }
     }
 

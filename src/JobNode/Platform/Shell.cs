@@ -12,11 +12,10 @@ internal static partial class Shell
 {
     /// <summary>The command that shows which process listens on a port.</summary>
     public static string ListPortsCommand =>
-        OperatingSystem.IsWindows() ? "netstat -ano" : OperatingSystem.IsMacOS() ? "lsof -iTCP -sTCP:LISTEN" : "ss -ltnp";
+        ForSystem(windows: "netstat -ano", mac: "lsof -iTCP -sTCP:LISTEN", linux: "ss -ltnp");
 
     /// <summary>The command that shows this machine's addresses.</summary>
-    public static string ListAddressesCommand =>
-        OperatingSystem.IsWindows() ? "ipconfig" : OperatingSystem.IsMacOS() ? "ifconfig" : "ip address";
+    public static string ListAddressesCommand => ForSystem(windows: "ipconfig", mac: "ifconfig", linux: "ip address");
 
     /// <summary>Says how to keep the shell from garbling text that is not ASCII on standard output. Null if it cannot.</summary>
     public static string? EncodingWarning => OperatingSystem.IsWindows() && WindowsOutput.MayBeMisread
@@ -57,9 +56,17 @@ internal static partial class Shell
 
     internal static string QuoteForPosix(string word)
     {
-        return PosixSafe().IsMatch(word) ? word
-            : Unprintable().IsMatch(word) ? $"$'{string.Concat(Encoding.UTF8.GetBytes(word).Select(Escape))}'"
-            : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+        if (PosixSafe().IsMatch(word))
+        {
+            return word;
+        }
+
+        if (Unprintable().IsMatch(word))
+        {
+            return $"$'{string.Concat(Encoding.UTF8.GetBytes(word).Select(Escape))}'";
+        }
+
+        return $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
 
         static string Escape(byte value) =>
             (char)value is >= ' ' and <= '~' and not ('\'' or '\\') ? $"{(char)value}" : $@"\x{value:x2}";
@@ -68,11 +75,28 @@ internal static partial class Shell
     /// <summary>Both shells understand double quotes, but expand variables in them. The other forms are PowerShell's.</summary>
     internal static string QuoteForWindows(string word)
     {
+        if (WindowsSafe().IsMatch(word))
+        {
+            return word;
+        }
+
         string literal = $"'{SingleQuotes().Replace(word, "$0$0")}'";
-        return WindowsSafe().IsMatch(word) ? word
-            : Unprintable().IsMatch(word) ? $"({Unprintable().Replace(literal, c => $"'+[char]{(int)c.Value[0]}+'")})"
-            : UnsafeInDoubleQuotes().IsMatch(word) ? literal
-            : $"\"{word}\"";
+        if (Unprintable().IsMatch(word))
+        {
+            return $"({Unprintable().Replace(literal, c => $"'+[char]{(int)c.Value[0]}+'")})";
+        }
+
+        return UnsafeInDoubleQuotes().IsMatch(word) ? literal : $"\"{word}\"";
+    }
+
+    private static string ForSystem(string windows, string mac, string linux)
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            return windows;
+        }
+
+        return OperatingSystem.IsMacOS() ? mac : linux;
     }
 
     [GeneratedRegex(@"[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]

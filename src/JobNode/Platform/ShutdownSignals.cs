@@ -18,7 +18,7 @@ internal sealed class ShutdownSignals : IDisposable
     private readonly CancellationTokenSource _stop;
     private readonly List<PosixSignalRegistration> _handlers;
 
-    /// <param name="stop">Canceled by SIGTERM and Ctrl-C.</param>
+    /// <param name="stop">The token that SIGTERM and Ctrl-C cancel.</param>
     public ShutdownSignals(CancellationToken stop)
     {
         _stop = CancellationTokenSource.CreateLinkedTokenSource(stop);
@@ -41,7 +41,7 @@ internal sealed class ShutdownSignals : IDisposable
         }
     }
 
-    /// <summary>Canceled when the node should stop.</summary>
+    /// <summary>This token is canceled when the node should stop.</summary>
     public CancellationToken Stop => _stop.Token;
 
     public string Reason { get; private set; } = "it got a signal (SIGTERM or Ctrl-C)";
@@ -56,8 +56,16 @@ internal sealed class ShutdownSignals : IDisposable
         _stop.Dispose();
     }
 
-    private static bool HasTerminal() => OperatingSystem.IsWindows()
-        || (Libc.Open("/dev/tty\0"u8, Libc.ReadOnlyCloseOnExec) is >= 0 and int terminal && Libc.Close(terminal) == 0);
+    private static bool HasTerminal()
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            return true;
+        }
+
+        int terminal = Libc.Open("/dev/tty\0"u8, Libc.ReadOnlyCloseOnExec);
+        return terminal >= 0 && Libc.Close(terminal) == 0;
+    }
 
     /// <summary>A null reason ignores the signal.</summary>
     private PosixSignalRegistration Handle(PosixSignal signal, string? reason) => PosixSignalRegistration.Create(

@@ -35,7 +35,7 @@ internal abstract class StandardOutput : Stream
 
     public abstract bool IsPipe { get; }
 
-    /// <summary>Null if the system cannot tell.</summary>
+    /// <summary>Whether the output can still be written; null if the system cannot tell.</summary>
     protected abstract bool? IsOpen { get; }
 
     public static StandardOutput Open(StandardStream stream = StandardStream.Output) => Open(FileSystem.Current.Open(stream));

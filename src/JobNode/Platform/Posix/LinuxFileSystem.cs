@@ -25,7 +25,8 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
             string key = LossyKey(argument);
             if (!unused.TryGetValue(key, out Queue<byte[]>? paths))
             {
-                unused[key] = paths = new(raw[key].Where(path => Stat(path).Type != FileType.Unknown));
+                paths = new(raw[key].Where(path => Stat(path).Type != FileType.Unknown));
+                unused[key] = paths;
             }
 
             yield return paths.TryDequeue(out byte[]? path) ? path : Encoding.UTF8.GetBytes(argument);
@@ -40,13 +41,18 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
 
     public override void List(byte[] directory, Action<ReadOnlySpan<byte>, FileType> onEntry)
     {
-        // In struct dirent, on every 64-bit architecture.
+        // These are the offsets in struct dirent, on every 64-bit architecture.
         const int TypeOffset = 18;
         const int NameOffset = 19;
-        nint stream = OpenDirectoryStream([.. directory, 0]) is not 0 and var opened ? opened : throw LastError();
+        nint stream = OpenDirectoryStream([.. directory, 0]);
+        if (stream == 0)
+        {
+            throw LastError();
+        }
+
         try
         {
-            for (byte* entry; (entry = ReadDirectoryStream(stream)) is not null;)
+            for (byte* entry = ReadDirectoryStream(stream); entry is not null; entry = ReadDirectoryStream(stream))
             {
                 ReadOnlySpan<byte> name = MemoryMarshal.CreateReadOnlySpanFromNullTerminated(entry + NameOffset);
                 if (!name.SequenceEqual("."u8) && !name.SequenceEqual(".."u8))
@@ -82,8 +88,15 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
         }
     }
 
-    protected override bool TrySync(SafeFileHandle file, bool isDataOnly) =>
-        (isDataOnly ? FDataSync(file) : Libc.FSync(file)) == 0;
+    protected override bool TrySync(SafeFileHandle file, bool isDataOnly)
+    {
+        if (isDataOnly)
+        {
+            return FDataSync(file) == 0;
+        }
+
+        return Libc.FSync(file) == 0;
+    }
 
     private static FileStatus Stat(int directory, ReadOnlySpan<byte> path, int flags)
     {
@@ -91,7 +104,12 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
 
         // struct statx has the same layout on every architecture.
         Span<byte> stat = stackalloc byte[256];
-        return Statx(directory, path, flags, BasicStats, stat) != 0 ? default : new(
+        if (Statx(directory, path, flags, BasicStats, stat) != 0)
+        {
+            return default;
+        }
+
+        return new FileStatus(
             TypeOf(BitConverter.ToUInt16(stat[28..])),
             Size: BitConverter.ToInt64(stat[40..]),
             new FileOwner(BitConverter.ToUInt32(stat[20..]), BitConverter.ToUInt32(stat[24..])),

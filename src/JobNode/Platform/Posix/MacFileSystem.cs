@@ -19,7 +19,12 @@ internal sealed partial class MacFileSystem : PosixFileSystem
         int result = RuntimeInformation.ProcessArchitecture == Architecture.X64
             ? StatOnIntel(CurrentDirectory, [.. path, 0], stat, flags)
             : StatOnArm(CurrentDirectory, [.. path, 0], stat, flags);
-        return result != 0 ? default : new(
+        if (result != 0)
+        {
+            return default;
+        }
+
+        return new FileStatus(
             TypeOf(BitConverter.ToUInt16(stat[4..])),
             Size: BitConverter.ToInt64(stat[96..]),
             new FileOwner(BitConverter.ToUInt32(stat[16..]), BitConverter.ToUInt32(stat[20..])),
@@ -46,9 +51,13 @@ internal sealed partial class MacFileSystem : PosixFileSystem
         const int FullFSync = 51;
         const int InappropriateControl = 25;
         const int NotSupported = 45;
-        return Libc.Fcntl((int)file.DangerousGetHandle(), FullFSync) != -1
-            || (Marshal.GetLastPInvokeError() is NotSupported or InappropriateControl or Libc.InvalidArgument
-                && Libc.FSync(file) == 0);
+        if (Libc.Fcntl((int)file.DangerousGetHandle(), FullFSync) != -1)
+        {
+            return true;
+        }
+
+        bool isUnsupported = Marshal.GetLastPInvokeError() is NotSupported or InappropriateControl or Libc.InvalidArgument;
+        return isUnsupported && Libc.FSync(file) == 0;
     }
 
     [LibraryImport(Libc.MacName, EntryPoint = "fstatat")]

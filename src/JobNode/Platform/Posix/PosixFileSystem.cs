@@ -17,8 +17,12 @@ internal abstract unsafe class PosixFileSystem : FileSystem
     {
         const int MaxPathBytes = 4096;
         byte* resolved = stackalloc byte[MaxPathBytes];
-        return Libc.RealPath([.. path, 0], resolved) is null ? null
-            : MemoryMarshal.CreateReadOnlySpanFromNullTerminated(resolved).ToArray();
+        if (Libc.RealPath([.. path, 0], resolved) is null)
+        {
+            return null;
+        }
+
+        return MemoryMarshal.CreateReadOnlySpanFromNullTerminated(resolved).ToArray();
     }
 
     public override SafeFileHandle OpenRead(byte[] path) => TryOpen(path, out int error) ?? throw error switch
@@ -32,9 +36,14 @@ internal abstract unsafe class PosixFileSystem : FileSystem
 
     public override int Read(SafeFileHandle file, Span<byte> buffer)
     {
-        nint read;
-        while ((read = Libc.Read(file, buffer, buffer.Length)) < 0)
+        while (true)
         {
+            nint read = Libc.Read(file, buffer, buffer.Length);
+            if (read >= 0)
+            {
+                return (int)read;
+            }
+
             int error = Marshal.GetLastPInvokeError();
             if (error == Libc.WouldBlock)
             {
@@ -46,8 +55,6 @@ internal abstract unsafe class PosixFileSystem : FileSystem
                 throw new IOException(Marshal.GetPInvokeErrorMessage(error));
             }
         }
-
-        return (int)read;
     }
 
     public override FileStream CreatePrivate(string path, FileMode mode) => Create(path, mode, Private);
@@ -64,7 +71,8 @@ internal abstract unsafe class PosixFileSystem : FileSystem
     {
         while (!TrySync(file, isDataOnly))
         {
-            if (Marshal.GetLastPInvokeError() is not Libc.Interrupted and int error)
+            int error = Marshal.GetLastPInvokeError();
+            if (error != Libc.Interrupted)
             {
                 return error;
             }

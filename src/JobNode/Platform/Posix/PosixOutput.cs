@@ -32,13 +32,18 @@ internal sealed class PosixOutput(SafeFileHandle file) : StandardOutput
         while (!bytes.IsEmpty)
         {
             nint written = Libc.Write(file, bytes, bytes.Length);
-            bytes = bytes[Math.Max(0, (int)written)..];
-            int error = written < 0 ? Marshal.GetLastPInvokeError() : 0;
+            if (written >= 0)
+            {
+                bytes = bytes[(int)written..];
+                continue;
+            }
+
+            int error = Marshal.GetLastPInvokeError();
             if (error == Libc.WouldBlock)
             {
                 Libc.Poll(file, Libc.PollOut, Timeout.Infinite);
             }
-            else if (error is not (0 or Libc.Interrupted))
+            else if (error != Libc.Interrupted)
             {
                 return new IOException(Marshal.GetPInvokeErrorMessage(error), error);
             }

@@ -14,23 +14,36 @@ internal static class Wildcards
         // PowerShell completes a directory as '.\my photos\', and passes it on with the closing quote escaped.
         string path = argument.TrimEnd('"').Replace('\\', '/');
         string[] matches = [.. Match(path).Order(StringComparer.Ordinal)];
-        return matches.Length > 0 ? matches : throw new FileNotFoundException($"nothing matches {argument}", argument);
+        if (matches.Length == 0)
+        {
+            throw new FileNotFoundException($"nothing matches {argument}", argument);
+        }
+
+        return matches;
     }
 
     private static IEnumerable<string> Match(string path)
     {
         // The question mark in //?/C:/ is no wildcard.
         int root = Path.GetPathRoot(path.AsSpan()).Length;
-        if (path.IndexOfAny(['*', '?'], root) is not (>= 0 and int wildcard))
+        int wildcard = path.IndexOfAny(['*', '?'], root);
+        if (wildcard < 0)
         {
             return [path];
         }
 
         int start = Math.Max(root, path.LastIndexOf('/', wildcard) + 1);
-        int end = path.IndexOf('/', wildcard) is >= 0 and int slash ? slash : path.Length;
-        (string parent, string rest) = (path[..start], path[end..]);
+        int slash = path.IndexOf('/', wildcard);
+        int end = slash < 0 ? path.Length : slash;
+        string parent = path[..start];
+        string rest = path[end..];
         var directory = new DirectoryInfo($"{parent}.");
-        return !directory.Exists ? [] : directory.EnumerateFileSystemInfos(path[start..end], Visible)
+        if (!directory.Exists)
+        {
+            return [];
+        }
+
+        return directory.EnumerateFileSystemInfos(path[start..end], Visible)
             .Where(entry => rest.Length == 0 || entry is DirectoryInfo)
             .SelectMany(entry => Match(parent + entry.Name + rest))
             .Where(Path.Exists);

@@ -36,11 +36,17 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
             return default(FileStatus) with { Type = FileType.Link };
         }
 
-        // BY_HANDLE_FILE_INFORMATION. A replaced file may inherit the creation time, but not the index.
+        // This is a BY_HANDLE_FILE_INFORMATION. A replaced file may inherit the creation time, but not the index.
         Span<byte> info = stackalloc byte[52];
         using SafeFileHandle? file = TryOpen(name, access: 0);
-        return file is null || !Win32.GetFileInformationByHandle(file, info) ? default : new(
-            (BitConverter.ToInt32(info) & (int)FileAttributes.Directory) != 0 ? FileType.Directory : FileType.Regular,
+        if (file is null || !Win32.GetFileInformationByHandle(file, info))
+        {
+            return default;
+        }
+
+        bool isDirectory = (BitConverter.ToInt32(info) & (int)FileAttributes.Directory) != 0;
+        return new FileStatus(
+            isDirectory ? FileType.Directory : FileType.Regular,
             Size: (long)ReadHighAndLow(info[32..]),
             Owner: default,
             Device: BitConverter.ToUInt32(info[28..]),
@@ -104,7 +110,13 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
             }
         }
 
-        return Marshal.GetLastPInvokeError() is not Win32.BrokenPipe and int error ? throw new IOException(Describe(error)) : 0;
+        int error = Marshal.GetLastPInvokeError();
+        if (error != Win32.BrokenPipe)
+        {
+            throw new IOException(Describe(error));
+        }
+
+        return 0;
     }
 
     public override FileStream CreatePrivate(string path, FileMode mode)
@@ -185,20 +197,31 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
     }
 
     /// <summary>Not every reparse point is a link: OneDrive's files are ordinary ones.</summary>
-    protected override FileType TypeOf(FileSystemInfo entry) =>
-        entry.Attributes == (FileAttributes)(-1) ? FileType.Unknown
-        : entry.Attributes.HasFlag(FileAttributes.ReparsePoint) && entry.LinkTarget is not null ? FileType.Link
-        : entry.Attributes.HasFlag(FileAttributes.Directory) ? FileType.Directory
-        : FileType.Regular;
+    protected override FileType TypeOf(FileSystemInfo entry) => entry.Attributes switch
+    {
+        (FileAttributes)(-1) => FileType.Unknown,
+        var attributes when attributes.HasFlag(FileAttributes.ReparsePoint) && entry.LinkTarget is not null => FileType.Link,
+        var attributes when attributes.HasFlag(FileAttributes.Directory) => FileType.Directory,
+        _ => FileType.Regular,
+    };
 
     /// <summary>Windows would drop the dot of "a." and read "a" instead. WSL and Git can create such names.</summary>
-    private static byte[] RequireExactName(byte[] path) =>
-        Encoding.UTF8.GetString(path).Split('/', '\\').Any(name => name is not ("." or "..") and [.., '.' or ' '])
-            ? throw new IOException("Windows cannot open a name that ends with a dot or a space")
-            : path;
+    private static byte[] RequireExactName(byte[] path)
+    {
+        string[] names = Encoding.UTF8.GetString(path).Split('/', '\\');
+        if (names.Any(name => name is not ("." or "..") and [.., '.' or ' ']))
+        {
+            throw new IOException("Windows cannot open a name that ends with a dot or a space");
+        }
 
-    private static string? ToFullPath(byte[] path) =>
-        Encoding.UTF8.GetString(path) is var name && !string.IsNullOrWhiteSpace(name) ? Path.GetFullPath(name) : null;
+        return path;
+    }
+
+    private static string? ToFullPath(byte[] path)
+    {
+        string name = Encoding.UTF8.GetString(path);
+        return string.IsNullOrWhiteSpace(name) ? null : Path.GetFullPath(name);
+    }
 
     private static byte[] ToBytes(string path) => Encoding.UTF8.GetBytes(path.Replace('\\', '/'));
 
@@ -213,10 +236,13 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
             ['\\', '\\', ..] => LongUncPrefix + fullPath[2..],
             _ => LongPrefix + fullPath,
         };
-        return name is not null
-            && Win32.CreateFile(name, access, ShareAll, 0, FileMode.Open, Win32.BackupSemantics, 0) is { IsInvalid: false } file
-            ? file
-            : null;
+        if (name is null)
+        {
+            return null;
+        }
+
+        SafeFileHandle file = Win32.CreateFile(name, access, ShareAll, 0, FileMode.Open, Win32.BackupSemantics, 0);
+        return file.IsInvalid ? null : file;
     }
 
     private static string? FindPath(SafeFileHandle file)
@@ -226,9 +252,12 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
         {
             int length = Win32.GetFinalPathNameByHandle(file, first, buffer.Length, 0);
             string path = new(buffer, 0, length < buffer.Length ? length : 0);
-            return path.StartsWith(LongUncPrefix, StringComparison.Ordinal) ? $@"\\{path[LongUncPrefix.Length..]}"
-                : path.StartsWith(LongPrefix, StringComparison.Ordinal) ? path[LongPrefix.Length..]
-                : null;
+            if (path.StartsWith(LongUncPrefix, StringComparison.Ordinal))
+            {
+                return $@"\\{path[LongUncPrefix.Length..]}";
+            }
+
+            return path.StartsWith(LongPrefix, StringComparison.Ordinal) ? path[LongPrefix.Length..] : null;
         }
     }
 

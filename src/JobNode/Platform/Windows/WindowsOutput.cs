@@ -11,7 +11,7 @@ internal sealed unsafe class WindowsOutput : StandardOutput
 {
     private readonly SafeFileHandle _file;
 
-    /// <summary>Null unless the output is a console. It keeps the start of a character that the next write completes.</summary>
+    /// <summary>Only a console has a decoder. It keeps the start of a character that the next write completes.</summary>
     private readonly Decoder? _console;
 
     public WindowsOutput(SafeFileHandle file)
@@ -28,8 +28,15 @@ internal sealed unsafe class WindowsOutput : StandardOutput
     public static Encoding Encoding { get; } = new UTF8Encoding(encoderShouldEmitUTF8Identifier: false);
 
     /// <summary>Whether standard output is a pipe, which PowerShell would decode with a code page other than UTF-8.</summary>
-    public static bool MayBeMisread => Win32.GetConsoleOutputCP() is not 0 and var page && page != Encoding.CodePage
-        && Win32.GetFileType(FileSystem.Current.Open(StandardStream.Output)) == Win32.PipeFile;
+    public static bool MayBeMisread
+    {
+        get
+        {
+            int page = Win32.GetConsoleOutputCP();
+            bool hasOtherPage = page != 0 && page != Encoding.CodePage;
+            return hasOtherPage && Win32.GetFileType(FileSystem.Current.Open(StandardStream.Output)) == Win32.PipeFile;
+        }
+    }
 
     public override bool IsPipe => Win32.GetFileType(_file) == Win32.PipeFile;
 
@@ -38,15 +45,19 @@ internal sealed unsafe class WindowsOutput : StandardOutput
     {
         get
         {
+            if (!IsPipe)
+            {
+                return !_file.IsInvalid;
+            }
+
             // FILE_PIPE_LOCAL_INFORMATION has ten fields.
             const int PipeLocalInformation = 24;
             const int StateField = 8;
             const int Connected = 3;
             Span<int> pipe = stackalloc int[10];
             Span<nint> status = stackalloc nint[2];
-            return !IsPipe ? !_file.IsInvalid
-                : Win32.NtQueryInformationFile(_file, status, pipe, pipe.Length * sizeof(int), PipeLocalInformation) != 0 ? null
-                : pipe[StateField] == Connected;
+            int result = Win32.NtQueryInformationFile(_file, status, pipe, pipe.Length * sizeof(int), PipeLocalInformation);
+            return result == 0 ? pipe[StateField] == Connected : null;
         }
     }
 
