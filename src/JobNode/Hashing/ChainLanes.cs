@@ -31,7 +31,8 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
     {
         Span<ulong> words = Lane(lane);
         Function.ReadWords(digest64, words);
-        if (fault?.NextBit(8 * Function.DigestBytes) is >= 0 and int bit)
+        int bit = fault?.NextBit(8 * Function.DigestBytes) ?? -1;
+        if (bit >= 0)
         {
             (int word, int shift) = Math.DivRem(bit, 8 * Function.WordBytes);
             words[word] ^= 1UL << shift;

@@ -36,10 +36,10 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
 
     private readonly Lazy<MessageKernel> _stream = new(() => findStream().SelfTestOrFallback());
 
-    /// <summary>In the order of <see cref="Index"/>.</summary>
+    /// <summary>The functions, in the order of <see cref="Index"/>.</summary>
     public static IReadOnlyList<HashFunction> All => _all;
 
-    /// <summary>Also the hash in formats that fix one, such as stored keys and time locks.</summary>
+    /// <summary>This is also the hash in formats that fix one, such as stored keys and time locks.</summary>
     public static HashFunction Sha512 => Of(HashKind.Sha512);
 
     public static HashFunction Sha256 => Of(HashKind.Sha256);
@@ -57,16 +57,16 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
 
     public int Index => (int)kind;
 
-    /// <summary>As in the API, on the command line and in proofs.</summary>
+    /// <summary>The name in the API, on the command line and in proofs.</summary>
     public required string Name { get; init; }
 
-    /// <summary>As in sentences.</summary>
+    /// <summary>The name in sentences.</summary>
     public required string Title { get; init; }
 
     /// <summary>The log protocol that all voters need for jobs of this function; 0 if any will do.</summary>
     public required uint Protocol { get; init; }
 
-    /// <summary>A whole number of words.</summary>
+    /// <summary>A digest is a whole number of words.</summary>
     public int DigestBytes { get; } = Digest512.LengthOf(kind);
 
     public required int WordBytes { get; init; }
@@ -81,7 +81,7 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
 
     public required ReadOnlyMemory<ulong> InitialState { get; init; }
 
-    /// <summary>As the kernels read them: native words of <see cref="WordBytes"/> each.</summary>
+    /// <summary>The constants as the kernels read them: native words of <see cref="WordBytes"/> each.</summary>
     public required ReadOnlyMemory<byte> RoundConstants { get; init; }
 
     /// <summary>The scalar reference of the compression function, which updates a hash value with a block.</summary>
@@ -130,7 +130,8 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
     {
         ulong[] block = new ulong[BlockWords];
         state[..DigestWords].CopyTo(block);
-        (block[DigestWords], block[^1]) = (1UL << ((8 * WordBytes) - 1), 8 * (ulong)DigestBytes);
+        block[DigestWords] = 1UL << ((8 * WordBytes) - 1);
+        block[^1] = 8 * (ulong)DigestBytes;
         return block;
     }
 

@@ -33,9 +33,12 @@ internal sealed unsafe partial class IdleThread : IDisposable
         if (!RuntimeFeature.IsDynamicCodeCompiled)
         {
             _thread = Start(out int error);
-            Error = _thread != 0
-                ? error
-                : throw new IOException("jobnode cannot start its hash threads: " + Marshal.GetPInvokeErrorMessage(error));
+            if (_thread == 0)
+            {
+                throw new IOException("jobnode cannot start its hash threads: " + Marshal.GetPInvokeErrorMessage(error));
+            }
+
+            Error = error;
         }
         else
         {

@@ -78,16 +78,25 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
                     number, isCutOff ? "the last line is cut off" : "not a position and a digest", DownloadAdvice);
             }
 
-            if (points.Count == 0 ? position != 1 : position <= points[^1].Position)
+            if (points.Count == 0 && position != 1)
             {
-                throw new ProofException(
-                    number, points.Count == 0 ? "the first position must be 1" : "the positions must rise", DownloadAdvice);
+                throw new ProofException(number, "the first position must be 1", DownloadAdvice);
+            }
+
+            if (points.Count > 0 && position <= points[^1].Position)
+            {
+                throw new ProofException(number, "the positions must rise", DownloadAdvice);
             }
 
             points.Add(new ProofLine(position, digest, number));
         }
 
-        return points.Count > 0 ? new ChainProof(function, points) : throw new ProofException(0, "no digests", DownloadAdvice);
+        if (points.Count == 0)
+        {
+            throw new ProofException(0, "no digests", DownloadAdvice);
+        }
+
+        return new ChainProof(function, points);
     }
 
     /// <param name="iterations">The expected chain length. Like the data, it must come from the verifier, not the proof.</param>

@@ -17,7 +17,9 @@ internal sealed class LockBuilder
     /// <param name="copies">How many times each chain is computed.</param>
     public LockBuilder(Digest512[] starts, ulong iterations, int copies)
     {
-        (Starts, Iterations, _copies) = (starts, iterations, copies);
+        Starts = starts;
+        Iterations = iterations;
+        _copies = copies;
         Pieces = [.. Enumerable.Repeat(starts, copies).SelectMany(all => all).Select(CreatePiece)];
     }
 

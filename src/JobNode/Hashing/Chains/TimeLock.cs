@@ -89,10 +89,17 @@ internal sealed record TimeLock(
             // Malformed or truncated JSON is reported below.
         }
 
-        return parsed is not { Format: FormatName } || parsed.Function != ChainFunction.Name
-            ? throw new InvalidDataException("this is not a lock file, or it is truncated, or it needs a newer jobnode.")
-            : parsed.IsIntact() ? parsed
-            : throw new InvalidDataException("this lock is corrupt: its checksum does not match. Use another copy.");
+        if (parsed is not { Format: FormatName } || parsed.Function != ChainFunction.Name)
+        {
+            throw new InvalidDataException("this is not a lock file, or it is truncated, or it needs a newer jobnode.");
+        }
+
+        if (!parsed.IsIntact())
+        {
+            throw new InvalidDataException("this lock is corrupt: its checksum does not match. Use another copy.");
+        }
+
+        return parsed;
     }
 
     public string ToJson() => JsonSerializer.Serialize(this, LockJson.Default.TimeLock);
@@ -111,9 +118,12 @@ internal sealed record TimeLock(
     {
         byte[] context = HashPublicPart();
         byte[] ciphertext = Convert.FromHexString(Sealed);
-        return TagOf(end, context, ciphertext) == Tag
-            ? XorKeystream(ciphertext, end, context)
-            : throw new InvalidDataException("the secret in this lock was changed after it was created. Try another copy.");
+        if (TagOf(end, context, ciphertext) != Tag)
+        {
+            throw new InvalidDataException("the secret in this lock was changed after it was created. Try another copy.");
+        }
+
+        return XorKeystream(ciphertext, end, context);
     }
 
     private bool IsIntact()

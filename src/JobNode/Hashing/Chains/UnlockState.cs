@@ -22,23 +22,34 @@ internal sealed class UnlockState(TimeLock timeLock)
     public double Progress => (_chain - 1 + ((double)Remaining.Done / timeLock.Iterations)) / timeLock.Chains;
 
     /// <summary>Returns null if the text is malformed or belongs to a different lock.</summary>
-    public static UnlockState? Parse(string text, TimeLock timeLock) =>
-        text.TrimEnd().Split(' ') is [var sum, var number, var first, var count, var last]
-        && sum == timeLock.Sum
-        && int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int chain)
-        && chain >= 1 && chain <= timeLock.Chains
-        && Digest512.TryParse(first, out Digest512 start)
-        && ulong.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out ulong done)
-        && done <= timeLock.Iterations
-        && Digest512.TryParse(last, out Digest512 digest)
-            ? new UnlockState(timeLock)
-            {
-                _chain = chain,
-                _start = chain == 1 ? timeLock.FirstStart : start,
-                _isStartSaved = chain > 1,
-                Remaining = TimeLock.CreatePiece(digest, done, timeLock.Iterations),
-            }
-            : null;
+    public static UnlockState? Parse(string text, TimeLock timeLock)
+    {
+        if (text.TrimEnd().Split(' ') is not [var sum, var number, var first, var count, var last] || sum != timeLock.Sum)
+        {
+            return null;
+        }
+
+        if (!int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int chain)
+            || !Digest512.TryParse(first, out Digest512 start)
+            || !ulong.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out ulong done)
+            || !Digest512.TryParse(last, out Digest512 digest))
+        {
+            return null;
+        }
+
+        if (chain < 1 || chain > timeLock.Chains || done > timeLock.Iterations)
+        {
+            return null;
+        }
+
+        return new UnlockState(timeLock)
+        {
+            _chain = chain,
+            _start = chain == 1 ? timeLock.FirstStart : start,
+            _isStartSaved = chain > 1,
+            Remaining = TimeLock.CreatePiece(digest, done, timeLock.Iterations),
+        };
+    }
 
     public override string ToString() => $"{timeLock.Sum} {_chain} {_start} {Remaining.Done} {Remaining.Digest}\n";
 
@@ -52,11 +63,11 @@ internal sealed class UnlockState(TimeLock timeLock)
         bool isValid = timeLock.IsValidEnd(_chain, end);
         if (!isValid && IsRetrying)
         {
-            throw new InvalidDataException(
-                $"chain {_chain} of {timeLock.Chains} has a wrong end on every core. " + (_isStartSaved
-                    ? "Either the saved progress is corrupt, or the lock is. Restore the .place file from a backup, or move it "
-                        + "away to start over."
-                    : "Either this lock was tampered with, or it was created on faulty hardware. Try another copy."));
+            string advice = _isStartSaved
+                ? "Either the saved progress is corrupt, or the lock is. Restore the .place file from a backup, or move it "
+                    + "away to start over."
+                : "Either this lock was tampered with, or it was created on faulty hardware. Try another copy.";
+            throw new InvalidDataException($"chain {_chain} of {timeLock.Chains} has a wrong end on every core. {advice}");
         }
 
         if (isValid && _chain == timeLock.Chains)

@@ -156,7 +156,12 @@ internal static unsafe class HashBenchmark
     private static string ReadCpuName()
     {
         const int FirstLeaf = unchecked((int)0x8000_0002);
-        int[] name = !X86Base.IsSupported ? [] :
+        if (!X86Base.IsSupported)
+        {
+            return "";
+        }
+
+        int[] name =
         [
             .. Enumerable.Range(FirstLeaf, 3).Select(leaf => X86Base.CpuId(leaf, 0))
                 .SelectMany(words => new[] { words.Eax, words.Ebx, words.Ecx, words.Edx }),
@@ -201,11 +206,11 @@ internal static unsafe class HashBenchmark
         /// <summary>Determines how many steps fit into a time slice.</summary>
         public void Calibrate(TimeSpan slice)
         {
-            // The best of three, because a first call or a preemption would make a few steps look like a whole slice.
-            double seconds;
-            while ((seconds = Math.Min(Time(), Math.Min(Time(), Time()))) < slice.TotalSeconds / 8)
+            double seconds = BestTime();
+            while (seconds < slice.TotalSeconds / 8)
             {
                 _steps *= 2;
+                seconds = BestTime();
             }
 
             _steps = Math.Max(1, (ulong)(_steps * slice.TotalSeconds / seconds));
@@ -220,6 +225,9 @@ internal static unsafe class HashBenchmark
                 _rates[round] += rate;
             }
         }
+
+        /// <summary>Takes the best of three: a first call or a preemption would make a few steps look like a slice.</summary>
+        private double BestTime() => Math.Min(Time(), Math.Min(Time(), Time()));
 
         private double Time()
         {

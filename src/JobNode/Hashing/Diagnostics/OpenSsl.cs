@@ -38,7 +38,7 @@ internal sealed unsafe class OpenSsl(HashFunction function, nint library)
                 Vector512.Load(initial).Store(context);
                 transform(context, block);
 
-                // Scalar on purpose: a vector load of the words just written would stall until the stores reach the cache.
+                // This is scalar because a vector load of the words just written would stall until the stores reach the cache.
                 for (int word = 0; word < StateWords; word++)
                 {
                     ((ulong*)block)[word] = BinaryPrimitives.ReverseEndianness(((ulong*)context)[word]);

@@ -45,7 +45,7 @@ internal sealed class KernelCatalog
         Fault = fault;
     }
 
-    /// <summary>Null except in tests.</summary>
+    /// <summary>The injected fault, which is null except in tests.</summary>
     public KernelFault? Fault { get; }
 
     /// <summary>The usable paths by function, simplest first.</summary>
@@ -117,10 +117,18 @@ internal sealed class KernelCatalog
             usable.Add(path);
         }
 
-        return usable.Count > 0 ? usable : throw Unusable(isForced ? forcedPath : null, warnings);
+        if (usable.Count == 0)
+        {
+            throw Unusable(isForced ? forcedPath : null, warnings);
+        }
+
+        return usable;
     }
 
-    private static PlatformNotSupportedException Unusable(string? forcedPath, List<string> warnings) => new(
-        $"This machine cannot use {(forcedPath is null ? "any hash kernel" : $"the hash kernel {forcedPath}")}: "
-        + (warnings.Count > 0 ? string.Join("; ", warnings) : "the CPU does not support it") + ".");
+    private static PlatformNotSupportedException Unusable(string? forcedPath, List<string> warnings)
+    {
+        string kernel = forcedPath is null ? "any hash kernel" : $"the hash kernel {forcedPath}";
+        string reason = warnings.Count > 0 ? string.Join("; ", warnings) : "the CPU does not support it";
+        return new PlatformNotSupportedException($"This machine cannot use {kernel}: {reason}.");
+    }
 }

@@ -19,14 +19,19 @@ internal sealed record KernelFault(int OneIn)
             return null;
         }
 
-        int oneIn = 1;
-        bool valid = text == "always"
-            || (text.StartsWith("1/", StringComparison.Ordinal)
-                && int.TryParse(text.AsSpan(2), NumberStyles.None, CultureInfo.InvariantCulture, out oneIn)
-                && oneIn > 0);
-        return valid
-            ? new KernelFault(oneIn)
-            : throw new FormatException($"{Variable} is \"{text}\". Set it to always or 1/200, or unset it.");
+        if (text == "always")
+        {
+            return new KernelFault(OneIn: 1);
+        }
+
+        if (text.StartsWith("1/", StringComparison.Ordinal)
+            && int.TryParse(text.AsSpan(2), NumberStyles.None, CultureInfo.InvariantCulture, out int oneIn)
+            && oneIn > 0)
+        {
+            return new KernelFault(oneIn);
+        }
+
+        throw new FormatException($"{Variable} is \"{text}\". Set it to always or 1/200, or unset it.");
     }
 
     /// <summary>Returns which of the next chain's bits to flip, or -1 to leave it intact.</summary>

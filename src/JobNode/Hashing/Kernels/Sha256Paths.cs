@@ -70,7 +70,11 @@ internal static unsafe class Sha256Paths
             paths.Add(path);
         }
 
-        warnings.AddRange(X86Sha256.Warning is { } warning ? [warning] : []);
+        if (X86Sha256.Warning is { } warning)
+        {
+            warnings.Add(warning);
+        }
+
         return s_dedicated is null ? paths : [.. paths, s_dedicated];
     }
 

@@ -36,14 +36,16 @@ internal sealed class FileHasher(
     /// <summary>Even with a narrower kernel, a reader takes turns among this many files, so that small ones overtake.</summary>
     private const int MinFilesPerReader = 4;
 
-    /// <summary>All of a reader's buffers together: within the L2 cache, and still 16 KiB per read with 32 lanes.</summary>
+    /// <summary>A reader's buffers together fit the L2 cache, and still allow 16 KiB per read with 32 lanes.</summary>
     private const int ReaderBufferBytes = 512 << 10;
     private const int PipeBufferBytes = 64 << 10;
 
     /// <summary>Backpressure: hashing pauses while the consumer is this many results behind.</summary>
     private const int MaxUnreadResults = 1 << 14;
 
-    /// <summary>With this many, the second reader rests. The consumer may be waiting for a node that needs its core.</summary>
+    /// <summary>
+    /// The second reader thread pauses at this many unread results. The consumer may be waiting for a node that needs its core.
+    /// </summary>
     private const int ManyUnreadResults = 512;
 
     /// <summary>A reader publishes its results this often. Waking the consumer for each tiny file would add 70% CPU.</summary>
@@ -66,7 +68,7 @@ internal sealed class FileHasher(
     private int _published;
     private long _bytesRead;
 
-    /// <summary>Readable from any thread.</summary>
+    /// <summary>Any thread may read this.</summary>
     public long BytesRead => Volatile.Read(ref _bytesRead);
 
     internal int Threads { get; init; } = Environment.ProcessorCount;
@@ -89,8 +91,8 @@ internal sealed class FileHasher(
     private void StartReaders()
     {
         // With a core for every file, no lanes are needed, and therefore no calibration.
-        LanePlan<MessageKernel> plan =
-            Plan ?? (count <= Threads ? new([function.Stream]) : KernelCalibration.PlanMessages(function));
+        LanePlan<MessageKernel>? plan = Plan;
+        plan ??= count <= Threads ? new([function.Stream]) : KernelCalibration.PlanMessages(function);
 
         // Leave half of the descriptors to pipes, sockets and the runtime.
         int maxOpen = (int)Math.Clamp(ResourceLimits.OpenFiles / 2, 1, int.MaxValue);
@@ -144,7 +146,12 @@ internal sealed class FileHasher(
             }
         }
 
-        return _nextIndex < count ? _nextIndex++ : -1;
+        if (AreAllStarted)
+        {
+            return -1;
+        }
+
+        return _nextIndex++;
     }
 
     private void HashPipes()
@@ -154,7 +161,8 @@ internal sealed class FileHasher(
         {
             while (TryTakePipe(out int index))
             {
-                for (Open(lane, index); Fill(lane);)
+                Open(lane, index);
+                while (Fill(lane))
                 {
                     FileLane.Absorb(function.Stream, [lane]);
                 }
@@ -172,9 +180,13 @@ internal sealed class FileHasher(
     {
         lock (_lock)
         {
-            bool isTaken = _pipes.TryDequeue(out index) && !_isStopped;
-            _pipeThreads -= isTaken ? 0 : 1;
-            return isTaken;
+            if (_pipes.TryDequeue(out index) && !_isStopped)
+            {
+                return true;
+            }
+
+            _pipeThreads--;
+            return false;
         }
     }
 
@@ -183,7 +195,8 @@ internal sealed class FileHasher(
     /// <returns>False if the file is done.</returns>
     private bool Fill(FileLane lane)
     {
-        if (lane.Fill(_cancellation) is > 0 and int read)
+        int read = lane.Fill(_cancellation);
+        if (read > 0)
         {
             Interlocked.Add(ref _bytesRead, read);
         }
@@ -228,7 +241,8 @@ internal sealed class FileHasher(
             {
                 while (Refill() || WaitForFiles())
                 {
-                    for (Span<FileLane> rest = CollectionsMarshal.AsSpan(_lanes); !rest.IsEmpty;)
+                    Span<FileLane> rest = CollectionsMarshal.AsSpan(_lanes);
+                    while (!rest.IsEmpty)
                     {
                         MessageKernel kernel = plan.FirstKernel(Math.Min(rest.Length, plan.Lanes));
                         int width = Math.Min(rest.Length, kernel.Lanes);
@@ -257,10 +271,15 @@ internal sealed class FileHasher(
                 FillOrRetire(i);
             }
 
-            for (int index; (index = TakeIndexOrRebalance()) >= 0;)
+            for (int index = TakeIndexOrRebalance(); index >= 0; index = TakeIndexOrRebalance())
             {
-                _lanes.Add(_free.TryPop(out FileLane? lane) ? lane : new(plan.Function, ReaderBufferBytes / maxFiles));
-                hasher.Open(_lanes[^1], index);
+                if (!_free.TryPop(out FileLane? lane))
+                {
+                    lane = new FileLane(plan.Function, ReaderBufferBytes / maxFiles);
+                }
+
+                _lanes.Add(lane);
+                hasher.Open(lane, index);
                 FillOrRetire(_lanes.Count - 1);
                 PublishIfDue();
             }
@@ -292,13 +311,19 @@ internal sealed class FileHasher(
 
                 _lanes.AddRange(_inbox);
                 _inbox.Clear();
-                int index = _lanes.Count < maxFiles && !_isResting ? hasher.TakeIndex() : -1;
+                int index = -1;
+                if (_lanes.Count < maxFiles && !_isResting)
+                {
+                    index = hasher.TakeIndex();
+                }
+
                 _load = _lanes.Count + (index < 0 ? 0 : 1);
                 while (index < 0 && hasher.AreAllStarted && FindLighter() is { } other)
                 {
                     other._inbox.Add(_lanes[^1]);
                     _lanes.RemoveAt(_lanes.Count - 1);
-                    (other._load, _load) = (other._load + 1, _load - 1);
+                    other._load++;
+                    _load--;
                     Monitor.PulseAll(hasher._lock);
                 }
 
@@ -312,7 +337,10 @@ internal sealed class FileHasher(
             Reader lightest = this;
             foreach (Reader other in hasher._readers)
             {
-                lightest = other._load < lightest._load ? other : lightest;
+                if (other._load < lightest._load)
+                {
+                    lightest = other;
+                }
             }
 
             return lightest._load + 1 < _load ? lightest : null;

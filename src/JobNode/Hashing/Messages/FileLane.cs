@@ -23,10 +23,10 @@ internal sealed unsafe class FileLane
     private readonly ulong[] _state = new ulong[StateWords];
     private readonly int _capacity;
 
-    /// <summary>Pinned. It has room for the padding and for aligning the start to a cache line.</summary>
+    /// <summary>The buffer is pinned. It has room for the padding and for aligning the start to a cache line.</summary>
     private readonly byte[] _buffer;
 
-    /// <summary>Null once the file has ended or failed.</summary>
+    /// <summary>The open file; null once it has ended or failed.</summary>
     private SafeFileHandle? _file;
     private int _index;
     private long _length;
@@ -39,7 +39,8 @@ internal sealed unsafe class FileLane
 
     public FileLane(HashFunction function, int bufferBytes)
     {
-        (_function, _capacity) = (function, bufferBytes / function.BlockBytes * function.BlockBytes);
+        _function = function;
+        _capacity = bufferBytes / function.BlockBytes * function.BlockBytes;
         _buffer = GC.AllocateUninitializedArray<byte>(CacheLineBytes + _capacity + function.BlockBytes, pinned: true);
     }
 
@@ -85,7 +86,10 @@ internal sealed unsafe class FileLane
     /// <summary>Starts a file. If it cannot be opened, the lane is done at once.</summary>
     public void Open(int index, Func<int, SafeFileHandle> open)
     {
-        (_index, _length, _readAheadEnd, _error) = (index, 0, 0, null);
+        _index = index;
+        _length = 0;
+        _readAheadEnd = 0;
+        _error = null;
         _function.InitialState.Span.CopyTo(_state);
         try
         {
@@ -124,7 +128,19 @@ internal sealed unsafe class FileLane
         }
 
         _length += filled;
-        _blocks = (_error is not null ? 0 : filled < _capacity ? Pad(filled) : filled) / _function.BlockBytes;
+        if (_error is not null)
+        {
+            _blocks = 0;
+        }
+        else if (filled < _capacity)
+        {
+            _blocks = Pad(filled) / _function.BlockBytes;
+        }
+        else
+        {
+            _blocks = filled / _function.BlockBytes;
+        }
+
         if (filled < _capacity)
         {
             Close();

@@ -52,7 +52,10 @@ internal sealed class LaneQueue(LanePlan<MessageKernel> plan, WorkQueue pool) : 
             _waiting.AddLast(chunk.Node);
             isFirst = _turns == 0;
             isOverloaded = _waiting.Count > MaxWaitingPerLane * plan.Lanes * pool.Threads;
-            _turns += isFirst || isOverloaded ? 1 : 0;
+            if (isFirst || isOverloaded)
+            {
+                _turns++;
+            }
         }
 
         if (isOverloaded || (isFirst && mayBlock && !pool.HasBacklog))
@@ -72,7 +75,8 @@ internal sealed class LaneQueue(LanePlan<MessageKernel> plan, WorkQueue pool) : 
     private void RunTurn(Chunk? until)
     {
         var lanes = new List<Chunk>(plan.Lanes);
-        for (int budget = TurnBlocks; budget > 0 && until?.Task.IsCompleted != true && Refill(lanes) is { } kernel;)
+        int budget = TurnBlocks;
+        while (budget > 0 && until?.Task.IsCompleted != true && Refill(lanes) is { } kernel)
         {
             bool isFull = lanes.Count == plan.Lanes;
             budget -= Absorb(kernel, lanes, isFull ? budget : SliceBlocks);
@@ -183,8 +187,12 @@ internal sealed class LaneQueue(LanePlan<MessageKernel> plan, WorkQueue pool) : 
         private ReadOnlySequence<byte>.Enumerator _buffers;
 
         public Chunk(BodyHasher message, in ReadOnlySequence<byte> bytes)
-            : base(TaskCreationOptions.RunContinuationsAsynchronously) =>
-            (Message, _buffers, Node) = (message, bytes.GetEnumerator(), new(this));
+            : base(TaskCreationOptions.RunContinuationsAsynchronously)
+        {
+            Message = message;
+            _buffers = bytes.GetEnumerator();
+            Node = new(this);
+        }
 
         public LinkedListNode<Chunk> Node { get; }
 

@@ -23,7 +23,8 @@ internal static class ShortMessages
         Span<Digest512> digests)
     {
         HashFunction function = plan.Function;
-        (int lanes, int stride) = (Math.Min(items.Length, plan.Lanes), maxBytes + (2 * function.BlockBytes));
+        int lanes = Math.Min(items.Length, plan.Lanes);
+        int stride = maxBytes + (2 * function.BlockBytes);
         Span<ulong> states = stackalloc ulong[lanes * StateWords];
         Span<nint> messages = stackalloc nint[lanes];
         Span<int> blocks = stackalloc int[lanes];
