@@ -45,10 +45,16 @@ internal sealed class DebouncedClock(TimeProvider system) : TimeProvider
         {
             TimeSpan elapsed = system.GetElapsedTime(_start);
             DateTimeOffset startTime = system.GetUtcNow() - elapsed;
-            _jumpedAt = (startTime - _startTime).Duration() < MinJump ? null : _jumpedAt ?? elapsed;
-            if (_jumpedAt is null
-                || elapsed - _jumpedAt >= DebounceTime
-                || (_clusterStartTime - startTime)?.Duration() < (_clusterStartTime - _startTime)?.Duration())
+            if ((startTime - _startTime).Duration() < MinJump)
+            {
+                _jumpedAt = null;
+            }
+            else
+            {
+                _jumpedAt ??= elapsed;
+            }
+
+            if (_jumpedAt is null || elapsed - _jumpedAt >= DebounceTime || IsNearerToClusterTime(startTime))
             {
                 _startTime = startTime;
                 _jumpedAt = null;
@@ -57,4 +63,8 @@ internal sealed class DebouncedClock(TimeProvider system) : TimeProvider
             return _startTime + elapsed;
         }
     }
+
+    /// <summary>Whether <paramref name="startTime"/> agrees better with the cluster's clock than the one in use does.</summary>
+    private bool IsNearerToClusterTime(DateTimeOffset startTime) =>
+        (_clusterStartTime - startTime)?.Duration() < (_clusterStartTime - _startTime)?.Duration();
 }

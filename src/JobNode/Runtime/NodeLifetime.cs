@@ -11,7 +11,7 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
 
     private readonly CancellationTokenSource _stopping = new();
 
-    /// <summary>Canceled when this run should shut down gracefully.</summary>
+    /// <summary>This token is canceled when this run should shut down gracefully.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
     public bool WillRestart { get; private set; }
@@ -58,7 +58,8 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
     {
         if (!Stopping.IsCancellationRequested)
         {
-            (WillRestart, WillArchiveLog) = (true, archiveLog);
+            WillRestart = true;
+            WillArchiveLog = archiveLog;
             if (archiveLog || Failure is null)
             {
                 LogStartOver(logger, error, reason);
