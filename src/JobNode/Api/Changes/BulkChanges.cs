@@ -77,9 +77,19 @@ internal sealed class BulkChanges(
         }
 
         return await sequencer.RunAsync(http, async (propose, isReplay) =>
-            isReplay ? new JsonResponse(new ChangedJobs(WriteProgress.Of(http).Count, "This request was already carried out."))
-            : options.DryRunId is not null && counted is null ? Problems.DryRunExpired()
-            : await ApplyAsync(http, new Plan(reader, change, level, rule, summary), counted, propose));
+        {
+            if (isReplay)
+            {
+                return new JsonResponse(new ChangedJobs(WriteProgress.Of(http).Count, "This request was already carried out."));
+            }
+
+            if (options.DryRunId is not null && counted is null)
+            {
+                return Problems.DryRunExpired();
+            }
+
+            return await ApplyAsync(http, new Plan(reader, change, level, rule, summary), counted, propose);
+        });
     }
 
     /// <summary>Changes the jobs that a dry run has counted or, if there was none, those that match now.</summary>
@@ -96,10 +106,7 @@ internal sealed class BulkChanges(
             if (counted is not null)
             {
                 scan = new BulkScan(matching, change, level);
-                await scans.CountAsync(
-                    scan,
-                    (tables, slot) => summary.LeftAlone += counted.Jobs.Contains(tables, slot) ? 0 : 1,
-                    http.RequestAborted);
+                await scans.CountAsync(scan, CountIfLeftAlone, http.RequestAborted);
             }
         }
         catch (Exception) when (progress.Count > inherited)
@@ -113,16 +120,31 @@ internal sealed class BulkChanges(
         log.Add(http, summary.ToEvent(progress.Count - inherited));
         return new JsonResponse(new ChangedJobs(progress.Count, detail));
 
+        void CountIfLeftAlone(JobTables tables, int slot)
+        {
+            if (!counted.Jobs.Contains(tables, slot))
+            {
+                summary.LeftAlone++;
+            }
+        }
+
         async Task ApplyRuleAsync()
         {
-            bool isPause = change.Kind == ChangeKind.Pause;
-            switch (rule is null ? null : await propose(isPause ? new Command { Pause = rule } : new Command { Resume = rule }))
+            if (rule is null)
             {
-                case { Code: Code.TooManyPauses }:
-                    throw new ProblemException(Problems.TooManyPauses());
-                case { Code: Code.Ok }:
-                    progress.AddRule($"the pause of jobs that are enqueued later was {(isPause ? "set" : "lifted")}");
-                    break;
+                return;
+            }
+
+            bool isPause = change.Kind == ChangeKind.Pause;
+            Outcome outcome = await propose(isPause ? new Command { Pause = rule } : new Command { Resume = rule });
+            if (outcome.Code == Code.TooManyPauses)
+            {
+                throw new ProblemException(Problems.TooManyPauses());
+            }
+
+            if (outcome.Code == Code.Ok)
+            {
+                progress.AddRule($"the pause of jobs that are enqueued later was {(isPause ? "set" : "lifted")}");
             }
         }
 
@@ -137,8 +159,9 @@ internal sealed class BulkChanges(
     /// <summary>The rule for jobs that are enqueued later, if the selection is a client, a batch, or everything paused.</summary>
     private static Pause? CreateRule(Selection selection, JobFilter filter, Change change)
     {
-        if (selection.Search is not null || selection.Id is not null || selection.IsSuperseded
-            || (change.Kind == ChangeKind.Pause ? selection.State is not null : change.Kind != ChangeKind.Resume))
+        bool picksJobs = selection.Search is not null || selection.Id is not null || selection.IsSuperseded;
+        bool isPauseOfAllStates = change.Kind == ChangeKind.Pause && selection.State is null;
+        if (picksJobs || !(isPauseOfAllStates || change.Kind == ChangeKind.Resume))
         {
             return null;
         }

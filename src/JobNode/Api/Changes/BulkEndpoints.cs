@@ -55,11 +55,14 @@ internal static class BulkEndpoints
             throw new ProblemException(Problems.PageInvalid($"\"{empty}\" is empty, so nothing was changed: give it a value."));
         }
 
-        return selection == new Selection()
-            ? throw new ProblemException(Problems.PageInvalid(
+        if (selection == new Selection())
+        {
+            throw new ProblemException(Problems.PageInvalid(
                 "Select jobs with \"id\", \"client\", \"batch\", \"search\" (part of the name) or \"state\": state=pending "
-                + "selects all unfinished jobs."))
-            : http.RequestServices.GetRequiredService<BulkChanges>().RunAsync(http, selection, options, change);
+                + "selects all unfinished jobs."));
+        }
+
+        return http.RequestServices.GetRequiredService<BulkChanges>().RunAsync(http, selection, options, change);
     }
 }
 

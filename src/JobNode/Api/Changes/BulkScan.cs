@@ -47,7 +47,11 @@ internal sealed class BulkScan(JobReader reader, Change change, PauseLevel level
         }
 
         Matched += _slots.Count;
-        PausedByOperator += Kind == ChangeKind.Resume ? _slots.Count(slot => tables.Jobs[slot].PauseLevel > level) : 0;
+        if (Kind == ChangeKind.Resume)
+        {
+            PausedByOperator += _slots.Count(slot => tables.Jobs[slot].PauseLevel > level);
+        }
+
         _slots.RemoveAll(slot => !tables.Jobs[slot].IsChangedBy(change, level) || counted?.Contains(tables, slot) == false);
         return _slots;
     }
@@ -63,9 +67,9 @@ internal sealed class BulkScan(JobReader reader, Change change, PauseLevel level
     /// <summary>Lets a later change win. A client's pause or resume does not win against an operator's.</summary>
     public void OnStarted(BulkScan later)
     {
-        if ((Kind, later.Kind) is (ChangeKind.Priority, ChangeKind.Priority)
-            || ((Kind, later.Kind) is (ChangeKind.Pause, ChangeKind.Resume) or (ChangeKind.Resume, ChangeKind.Pause)
-                && later.Level >= level))
+        bool areBothPriorities = (Kind, later.Kind) is (ChangeKind.Priority, ChangeKind.Priority);
+        bool areOpposite = (Kind, later.Kind) is (ChangeKind.Pause, ChangeKind.Resume) or (ChangeKind.Resume, ChangeKind.Pause);
+        if (areBothPriorities || (areOpposite && later.Level >= level))
         {
             _overriding.Add(later);
         }

@@ -10,7 +10,7 @@ namespace JobNode.Api.Changes;
 /// </summary>
 internal sealed class BulkScheduler(ReplicatedJobs jobs, TimeProvider time) : IDisposable
 {
-    /// <summary>Held from reading a page until its command is applied. Guards the lists and the scans in them.</summary>
+    /// <summary>A turn lasts from reading a page until its command is applied. It guards the lists and their scans.</summary>
     private readonly SemaphoreSlim _turn = new(1);
     private readonly List<BulkScan> _scans = [];
 
@@ -49,7 +49,11 @@ internal sealed class BulkScheduler(ReplicatedJobs jobs, TimeProvider time) : ID
                 tables => [.. scan.ReadPage(tables).Select(slot => new JobId(tables.Jobs[slot].Id))]);
             foreach (BulkScan later in scan.Overriding)
             {
-                page = jobs.Read(tables => later.Covered(tables, page)) is [_, ..] covered ? [.. page.Except(covered)] : page;
+                JobId[] covered = jobs.Read(tables => later.Covered(tables, page));
+                if (covered.Length > 0)
+                {
+                    page = [.. page.Except(covered)];
+                }
             }
 
             if (page.Length == 0)

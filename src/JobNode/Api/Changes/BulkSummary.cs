@@ -33,7 +33,11 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         _ => $"moved to priority {change.Priority}",
     };
 
-    public void Count(BulkScan scan) => (_matched, _pausedByOperator) = (scan.Matched, scan.PausedByOperator);
+    public void Count(BulkScan scan)
+    {
+        _matched = scan.Matched;
+        _pausedByOperator = scan.PausedByOperator;
+    }
 
     public string ToEvent(long changed) => change.Kind == ChangeKind.Priority
         ? $"gave priority {change.Priority} to {Subject(changed)}"
@@ -49,21 +53,39 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
             throw new ProblemException(Problems.Forbidden(refusal));
         }
 
-        string?[] sentences =
-        [
-            $"{Subject(changed)}{(isDryRun ? " would be" : "")} {Verb}.",
-            changed == 0 && LeftAlone == 0 ? ExplainNoMatch(jobs) : null,
-            _pausedByOperator > 0 ? refusal : null,
-            LeftAlone > 0 ? $"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}, so repeat the request."
-                : null,
-            hasRule && change.Kind == ChangeKind.Pause ? $"Jobs enqueued later {(isDryRun ? "would" : "will")} also be paused."
-                : null,
-            IsWidened && (changed > 0 || (hasRule && change.Kind == ChangeKind.Pause))
-                ? "This covers the jobs of all clients, not only yours."
-                : null,
-            IsResumed ? "The leader changed meanwhile, so the count may be too low." : null,
-        ];
-        return string.Join(' ', sentences.OfType<string>());
+        List<string> sentences = [isDryRun ? $"{Subject(changed)} would be {Verb}." : $"{Subject(changed)} {Verb}."];
+        if (changed == 0 && LeftAlone == 0)
+        {
+            sentences.Add(ExplainNoMatch(jobs));
+        }
+
+        if (_pausedByOperator > 0)
+        {
+            sentences.Add(refusal);
+        }
+
+        if (LeftAlone > 0)
+        {
+            sentences.Add($"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}, so repeat the request.");
+        }
+
+        bool pausesLaterJobs = hasRule && change.Kind == ChangeKind.Pause;
+        if (pausesLaterJobs)
+        {
+            sentences.Add($"Jobs enqueued later {(isDryRun ? "would" : "will")} also be paused.");
+        }
+
+        if (IsWidened && (changed > 0 || pausesLaterJobs))
+        {
+            sentences.Add("This covers the jobs of all clients, not only yours.");
+        }
+
+        if (IsResumed)
+        {
+            sentences.Add("The leader changed meanwhile, so the count may be too low.");
+        }
+
+        return string.Join(' ', sentences);
     }
 
     private string Subject(long count) => $"{HumanFormat.Count(count, "job")}{selection.Describe()}";
@@ -87,9 +109,16 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
             return "No unfinished job matches.";
         }
 
-        return batches is not null ? "The batch has only jobs of other clients."
-            : change.ByOperator && NearestNames.FindClient(jobs, client) is { } nearest
-                ? $"There is no such client; did you mean \"{nearest}\"?"
-            : "That client has no jobs.";
+        if (batches is not null)
+        {
+            return "The batch has only jobs of other clients.";
+        }
+
+        if (change.ByOperator && NearestNames.FindClient(jobs, client) is { } nearest)
+        {
+            return $"There is no such client; did you mean \"{nearest}\"?";
+        }
+
+        return "That client has no jobs.";
     }
 }

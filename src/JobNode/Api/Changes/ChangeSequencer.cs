@@ -37,7 +37,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         CancellationToken leaderToken = raft.LeadershipToken;
         Caller caller = Caller.Of(http);
 
-        // Scoped to the caller, path and query, so that the same key may stand for different requests.
+        // The key is scoped to the caller, path and query, so that the same one may stand for different requests.
         string request = $"{http.Request.Path}{http.Request.QueryString}";
         string? keyText = http.Request.Headers[JobEndpoints.KeyHeader];
         UInt128 key = Query.ParseKey(keyText, $"change by {caller.Name}\0{request}");
@@ -53,7 +53,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         using IDisposable turn = await admission;
         try
         {
-            // Barrier: a request that failed may have left a command in the log.
+            // This is a barrier: a request that failed may have left a command in the log.
             await ProposeAsync([]);
         }
         catch (LeaderLostException lost)
@@ -84,10 +84,16 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
             return outcome;
         }
 
-        // Not cancellable, so that no command of this request is applied after it has released its turn.
-        Task<IReadOnlyList<Outcome>> ProposeAsync(Command[] commands) => leaderToken.IsCancellationRequested
-            ? throw new LeaderLostException(mayBeLogged: false)
-            : proposer.ProposeAsync(commands, CancellationToken.None);
+        // This cannot be canceled, so that no command of this request is applied after it has released its turn.
+        Task<IReadOnlyList<Outcome>> ProposeAsync(Command[] commands)
+        {
+            if (leaderToken.IsCancellationRequested)
+            {
+                throw new LeaderLostException(mayBeLogged: false);
+            }
+
+            return proposer.ProposeAsync(commands, CancellationToken.None);
+        }
     }
 
     /// <summary>A pull from a batch that cannot exist. It takes nothing, but its key is kept until it expires.</summary>

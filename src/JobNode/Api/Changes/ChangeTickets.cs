@@ -11,7 +11,7 @@ internal sealed class ChangeTickets : IDisposable
     /// <summary>How long a ticket may hold up later changes. Its holder needs one round trip.</summary>
     public static readonly TimeSpan Grace = TimeSpan.FromSeconds(1);
 
-    /// <summary>Bounds the memory of tickets that hold up nobody.</summary>
+    /// <summary>This bounds the memory of tickets that hold up nobody.</summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(1);
 
     private readonly TimeProvider _time;
@@ -59,7 +59,8 @@ internal sealed class ChangeTickets : IDisposable
             Place? place;
             if (ticket is null)
             {
-                _line.Enqueue(place = new Place("", term, IssuedAt: 0));
+                place = new Place("", term, IssuedAt: 0);
+                _line.Enqueue(place);
             }
             else if (!_byTicket.TryGetValue(ticket, out place) || place.Term != term)
             {

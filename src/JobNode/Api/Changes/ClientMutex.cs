@@ -3,7 +3,7 @@ namespace JobNode.Api.Changes;
 /// <summary>A FIFO mutex for each client, so that a client's requests wait only for its own.</summary>
 internal sealed class ClientMutex
 {
-    /// <summary>The clients that hold or await their mutex. Also serves as the lock for itself and the counts.</summary>
+    /// <summary>The clients that hold or await their mutex. The table is also the lock for itself and the counts.</summary>
     private readonly Dictionary<string, (SemaphoreSlim Mutex, int Users)> _byClient = [];
 
     /// <summary>Takes its place in the queue before it returns. Dispose the result to release the mutex.</summary>
@@ -27,7 +27,12 @@ internal sealed class ClientMutex
     {
         lock (_byClient)
         {
-            (SemaphoreSlim mutex, int users) = _byClient.Remove(client, out var entry) ? entry : (new SemaphoreSlim(1), 0);
+            if (!_byClient.Remove(client, out (SemaphoreSlim Mutex, int Users) entry))
+            {
+                entry = (new SemaphoreSlim(1), 0);
+            }
+
+            (SemaphoreSlim mutex, int users) = entry;
             if (users + count > 0)
             {
                 _byClient.Add(client, (mutex, users + count));

@@ -9,7 +9,9 @@ namespace JobNode.Api.Changes;
 /// </summary>
 internal sealed class DryRuns(TimeProvider time)
 {
-    /// <summary>Three dry runs over a full cluster, or thousands of small ones. Beyond it, a client loses its oldest.</summary>
+    /// <summary>
+    /// This holds three dry runs over a full cluster, or thousands of small ones. Beyond it, a client loses its oldest.
+    /// </summary>
     public const long MaxBytesPerClient = 10 << 20;
 
     /// <summary>Beyond this, the client that holds the most loses its oldest.</summary>
@@ -32,7 +34,8 @@ internal sealed class DryRuns(TimeProvider time)
         {
             if (!_byClient.TryGetValue(client, out Share? own))
             {
-                _byClient.Add(client, own = new Share());
+                own = new Share();
+                _byClient.Add(client, own);
             }
 
             // Otherwise the timer would keep the request's context alive.
@@ -89,7 +92,7 @@ internal sealed class DryRuns(TimeProvider time)
 
     private sealed class Share
     {
-        /// <summary>Oldest first.</summary>
+        /// <summary>The client's dry runs, oldest first.</summary>
         public LinkedList<Entry> Runs { get; } = [];
 
         public long Bytes { get; set; }
@@ -103,6 +106,6 @@ internal sealed class DryRuns(TimeProvider time)
 /// <param name="Jobs">The jobs that were counted.</param>
 internal sealed record DryRun(string Request, long Term, Selection Selection, JobReader Candidates, JobSet Jobs)
 {
-    /// <summary>An estimate. The request's text is also held by the selection and the search.</summary>
+    /// <summary>The size is an estimate. The request's text is also held by the selection and the search.</summary>
     public long Bytes { get; } = 1024 + (8L * Request.Length) + (16L * (Candidates.Ids?.Length ?? 0)) + Jobs.Bytes;
 }
