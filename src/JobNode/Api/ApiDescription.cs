@@ -74,12 +74,17 @@ internal static class ApiDescription
 
     private static void TransformOperation(OpenApiOperation operation, OpenApiOperationTransformerContext context)
     {
-        (string? path, string? method) = (context.Description.RelativePath, context.Description.HttpMethod);
+        string? path = context.Description.RelativePath;
+        string? method = context.Description.HttpMethod;
         var binary = new OpenApiSchema { Type = JsonSchemaType.String, Format = "binary" };
         if (path == "enqueue")
         {
             // Operation IDs must be unique, because generators derive method names from them.
-            operation.OperationId += method == "POST" ? "WithPost" : "";
+            if (method == "POST")
+            {
+                operation.OperationId += "WithPost";
+            }
+
             operation.Parameters = ParametersIn(Places.Query);
             operation.RequestBody = new OpenApiRequestBody
             {
@@ -133,11 +138,20 @@ internal static class ApiDescription
     }
 
     /// <summary>Other routes share the description of a job field, such as "batch". A count is a string, to allow 5M.</summary>
-    private static (JsonSchemaType Type, string Text)? Describe(string parameter) =>
-        _parameters.TryGetValue(parameter, out (JsonSchemaType, string) known) ? known
-        : Array.Find(JobField.All, field => (field.Header ?? field.Name) == parameter) is { } found
-            ? (found.Type == FieldType.Count ? JsonSchemaType.String : TypeOf(found).Type, found.Description)
-            : null;
+    private static (JsonSchemaType Type, string Text)? Describe(string parameter)
+    {
+        if (_parameters.TryGetValue(parameter, out (JsonSchemaType, string) known))
+        {
+            return known;
+        }
+
+        if (Array.Find(JobField.All, field => (field.Header ?? field.Name) == parameter) is not { } found)
+        {
+            return null;
+        }
+
+        return (found.Type == FieldType.Count ? JsonSchemaType.String : TypeOf(found).Type, found.Description);
+    }
 
     /// <summary>A bulk enqueue requires no parameter, since its lines may have the field.</summary>
     private static List<IOpenApiParameter> ParametersIn(Places query) =>

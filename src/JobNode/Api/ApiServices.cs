@@ -72,12 +72,11 @@ internal static class ApiServices
     {
         app.Use((http, next) =>
         {
-            // Health checkers send HEAD (Kestrel omits the body) or, like HAProxy, OPTIONS. Treat both as GET.
-            http.Request.Method = HttpMethods.IsHead(http.Request.Method)
-                || (HttpMethods.IsOptions(http.Request.Method) && http.Request.Headers.Origin.Count == 0
-                    && http.Request.Path.Value is "/" or "/livez" or "/readyz" or "/readyz/voter")
-                ? HttpMethods.Get
-                : http.Request.Method;
+            if (CountsAsGet(http.Request))
+            {
+                http.Request.Method = HttpMethods.Get;
+            }
+
             return next(http);
         });
         app.UseWhen(http => http.Request.Headers.Origin.Count > 0, pages => pages.UseCors());
@@ -101,5 +100,18 @@ internal static class ApiServices
         app.MapDashboard();
         WorkEstimate.Map(app);
         app.MapOpenApi("/openapi.json").AllowAnonymous();
+    }
+
+    /// <summary>Health checkers send HEAD, for which Kestrel omits the body, or OPTIONS, as HAProxy does.</summary>
+    private static bool CountsAsGet(HttpRequest request)
+    {
+        if (HttpMethods.IsHead(request.Method))
+        {
+            return true;
+        }
+
+        return HttpMethods.IsOptions(request.Method)
+            && request.Headers.Origin.Count == 0
+            && request.Path.Value is "/" or "/livez" or "/readyz" or "/readyz/voter";
     }
 }

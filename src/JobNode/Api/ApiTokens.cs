@@ -52,7 +52,12 @@ internal sealed partial class ApiTokens(
         RequiredScope? scope = endpoint.GetMetadata<RequiredScope>();
         if (_file is not null)
         {
-            return CheckToken(http, scope, _file.Current)?.ExecuteAsync(http) ?? ServeWhileValidAsync(http, next, _file);
+            if (CheckToken(http, scope, _file.Current) is { } refusal)
+            {
+                return refusal.ExecuteAsync(http);
+            }
+
+            return ServeWhileValidAsync(http, next, _file);
         }
 
         bool needsAdmin = scope?.Name == "admin" && !IsLocal(http);
@@ -60,13 +65,28 @@ internal sealed partial class ApiTokens(
         {
             // The forwarding node has authorized the request. But anyone can reach an unauthenticated cluster port, so admin
             // requests must come from a member's address.
-            return needsAdmin && options is { ClusterTls: null, JoinTokenFile: null } ? ServeNodeAsync(http, next) : next(http);
+            if (needsAdmin && options is { ClusterTls: null, JoinTokenFile: null })
+            {
+                return ServeNodeAsync(http, next);
+            }
+
+            return next(http);
         }
 
-        Problem? problem = CheckOrigin(http.Request) ?? (!needsAdmin ? null : Problems.Forbidden(
-            "Without API tokens, this is allowed only from a node's own machine. Run jobnode there, or start the nodes "
-            + "with --api-token-file and send a token with the admin scope."));
-        return problem?.ExecuteAsync(http) ?? next(http);
+        if (CheckOrigin(http.Request) is { } crossSite)
+        {
+            return crossSite.ExecuteAsync(http);
+        }
+
+        if (needsAdmin)
+        {
+            Problem notLocal = Problems.Forbidden(
+                "Without API tokens, this is allowed only from a node's own machine. Run jobnode there, or start the nodes "
+                + "with --api-token-file and send a token with the admin scope.");
+            return notLocal.ExecuteAsync(http);
+        }
+
+        return next(http);
     }
 
     /// <summary>Maps <c>GET /caller</c>, which lets the dashboard hide actions that the caller may not perform.</summary>
@@ -79,15 +99,23 @@ internal sealed partial class ApiTokens(
     private CallerView Describe(HttpContext http)
     {
         string presented = BearerOf(http);
-        string[] scopes = _file is not null ? _file.Current.Find(presented)?.Scopes ?? []
-            : IsLocal(http) ? ["admin"]
-            : ["enqueue", "cancel", "pull"];
+        string[] scopes = ScopesOf(http, presented);
         string[] actions = [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(action =>
             scopes.Contains("admin")
             || scopes.Contains(action)
             || (action == "cancel" && presented.Length > 0 && scopes.Contains("enqueue")))];
         Caller caller = Caller.Of(http);
         return new CallerView(caller.Name, actions, caller.IsConfined, caller.IsOperator);
+    }
+
+    private string[] ScopesOf(HttpContext http, string presented)
+    {
+        if (_file is not null)
+        {
+            return _file.Current.Find(presented)?.Scopes ?? [];
+        }
+
+        return IsLocal(http) ? ["admin"] : ["enqueue", "cancel", "pull"];
     }
 
     private static TokenFile Load(string path, ILogger logger)
@@ -119,10 +147,17 @@ internal sealed partial class ApiTokens(
     private async Task ServeNodeAsync(HttpContext http, RequestDelegate next)
     {
         IPAddress? remote = http.Connection.RemoteIpAddress;
-        await (await IsNodeAddressAsync(remote) ? next(http) : Problems.Forbidden(
+        if (await IsNodeAddressAsync(remote))
+        {
+            await next(http);
+            return;
+        }
+
+        Problem unknown = Problems.Forbidden(
             $"The leader does not know {PeerAuthFailures.NameOf(remote)} as a node's address: send this request from the "
             + $"leader's machine, {PeerAuthFailures.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with "
-            + "--join-token-file.").ExecuteAsync(http));
+            + "--join-token-file.");
+        await unknown.ExecuteAsync(http);
     }
 
     /// <summary>Whether the address belongs to a cluster member. Only the leader has the full list.</summary>
@@ -164,7 +199,12 @@ internal sealed partial class ApiTokens(
         string origin = request.Headers.Origin.ToString();
         bool isOwnPage = origin.Length == 0
             || (Uri.TryCreate(origin, UriKind.Absolute, out Uri? page) && page.Authority == request.Host.Value);
-        return isOwnPage || IsAllowed(origin, options) ? null : Problems.Forbidden(
+        if (isOwnPage || IsAllowed(origin, options))
+        {
+            return null;
+        }
+
+        return Problems.Forbidden(
             "Cross-site requests are not allowed: use the node's own dashboard, or start the node with --allow-host and the "
             + "other site's host name.");
     }

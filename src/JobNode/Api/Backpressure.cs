@@ -56,20 +56,35 @@ internal sealed class Backpressure(
         }
 
         Report? cluster = monitor.Report;
-        (int voters, int withLowDisk) = (0, 0);
+        int voters = 0;
+        int withLowDisk = 0;
         Member? fullVoter = null;
         for (int i = 0; i < cluster?.Members.Count; i++)
         {
             Member node = cluster.Members[i];
-            voters += node.IsVoter ? 1 : 0;
-            if (QueueMemory.IsLiveVoter(node))
+            if (node.IsVoter)
             {
-                withLowDisk += node.DiskLow ? 1 : 0;
-                fullVoter ??= node.MemoryLow ? node : null;
+                voters++;
+            }
+
+            if (!QueueMemory.IsLiveVoter(node))
+            {
+                continue;
+            }
+
+            if (node.DiskLow)
+            {
+                withLowDisk++;
+            }
+
+            if (node.MemoryLow)
+            {
+                fullVoter ??= node;
             }
         }
 
-        if (voters == 0 ? health.IsDiskLow : withLowDisk > (voters - 1) / 2)
+        bool isDiskLow = voters == 0 ? health.IsDiskLow : withLowDisk > (voters - 1) / 2;
+        if (isDiskLow)
         {
             return Problems.DiskLow();
         }
@@ -88,8 +103,7 @@ internal sealed class Backpressure(
             return Problems.MemoryLow(self.Api, advice);
         }
 
-        return cluster is not null && cluster.Pending + cluster.Running + cluster.Completed >= (ulong)options.MaxJobs
-            ? Problems.TooManyJobs(options.MaxJobs, isPerClient: false)
-            : null;
+        bool isFull = cluster is not null && cluster.Pending + cluster.Running + cluster.Completed >= (ulong)options.MaxJobs;
+        return isFull ? Problems.TooManyJobs(options.MaxJobs, isPerClient: false) : null;
     }
 }

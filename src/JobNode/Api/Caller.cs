@@ -51,7 +51,8 @@ internal sealed record Caller(string Name, IPAddress Address)
     /// <summary>Adds the caller to a cancellation or an acknowledgement.</summary>
     public Command Sign(Command command)
     {
-        (command.Caller, command.IsConfined) = (Name, IsConfined);
+        command.Caller = Name;
+        command.IsConfined = IsConfined;
         return command;
     }
 }

@@ -15,7 +15,7 @@ namespace JobNode.Api;
 /// </summary>
 internal static partial class Dashboard
 {
-    /// <summary>Built on first use, because most nodes never serve it.</summary>
+    /// <summary>The page is built on first use, because most nodes never serve it.</summary>
     private static readonly Lazy<Asset> _page = new(BuildPage);
 
     /// <summary>A web worker, which must be served as a separate file.</summary>

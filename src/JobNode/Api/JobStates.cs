@@ -11,16 +11,16 @@ internal static class JobStates
     /// <summary>As a filter, it means all unfinished jobs.</summary>
     public const string Pending = "pending";
 
-    /// <summary>Pending in the replicated state: only the leader knows what runs.</summary>
+    /// <summary>Such a job is pending in the replicated state: only the leader knows what runs.</summary>
     public const string Running = "running";
 
-    /// <summary>Only a filter and a label. A paused job is reported as pending, with a flag.</summary>
+    /// <summary>This is only a filter and a label. A paused job is reported as pending, with a flag.</summary>
     public const string Paused = "paused";
     public const string Completed = "completed";
     public const string Pulled = "pulled";
     public const string Cancelled = "cancelled";
 
-    /// <summary>Only a filter and a label: such a job has left its batch's list, but keeps its state.</summary>
+    /// <summary>This is only a filter and a label: such a job has left its batch's list, but keeps its state.</summary>
     public const string Superseded = "superseded";
 
     public static string[] Unfinished => [Pending, Running, Paused];

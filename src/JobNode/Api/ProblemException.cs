@@ -51,7 +51,7 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
         ProblemException rejected => rejected.Problem,
         NoQuorumException noQuorum => noQuorum.MayHaveCommitted ? Problems.OutcomeUnknown() : Problems.NoQuorum(),
 
-        // Derives from IOException, but is not the client's fault.
+        // This derives from IOException, but is not the client's fault.
         LogFailedException => Problems.OutcomeUnknown(),
         _ when http.RequestAborted.IsCancellationRequested => null,
         InvalidDataException or InvalidOperationException when http.Request.Headers.ContentEncoding is { Count: > 0 } encoding =>

@@ -8,7 +8,7 @@ namespace JobNode.Api;
 /// <summary>Rejects requests that need a <see cref="LogProtocol"/> feature which some voter lacks.</summary>
 internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, TimeProvider time)
 {
-    /// <summary>Long enough for all nodes to connect to a new leader.</summary>
+    /// <summary>This is long enough for all nodes to connect to a new leader.</summary>
     private static readonly TimeSpan NegotiationTimeout = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
@@ -27,7 +27,8 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
 
     private async Task AwaitNegotiationAsync(uint feature, CancellationToken token)
     {
-        for (long startedAt = time.GetTimestamp(); !voters.Supports(feature); await Task.Delay(PollInterval, time, token))
+        long startedAt = time.GetTimestamp();
+        while (!voters.Supports(feature))
         {
             if (voters.Protocol >= LogProtocol.Oldest || time.GetElapsedTime(startedAt) > NegotiationTimeout)
             {
@@ -36,6 +37,8 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
                 throw new ProblemException(Problems.NodeOutdated(
                     report.Totals is { Outdated.Length: > 0 } totals ? totals.Outdated : report.Members.FindOutdated()));
             }
+
+            await Task.Delay(PollInterval, time, token);
         }
     }
 }
