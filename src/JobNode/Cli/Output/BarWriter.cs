@@ -35,7 +35,11 @@ internal sealed class BarWriter(TextWriter terminal, TimeProvider time) : TextWr
     {
         lock (_lock)
         {
-            terminal.Write(_hiddenAt is null ? Erase : "");
+            if (_hiddenAt is null)
+            {
+                terminal.Write(Erase);
+            }
+
             _hiddenAt = time.GetTimestamp();
         }
     }
@@ -47,8 +51,16 @@ internal sealed class BarWriter(TextWriter terminal, TimeProvider time) : TextWr
         lock (_lock)
         {
             // Each frame starts with a carriage return.
-            _hiddenAt = _hiddenAt is { } at && value is ['\r', ..] && time.GetElapsedTime(at) > Pause ? null : _hiddenAt;
-            terminal.Write(_hiddenAt is null ? value : "");
+            bool isNewFrame = value is ['\r', ..];
+            if (isNewFrame && _hiddenAt is { } at && time.GetElapsedTime(at) > Pause)
+            {
+                _hiddenAt = null;
+            }
+
+            if (_hiddenAt is null)
+            {
+                terminal.Write(value);
+            }
         }
     }
 }

@@ -69,9 +69,14 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
         int SpareWith(Func<int, int> wrapped) =>
             maxWidth + ColumnGap - visible.Sum(i => ColumnGap + (Wraps(i) ? wrapped(i) : full[i]));
 
-        while (SpareWith(i => Math.Min(full[i], Math.Max(WrappedWidth, maxWidth / 2))) < 0
-            && visible.FindLastIndex(i => headers[i].Contains('?')) is >= 0 and int optional)
+        while (SpareWith(i => Math.Min(full[i], Math.Max(WrappedWidth, maxWidth / 2))) < 0)
         {
+            int optional = visible.FindLastIndex(i => headers[i].Contains('?'));
+            if (optional < 0)
+            {
+                break;
+            }
+
             visible.RemoveAt(optional);
         }
 
@@ -85,9 +90,21 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
     }
 
     /// <summary>A path stays on one line, even if it has spaces.</summary>
-    private List<string> Fit(string text, int column, int width) => text.GetCellWidth() <= width ? [text]
-        : !headers[column].Contains('/') ? WordWrap.Lines(text, width)
-        : (text.Contains('/') ? [text] : WordWrap.Lines(text, width)).ConvertAll(line => KeepEnd(line, width));
+    private List<string> Fit(string text, int column, int width)
+    {
+        if (text.GetCellWidth() <= width)
+        {
+            return [text];
+        }
+
+        if (!headers[column].Contains('/'))
+        {
+            return WordWrap.Lines(text, width);
+        }
+
+        List<string> lines = text.Contains('/') ? [text] : WordWrap.Lines(text, width);
+        return lines.ConvertAll(line => KeepEnd(line, width));
+    }
 
     private string Align(string text, int column, int width)
     {

@@ -28,8 +28,8 @@ internal sealed class Sums(ParseResult parsed)
     /// <summary>Adds a job under its name, or its ID if it has none. sha512sum would take "-" for standard input.</summary>
     public void AddJob(string result, string? name, string id) => Add(result, name == "-" ? "./-" : name ?? id);
 
-    /// <param name="result">In hex.</param>
-    /// <param name="name">Escaped as a <see cref="StoredName"/>.</param>
+    /// <param name="result">The digest in hex.</param>
+    /// <param name="name">The name, escaped as a <see cref="StoredName"/>.</param>
     public void Add(string result, string name) => Add(result, StoredName.Unescape(name), name);
 
     public void Add(ReadOnlySpan<byte> digest, ReadOnlySpan<byte> path)
@@ -39,7 +39,7 @@ internal sealed class Sums(ParseResult parsed)
         AddSum(hex, path, name: null);
     }
 
-    /// <param name="result">In hex.</param>
+    /// <param name="result">The digest in hex.</param>
     /// <param name="path">The file's path.</param>
     /// <param name="name">The path as a <see cref="StoredName"/>, if the caller has that.</param>
     public void Add(string result, ReadOnlySpan<byte> path, string? name = null) =>
@@ -72,14 +72,25 @@ internal sealed class Sums(ParseResult parsed)
 
     private void AddSum(ReadOnlySpan<byte> hex, ReadOnlySpan<byte> path, string? name)
     {
-        path = _isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(name ?? StoredName.Escape(path))) : path;
-        Write(path.ContainsAny(Escaped) ? "\\"u8 : default);
+        if (_isTerminal)
+        {
+            path = Encoding.UTF8.GetBytes(Printable.Of(name ?? StoredName.Escape(path)));
+        }
+
+        int special = path.IndexOfAny(Escaped);
+        if (special >= 0)
+        {
+            Write("\\"u8);
+        }
+
         Write(hex);
         Write("  "u8);
-        for (int special; (special = path.IndexOfAny(Escaped)) >= 0; path = path[(special + 1)..])
+        while (special >= 0)
         {
             Write(path[..special]);
             Write(path[special] switch { (byte)'\n' => @"\n"u8, (byte)'\r' => @"\r"u8, _ => @"\\"u8 });
+            path = path[(special + 1)..];
+            special = path.IndexOfAny(Escaped);
         }
 
         Write(path);

@@ -14,10 +14,10 @@ namespace JobNode.Cli.Output;
 /// <summary>Output helpers: tables, colors and progress bars on a terminal, plain lines otherwise.</summary>
 internal static class Terminal
 {
-    /// <summary>Wide enough that no table row wraps.</summary>
+    /// <summary>This is so wide that no table row wraps.</summary>
     public const int RedirectedWidth = 1000;
 
-    /// <summary>For a terminal that does not report its size.</summary>
+    /// <summary>The width of a terminal that does not report its size.</summary>
     private const int DefaultWidth = 80;
 
     /// <summary>The key of a flag in a <see cref="ProgressTask.State"/>.</summary>
@@ -154,10 +154,18 @@ internal static class Terminal
 
     public static bool IsTerminal(TextWriter writer) => new AnsiConsoleOutput(writer).IsTerminal;
 
-    /// <summary>Null unless the writer is a terminal.</summary>
-    public static int? WidthOf(TextWriter writer) => new AnsiConsoleOutput(writer) is { IsTerminal: true, Width: var width }
-        ? width > 0 ? width : DefaultWidth
-        : null;
+    /// <summary>Returns null unless the writer is a terminal.</summary>
+    public static int? WidthOf(TextWriter writer)
+    {
+        var output = new AnsiConsoleOutput(writer);
+        if (!output.IsTerminal)
+        {
+            return null;
+        }
+
+        int width = output.Width;
+        return width > 0 ? width : DefaultWidth;
+    }
 
     /// <summary>Makes lines of text printable, and wraps them if they go to a terminal.</summary>
     public static string Format(TextWriter writer, params IEnumerable<string> lines) => string.Join(
@@ -217,9 +225,15 @@ internal static class Terminal
     {
         protected override bool NoWrap => true;
 
-        public override IRenderable Render(RenderOptions options, ProgressTask task, TimeSpan deltaTime) => new Text(
-            !task.State.Get<bool>(HasOwnEta) && task.RemainingTime is { TotalSeconds: > 0 and var left }
-                ? $"{HumanFormat.Estimate(left)} left"
-                : "");
+        public override IRenderable Render(RenderOptions options, ProgressTask task, TimeSpan deltaTime)
+        {
+            if (task.State.Get<bool>(HasOwnEta))
+            {
+                return new Text("");
+            }
+
+            double left = task.RemainingTime?.TotalSeconds ?? 0;
+            return new Text(left > 0 ? $"{HumanFormat.Estimate(left)} left" : "");
+        }
     }
 }

@@ -53,7 +53,7 @@ internal static partial class WordWrap
     [GeneratedRegex("^(?:- | *[^ ]{0,16} {2,})", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex MarginRegex();
 
-    // A word with the spaces before it. A quotation counts as one word, and may have quoted arguments of its own.
+    // This matches a word with the spaces before it. A quotation counts as one word, and may have quoted arguments of its own.
     [GeneratedRegex(" *(?:\\(?'(?:[^']|(?<= )'[^']*')*'[^ ]*|[^ ]+)", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex WordRegex();
 }
