@@ -14,7 +14,7 @@ internal static class CertsVerb
 {
     private const int DefaultCaDays = 3650;
 
-    /// <summary>Also the most that Apple's systems accept for a server certificate.</summary>
+    /// <summary>This is also the most that Apple's systems accept for a server certificate.</summary>
     private const int DefaultNodeDays = 825;
 
     private const int MaxNameLength = 63;
@@ -171,9 +171,14 @@ internal static class CertsVerb
         }
 
         X509Certificate2 ca = CertificateFile.ReadPair(certificate, Path.Combine(dir, "ca-key.pem")).Leaf;
-        return new DateTimeOffset(ca.NotAfter) > DateTimeOffset.UtcNow ? ca : throw new CliException(
-            $"the CA in {dir} expired on {ca.NotAfter:yyyy-MM-dd}. Create another one in a new directory, and give all "
-            + "nodes certificates from it.");
+        if (new DateTimeOffset(ca.NotAfter) <= DateTimeOffset.UtcNow)
+        {
+            throw new CliException(
+                $"the CA in {dir} expired on {ca.NotAfter:yyyy-MM-dd}. Create another one in a new directory, and give all "
+                + "nodes certificates from it.");
+        }
+
+        return ca;
     }
 
     private static X509Extension SubjectAltNames(string[] names)

@@ -80,11 +80,14 @@ internal static class DataVerbs
     {
         if (keep is not null)
         {
-            file = Directory.Exists(file)
-                ? Path.Combine(file, BackupDirectory.NameOf(client.Time.GetUtcNow()))
-                : throw new CliException(ExitCode.Usage, $"--keep needs an existing directory, and {file} is none.");
+            if (!Directory.Exists(file))
+            {
+                throw new CliException(ExitCode.Usage, $"--keep needs an existing directory, and {file} is none.");
+            }
 
-            // First, because they may hold the space that this backup needs.
+            file = Path.Combine(file, BackupDirectory.NameOf(client.Time.GetUtcNow()));
+
+            // Partial backups go first, because they may hold the space that this one needs.
             BackupDirectory.DeletePartial(Path.GetDirectoryName(file)!);
         }
 

@@ -46,9 +46,13 @@ internal static class MemberVerbs
         verb.DefineJson();
         return verb.WithApiAction(async (parsed, client, cancellation) =>
         {
-            string path = parsed.GetValue(to) is { } name
-                ? $"/transfer?to={FindMember((await client.GetStatusAsync(cancellation)).Status.Nodes, name).Id}"
-                : "/transfer";
+            string path = "/transfer";
+            if (parsed.GetValue(to) is { } name)
+            {
+                ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+                path += $"?to={FindMember(status.Nodes, name).Id}";
+            }
+
             await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
         });
     }
@@ -89,10 +93,16 @@ internal static class MemberVerbs
             .. nodes.Where(node => new[] { node.Address, node.ApiAddress }.Any(known => known == name || known == address)
                 || (name.Length > 0 && node.Id.StartsWith(name, StringComparison.OrdinalIgnoreCase))),
         ];
-        return found.Length == 1 ? found[0] : throw new CliException(
-            (found.Length == 0 ? $"no node has the ID or address '{Printable.WithoutPassword(text)}'"
-                : $"'{text}' matches {found.Length} nodes")
-            + $": choose one of {string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"))}.");
+        if (found is [var only])
+        {
+            return only;
+        }
+
+        string problem = found.Length == 0
+            ? $"no node has the ID or address '{Printable.WithoutPassword(text)}'"
+            : $"'{text}' matches {found.Length} nodes";
+        string choices = string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"));
+        throw new CliException($"{problem}: choose one of {choices}.");
     }
 
     private static Verb CreateChange(string name, string description, HttpMethod method, string path)

@@ -10,7 +10,7 @@ internal static class ServeVerb
 {
     private const int MaxZoneLength = 64;
 
-    /// <summary>Long enough for a voter to restart.</summary>
+    /// <summary>This is long enough for a voter to restart.</summary>
     private static readonly TimeSpan MinReplaceAfter = TimeSpan.FromSeconds(5);
 
     public static Verb Create(Func<NodeOptions, CancellationToken, Task<int>> serve)
@@ -156,12 +156,18 @@ internal static class ServeVerb
 
         Option<string?>[] flags = ca is null ? [certificate, key] : [ca, certificate, key];
         string[] missing = [.. flags.Where(flag => PathOf(flag) is null).Select(flag => flag.Name)];
-        return missing.Length == 0 ? new TlsFiles(ca is null ? null : PathOf(ca), PathOf(certificate)!, PathOf(key)!)
-            : missing.Length == flags.Length ? null
-            : throw new CliException(
-                ExitCode.Usage,
-                $"{string.Join(", ", flags.Select(flag => flag.Name))} must be given together: add "
-                + $"{string.Join(" and ", missing)}.");
+        if (missing.Length == flags.Length)
+        {
+            return null;
+        }
+
+        if (missing.Length > 0)
+        {
+            string all = string.Join(", ", flags.Select(flag => flag.Name));
+            throw new CliException(ExitCode.Usage, $"{all} must be given together: add {string.Join(" and ", missing)}.");
+        }
+
+        return new TlsFiles(ca is null ? null : PathOf(ca), PathOf(certificate)!, PathOf(key)!);
     }
 
     /// <summary>Rejects accidentally exposed ports and settings under which peers could never reach this node.</summary>
@@ -200,6 +206,11 @@ internal static class ServeVerb
                 "--replace-after is less than 5s, so a voter could be replaced while it restarts: use 30s or 2m.",
             _ => null,
         };
-        return problem is null ? options : throw new CliException(ExitCode.Usage, problem);
+        if (problem is not null)
+        {
+            throw new CliException(ExitCode.Usage, problem);
+        }
+
+        return options;
     }
 }
