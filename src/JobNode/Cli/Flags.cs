@@ -76,8 +76,13 @@ internal static class Flags
             name,
             "N",
             description,
-            (string text, out string? hint) => InputParser.TryParseCount(text, out ulong count, out hint)
-                && count >= ulong.CreateTruncating(min) && count <= ulong.CreateTruncating(max) ? T.CreateChecked(count) : null,
+            (string text, out string? hint) =>
+            {
+                bool isValid = InputParser.TryParseCount(text, out ulong count, out hint)
+                    && count >= ulong.CreateTruncating(min)
+                    && count <= ulong.CreateTruncating(max);
+                return isValid ? T.CreateChecked(count) : null;
+            },
             $"a whole number from {min} to {max}{example}");
 
     public static Option<ulong?> Iterations(string name, string description) =>
@@ -127,8 +132,11 @@ internal static class Flags
         name,
         "SECONDS",
         description,
-        (string text, out string? hint) => InputParser.TryParseDuration(text, needsUnit: false, out TimeSpan time, out hint)
-            && time.TotalSeconds >= 1 && time.TotalSeconds <= max ? (int)time.TotalSeconds : null,
+        (string text, out string? hint) =>
+        {
+            bool isTime = InputParser.TryParseDuration(text, needsUnit: false, out TimeSpan time, out hint);
+            return isTime && time.TotalSeconds >= 1 && time.TotalSeconds <= max ? (int)time.TotalSeconds : null;
+        },
         $"seconds from 1 to {max}",
         implicitValue);
 

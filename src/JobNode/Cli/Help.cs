@@ -27,22 +27,21 @@ internal sealed class Help(HelpAction standard, IReadOnlyList<(string Task, Comm
     {
         int width = Width ?? Terminal.WidthOf(parseResult.Out) ?? int.MaxValue;
         Command command = parseResult.CommandResult.Command;
-        if (command is Verb)
+        List<string> lines;
+        if (command is Verb verb)
         {
             standard.MaxWidth = width;
             standard.Invoke(parseResult);
+            lines = ["Examples:", .. LayOut(verb.Examples, width), ""];
+        }
+        else
+        {
+            lines = [.. ListCommands(command), "Examples:", .. LayOut(RootExamples, width), ""];
+            lines.Add("Run 'jobnode COMMAND --help' for a command's flags and examples.");
         }
 
-        string[] lines =
-        [
-            .. command is Verb ? [] : ListCommands(command),
-            "Examples:",
-            .. LayOut((command as Verb)?.Examples ?? RootExamples, width),
-            "",
-            .. command is Verb ? [] : (string[])["Run 'jobnode COMMAND --help' for a command's flags and examples."],
-            "Every flag has an environment variable: --data-dir is JOBNODE_DATA_DIR.",
-            "Exit codes: 0 success, 1 failure, 2 usage error, 3 unreachable, 4 no leader.",
-        ];
+        lines.Add("Every flag has an environment variable: --data-dir is JOBNODE_DATA_DIR.");
+        lines.Add("Exit codes: 0 success, 1 failure, 2 usage error, 3 unreachable, 4 no leader.");
         parseResult.Out.WriteLine(string.Join('\n', lines.SelectMany(line => WordWrap.Lines(line, width))));
         return 0;
     }
@@ -51,9 +50,18 @@ internal sealed class Help(HelpAction standard, IReadOnlyList<(string Task, Comm
     private static IEnumerable<string> LayOut(IReadOnlyList<string> examples, int width)
     {
         bool fits = examples.All(example => example.Length + 2 <= width);
-        return examples.SelectMany<string, string>(example =>
-            !fits && example.Split("  # ") is [var line, var comment] ? [$"  # {comment}", $"  {line.TrimEnd()}"]
-                : [$"  {example}"]);
+        foreach (string example in examples)
+        {
+            if (!fits && example.Split("  # ") is [var line, var comment])
+            {
+                yield return $"  # {comment}";
+                yield return $"  {line.TrimEnd()}";
+            }
+            else
+            {
+                yield return $"  {example}";
+            }
+        }
     }
 
     private List<string> ListCommands(Command root)

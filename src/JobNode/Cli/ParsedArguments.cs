@@ -28,7 +28,7 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
         {
             ["help" or "/h" or "/?", ..] => [.. words[1..], "--help"],
 
-            // Shell completion. System.CommandLine fails on a partial --flag=value.
+            // This is shell completion. System.CommandLine fails on a partial --flag=value.
             [['[', 's', ..] suggest, var line] => [suggest, line.Replace('=', ' ')],
             _ => words,
         };
@@ -53,10 +53,15 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
         {
             string name = Variables.NameOf(option);
             (string? value, string? variable) = LegacyNames.FindValue(option, parsed, variables) ?? (variables.Find(name), name);
-            if (value is not null)
+            if (value is null)
             {
-                flags.Add($"{option.Name}={value}");
-                used.AddRange(variable is null ? [] : [(variable, value)]);
+                continue;
+            }
+
+            flags.Add($"{option.Name}={value}");
+            if (variable is not null)
+            {
+                used.Add((variable, value));
             }
         }
 
@@ -81,13 +86,24 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
     /// </summary>
     private static string NormalizeSwitch(string argument, Command command)
     {
-        string[] parts = argument.Split('=', 2);
-        Option? option = parts.Length < 2 ? null : command.Options.FirstOrDefault(
-            option => option.ValueType == typeof(bool) && option.Aliases.Append(option.Name).Contains(parts[0]));
-        return option is null ? argument
-            : InputParser.TryParseBool(parts[1], out bool value) ? $"{parts[0]}={value}"
-            : throw new CliException(
-                ExitCode.Usage,
-                $"Invalid value '{parts[1]}' for {option.Name} ({Variables.NameOf(option)}): expected yes or no.");
+        if (argument.Split('=', 2) is not [var name, var text])
+        {
+            return argument;
+        }
+
+        Option? option = command.Options.FirstOrDefault(
+            option => option.ValueType == typeof(bool) && option.Aliases.Append(option.Name).Contains(name));
+        if (option is null)
+        {
+            return argument;
+        }
+
+        if (!InputParser.TryParseBool(text, out bool value))
+        {
+            throw new CliException(
+                ExitCode.Usage, $"Invalid value '{text}' for {option.Name} ({Variables.NameOf(option)}): expected yes or no.");
+        }
+
+        return $"{name}={value}";
     }
 }

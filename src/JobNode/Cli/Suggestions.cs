@@ -37,11 +37,8 @@ internal static class Suggestions
     public static string ForCommand(string word, Command parent)
     {
         string[] names = [.. parent.Subcommands.Where(command => !command.Hidden).Select(command => command.Name)];
-        string[] meant = parent is RootCommand
-            && Array.Find(Synonyms, row => row.Guesses.Split(' ').Contains(word, StringComparer.OrdinalIgnoreCase))
-                is { Commands: { } commands }
-            ? commands.Split(',')
-            : FindSimilar(word, names);
+        string? synonyms = parent is RootCommand ? FindSynonyms(word) : null;
+        string[] meant = synonyms?.Split(',') ?? FindSimilar(word, names);
         return Ask([.. meant.Select(name => $"'{CommandTree.PathOf(parent)} {name}'")]);
     }
 
@@ -53,20 +50,33 @@ internal static class Suggestions
             .Select(name => $"--{name}"),
     ]);
 
-    /// <summary>For a word that may be the name of a batch, if the command could select one.</summary>
-    public static string ForBatch(string word, ParseResult parsed) =>
-        parsed.CommandResult.Command.Options.FirstOrDefault(option => option.Name == "--batch") is { } batch
-        && parsed.GetResult(batch) is not { Tokens.Count: > 0 } && !JobId.TryParse(word, out _)
-            ? Ask([$"--batch {Shell.Quote(Printable.WithoutPassword(word))}"])
-            : "";
+    /// <summary>Suggests --batch for a word that may be the name of a batch, if the command could select one.</summary>
+    public static string ForBatch(string word, ParseResult parsed)
+    {
+        Option? batch = parsed.CommandResult.Command.Options.FirstOrDefault(option => option.Name == "--batch");
+        if (batch is null || parsed.GetResult(batch) is { Tokens.Count: > 0 } || JobId.TryParse(word, out _))
+        {
+            return "";
+        }
+
+        return Ask([$"--batch {Shell.Quote(Printable.WithoutPassword(word))}"]);
+    }
+
+    /// <summary>Finds the commands, separated by commas, for which the word is a common guess.</summary>
+    private static string? FindSynonyms(string word) =>
+        Array.Find(Synonyms, row => row.Guesses.Split(' ').Contains(word, StringComparer.OrdinalIgnoreCase)).Commands;
 
     /// <summary>Finds the names that the word abbreviates, or else the one that it misspells.</summary>
     private static string[] FindSimilar(string word, string[] names)
     {
         const int MinPrefixLength = 3;
-        string[] longer = word.Length < MinPrefixLength ? []
-            : Array.FindAll(names, name => name.StartsWith(word, StringComparison.OrdinalIgnoreCase));
-        return longer.Length > 0 ? longer : Spelling.FindNearest(word, names) is { } nearest ? [nearest] : [];
+        string[] longer = Array.FindAll(names, name => name.StartsWith(word, StringComparison.OrdinalIgnoreCase));
+        if (word.Length >= MinPrefixLength && longer.Length > 0)
+        {
+            return longer;
+        }
+
+        return Spelling.FindNearest(word, names) is { } nearest ? [nearest] : [];
     }
 
     private static string Ask(string[] choices) => choices.Length == 0 ? "" : $" Did you mean {string.Join(" or ", choices)}?";

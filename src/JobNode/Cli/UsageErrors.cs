@@ -53,9 +53,13 @@ internal static class UsageErrors
         if (unknown is not null)
         {
             Command command = parsed.CommandResult.Command;
-            string hint = Suggestions.ForFlag(unknown, command) is { Length: > 0 } nearest ? nearest
-                : command.Arguments.All(argument => argument.Name == "ID") ? ""
-                : $" For a file of that name, write ./{Echo(unknown)}.";
+            string hint = Suggestions.ForFlag(unknown, command);
+            bool takesFiles = command.Arguments.Any(argument => argument.Name != "ID");
+            if (hint.Length == 0 && takesFiles)
+            {
+                hint = $" For a file of that name, write ./{Echo(unknown)}.";
+            }
+
             throw new CliException(ExitCode.Usage, $"Unknown flag {Echo(unknown)}.{hint} {HelpHint(command)}");
         }
     }

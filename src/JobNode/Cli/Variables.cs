@@ -11,7 +11,7 @@ internal sealed partial class Variables
 {
     private const string Prefix = "JOBNODE_";
 
-    /// <summary>Read by the installer, scripts and tests, so never reported as unknown.</summary>
+    /// <summary>The installer, scripts and tests read these, so they are never reported as unknown.</summary>
     private static readonly string[] NonFlagVariables =
     [
         "JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", "JOBNODE_TEST_LOAD_AVX512", "JOBNODE_TEST_SMALL_LOG",

@@ -12,10 +12,10 @@ internal sealed class Verb(string name, string description, params string[] exam
 {
     public IReadOnlyList<string> Examples { get; } = examples;
 
-    /// <summary>Null unless the command has <c>--json</c>.</summary>
+    /// <summary>The flag <c>--json</c>; null unless the command has it.</summary>
     public Option<bool>? Json { get; private set; }
 
-    /// <summary>Null unless the command connects to a node.</summary>
+    /// <summary>The connection flags; null unless the command connects to a node.</summary>
     public ConnectionFlags? Connection { get; private set; }
 
     /// <summary>Adds a flag, and returns it for the action to read. The help lists flags in this order.</summary>
@@ -77,6 +77,6 @@ internal sealed class VerbInvocation(TimeProvider time) : InvocationConfiguratio
     /// <summary>The names of the environment variables that supplied a flag.</summary>
     public IReadOnlyList<string> UsedVariables { get; init; } = [];
 
-    /// <summary>Set while a progress bar is shown that can be erased.</summary>
+    /// <summary>The progress bar, while one is shown that can be erased.</summary>
     public BarWriter? Bar { get; set; }
 }
