@@ -224,9 +224,9 @@ internal static class ClusterEndpoints
         log.Add(http, "started a backup");
         (JobSnapshot state, long index) = jobs.Freeze();
         http.Response.RegisterForDispose(state);
-        (int count, UInt128 digest) = state.Summary;
+        (int count, UInt128 checksum) = state.Summary;
         http.Response.Headers[IndexHeader] = $"{index}";
-        http.Response.Headers[DigestHeader] = $"{digest:x32}";
+        http.Response.Headers[DigestHeader] = $"{checksum:x32}";
         http.Response.Headers[JobsHeader] = $"{count}";
 
         // Snapshots are written synchronously, on a dedicated thread.

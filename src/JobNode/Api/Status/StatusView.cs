@@ -86,7 +86,7 @@ internal sealed class StatusView(
         string? leader = discovery.Current;
         bool isCurrent = report is not null && IsInTouchWith(leader);
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
-        (long index, UInt128 digest) = jobs.Fingerprint();
+        (long index, UInt128 checksum) = jobs.Fingerprint();
         Member[] reachable = [.. cluster.Members.Where(member => !member.IsUnreachable)];
         ILookup<string, string> authFailures = reachable.Prepend(me)
             .SelectMany(member => member.AuthFailures)
@@ -103,7 +103,7 @@ internal sealed class StatusView(
             log.Term,
             log.CommitIndex,
             AppliedIndex: index,
-            StateDigest: me.IsVoter ? digest.ToString("x32") : null,
+            StateDigest: me.IsVoter ? checksum.ToString("x32") : null,
             queue,
             nodes,
             IterationsPerSecond: Math.Max(0, totals.FullRate - lost.Sum(member => member.FullRate)),
