@@ -66,11 +66,11 @@ internal sealed class GrowthState
         Enqueue(client, "course", 1, LongJob);
         Enqueue(client, order ?? "course", 50, LongJob);
         var sender = new Sender { Batch = "course", Client = client, Source = "homework", LeaseMs = LeaseMs };
-        Apply(new Command { AddSender = new Sender(sender) { BatchKey = Query.BatchKey(sender.Batch).ToBytes() } });
+        Apply(new Command { AddSender = new Sender(sender) { BatchKey = StoredKeys.OfBatch(sender.Batch).ToBytes() } });
         if (order is not null)
         {
             var pause = new Pause { ClientName = client, Name = $"of client {client} in batch later" };
-            Apply(new Command { Pause = new Pause(pause) { BatchKey = Query.BatchKey("later").ToBytes() } });
+            Apply(new Command { Pause = new Pause(pause) { BatchKey = StoredKeys.OfBatch("later").ToBytes() } });
         }
 
         LeasedJobs.Enqueue(Lease(NewId().Value));
@@ -89,7 +89,7 @@ internal sealed class GrowthState
     private List<JobId> Enqueue(string client, string batch, int count, ulong iterations)
     {
         Job job = NewJob(default, client, iterations);
-        (job.Batch, job.BatchKey) = (batch, Query.BatchKey(batch).ToBytes());
+        (job.Batch, job.BatchKey) = (batch, StoredKeys.OfBatch(batch).ToBytes());
         var ids = new List<JobId>(count);
         while (ids.Count < count)
         {

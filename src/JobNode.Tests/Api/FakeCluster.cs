@@ -4,7 +4,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
-using JobNode.Api.Parsing;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;

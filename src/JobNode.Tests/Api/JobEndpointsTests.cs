@@ -220,7 +220,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
                 Iterations = 2,
                 ClientName = $"student{client}",
                 Batch = "course",
-                BatchKey = Query.BatchKey("course").ToBytes(),
+                BatchKey = StoredKeys.OfBatch("course").ToBytes(),
             },
         })];
         await node.Cluster.Get<CommandRouter>(0).SendAsync(commands, default);

@@ -181,7 +181,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
 
         Job job = fields.ToJob(Limits.MaxIterations);
         (job.Id, job.Digest) = (UInt128.MaxValue.ToBytes(), ByteString.CopyFrom(new byte[64]));
-        job.BatchKey = Query.BatchKey(job.Batch).ToBytes();
+        job.BatchKey = StoredKeys.OfBatch(job.Batch).ToBytes();
         return job;
     }
 

@@ -20,7 +20,7 @@ public sealed class QueryTests
     [InlineData("Отчёт 😀 100%25", "Отчёт 😀 100%25")]
     [InlineData(null, "")]
     public void Names_are_trimmed_and_normalized_to_NFC(string? written, string name) =>
-        Assert.Equal(name, Query.NormalizeName(written));
+        Assert.Equal(name, Names.Normalize(written));
 
     [Theory]
     [InlineData("Cafe\u0301.txt")]
@@ -28,20 +28,20 @@ public sealed class QueryTests
     [InlineData(" a  b")]
     public void A_job_keeps_its_exact_file_name_so_that_sha512sum_finds_the_file(string name)
     {
-        Assert.Equal(name, Query.SanitizeFileName(name));
-        Assert.Equal(name, Query.ParseJobName(name));
-        Assert.Equal(name.Trim(), Query.ParseJobName($"{name.Trim()}\r\n"));
-        Assert.Equal("", Query.ParseJobName(" "));
+        Assert.Equal(name, Names.SanitizeFileName(name));
+        Assert.Equal(name, Names.ParseJobName(name));
+        Assert.Equal(name.Trim(), Names.ParseJobName($"{name.Trim()}\r\n"));
+        Assert.Equal("", Names.ParseJobName(" "));
     }
 
     [Fact]
     public void A_long_file_name_is_truncated_at_a_grapheme_boundary_instead_of_rejected()
     {
-        string name = Query.SanitizeFileName(new string('x', 253) + "e\u0301\u0327.txt");
+        string name = Names.SanitizeFileName(new string('x', 253) + "e\u0301\u0327.txt");
         Assert.Equal(253, name.Length);
-        Assert.Equal(255, Encoding.UTF8.GetByteCount(Query.SanitizeFileName("x" + new string('é', 200))));
-        Assert.Equal("a b", Query.SanitizeFileName("a\nb"));
-        Assert.Throws<ProblemException>(() => Query.NormalizeName(new string('x', 256)));
+        Assert.Equal(255, Encoding.UTF8.GetByteCount(Names.SanitizeFileName("x" + new string('é', 200))));
+        Assert.Equal("a b", Names.SanitizeFileName("a\nb"));
+        Assert.Throws<ProblemException>(() => Names.Normalize(new string('x', 256)));
     }
 
     [Fact]

@@ -51,7 +51,7 @@ public sealed partial class RestoredAnswerTests : IDisposable
 
     private static async Task ApplyRandomLogAsync(ClusterUnderTest cluster)
     {
-        var random = new RandomCommands(seed: 1) { BatchKeyOf = number => Query.BatchKey($"batch{number}").ToBytes() };
+        var random = new RandomCommands(seed: 1) { BatchKeyOf = number => StoredKeys.OfBatch($"batch{number}").ToBytes() };
         for (int entry = 0; entry < 60; entry++)
         {
             Command[] commands = [.. Enumerable.Range(0, 10).Select(_ => random.Next()).Where(command => command.JumpMs == 0)];

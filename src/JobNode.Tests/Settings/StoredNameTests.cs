@@ -15,7 +15,7 @@ public sealed class StoredNameTests
         {
             byte[] path = [.. random.GetItems(pieces, random.Next(1, 100)).SelectMany(piece => piece)];
             string name = StoredName.Shorten(StoredName.Escape(path));
-            Assert.Equal(name, Query.ParseJobName(name));
+            Assert.Equal(name, Names.ParseJobName(name));
             Assert.Equal(path, StoredName.Unescape(StoredName.Escape(path)));
             Assert.Equal(name != StoredName.Escape(path), StoredName.IsShortened(name));
             Assert.True(path.AsSpan().EndsWith(StoredName.Unescape(StoredName.IsShortened(name) ? name[2..] : name)));

@@ -54,7 +54,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
         {
             Top = 1,
             Key = LegacySpellings.KeyVariants(before, "pull").First(),
-            BatchKey = Query.BatchKey(batch).ToBytes(),
+            BatchKey = StoredKeys.OfBatch(batch).ToBytes(),
         };
         await node.Cluster.Get<CommandRouter>(0).SendAsync(new Command { Pull = pull }, default);
         await StoreAsync(1, batch);
@@ -128,7 +128,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
                     Key = key ?? ByteString.Empty,
                     Name = name,
                     Batch = batch,
-                    BatchKey = Query.BatchKey(batch).ToBytes(),
+                    BatchKey = StoredKeys.OfBatch(batch).ToBytes(),
                 },
             },
             default);

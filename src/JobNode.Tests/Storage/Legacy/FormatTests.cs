@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Security.Cryptography;
+using JobNode.Api;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
@@ -122,7 +123,7 @@ public sealed class FormatTests : IDisposable
         Assert.Equal((14, 4), (jobs.Count(job => job.Function == HashKind.Sha256), jobs.Count(job => job.HasProof)));
         Assert.Equal(
             (2, 2, 10), (tables.Deliveries.Leases.Active.Count, tables.Pauses.All.Count, tables.Queues.Pending.PausedCount));
-        Assert.Equal(3, tables.Labels.ListingsOf(Query.BatchKey("shared first"), "bob").Single().Retained);
+        Assert.Equal(3, tables.Labels.ListingsOf(StoredKeys.OfBatch("shared first"), "bob").Single().Retained);
     }
 
     /// <summary>Each folder has an unfinished sender, and a file that was cancelled and sent again.</summary>
@@ -135,9 +136,9 @@ public sealed class FormatTests : IDisposable
         Assert.True(tables.LegacyRules.HasFairLimits);
         foreach (string batch in (string[])["first", "second"])
         {
-            Sender sender = Assert.Single(tables.Senders.Of(Query.BatchKey(batch), client: null));
-            BatchTotals part = tables.Labels.ListingsOf(Query.BatchKey(batch), sender.Client).Single().All;
-            Assert.Equal(($"/{batch}", 5UL, Query.SourceKey($"/{batch}")), (sender.Source, sender.Files, part.Source));
+            Sender sender = Assert.Single(tables.Senders.Of(StoredKeys.OfBatch(batch), client: null));
+            BatchTotals part = tables.Labels.ListingsOf(StoredKeys.OfBatch(batch), sender.Client).Single().All;
+            Assert.Equal(($"/{batch}", 5UL, StoredKeys.OfSource($"/{batch}")), (sender.Source, sender.Files, part.Source));
             Assert.Equal((4, 2, 0, true), (part.Retained, part.Paused, part[JobState.Cancelled], part.LastCancelledMs > 0));
         }
     }
@@ -315,8 +316,8 @@ public sealed class FormatTests : IDisposable
                 job.Iterations,
                 job.Done,
                 job.Priority,
-                Query.ToIso(job.EnqueuedMs),
-                job.FinishedMs == 0 ? "" : Query.ToIso(job.FinishedMs),
+                IsoTime.Format(job.EnqueuedMs),
+                job.FinishedMs == 0 ? "" : IsoTime.Format(job.FinishedMs),
                 job.State is JobState.Completed or JobState.Pulled ? HashFunction.Of(job.Function).Format(job.Digest) : "",
                 tables.Labels.Of(job.Id).Name,
                 tables.Labels.Of(job.Id).Batch).TrimEnd()));

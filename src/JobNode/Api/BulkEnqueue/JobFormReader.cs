@@ -55,7 +55,7 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
                 part.Body, _jobCount == 0 ? UploadHasher.ForForm(fields, http.Request) : new(Query.ParseHash(fields.Hash)));
             if (length > 0 || !part.MayBePlaceholder)
             {
-                _files.Add((digest, Query.SanitizeFileName(part.FileName ?? "")));
+                _files.Add((digest, Names.SanitizeFileName(part.FileName ?? "")));
             }
         }
 

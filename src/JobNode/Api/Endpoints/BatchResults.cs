@@ -60,7 +60,7 @@ internal static class BatchResults
                     found.ConvertAll(job => (job, tables.Labels.NameOf(job.Id))),
                     rest,
                     listings.Select(part => (part.Evicted.Count, part.Retained)).ToArray(),
-                    tables.Senders.Of(Query.BatchKey(name), selection.Client).ToArray());
+                    tables.Senders.Of(StoredKeys.OfBatch(name), selection.Client).ToArray());
             });
         if (keys.Length > 0 && parts.Length + senders.Length == 0)
         {

@@ -127,7 +127,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
                 : BatchStates.Done,
             [.. parts.SelectMany(part => part.View.Owners!).Distinct().Order(StringComparer.Ordinal)],
             parts.Sum(part => part.View.Expired),
-            parts.Max(part => part.LastEnqueuedMs) is { } enqueuedMs ? Query.ToIso(enqueuedMs) : null,
+            parts.Max(part => part.LastEnqueuedMs) is { } enqueuedMs ? IsoTime.Format(enqueuedMs) : null,
             senders,
             parts.Sum(part => part.View.Superseded));
         long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));

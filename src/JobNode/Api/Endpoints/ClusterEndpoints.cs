@@ -1,6 +1,5 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Legacy;
-using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Health;
 using JobNode.Jobs.Snapshots;

@@ -80,7 +80,7 @@ internal sealed class Enqueuer(
             rows[i] = new() { Id = JobId.Create(time.GetUtcNow()).Value, Key = job.Key.ToUInt128(), Digest = jobs[i].Digest };
             if (!ReferenceEquals(job, previous))
             {
-                job.BatchKey = job.Batch == previous?.Batch ? previous.BatchKey : Query.BatchKey(job.Batch).ToBytes();
+                job.BatchKey = job.Batch == previous?.Batch ? previous.BatchKey : StoredKeys.OfBatch(job.Batch).ToBytes();
                 job.Client = bucket;
                 job.ClientName = job.Run.IsEmpty ? caller.Name : job.ClientName;
                 job.IsGlobalPriority = caller.HasGlobalPriority && job.Priority > 0;

@@ -1,5 +1,4 @@
 using JobNode.Api.Legacy;
-using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Settings;
@@ -67,9 +66,9 @@ internal static class EventsEndpoint
             last is null ? 0 : (long)Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - window.TotalMilliseconds));
         return new JsonResponse(new EventHistoryView(
             [.. data.Events.Select(entry => new EventView(
-                Query.ToIso(entry.TimeMs), entry.Kind, entry.Node, entry.Text, entry.SeenBy))],
+                IsoTime.Format(entry.TimeMs), entry.Kind, entry.Node, entry.Text, entry.SeenBy))],
             [.. data.Minutes.Select(minute => new MinuteView(
-                Query.ToIso(minute.Minute * 60_000),
+                IsoTime.Format(minute.Minute * 60_000),
                 (long)minute.Pending,
                 (long)minute.Running,
                 (long)minute.Completed,

@@ -99,7 +99,7 @@ internal static class JobEndpoints
         http.Request.Decompress();
         (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
         job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
-        Enqueued enqueued = await enqueuer.EnqueueAsync(fields.ToUpload(job, digest, Query.SanitizeFileName(file)), http);
+        Enqueued enqueued = await enqueuer.EnqueueAsync(fields.ToUpload(job, digest, Names.SanitizeFileName(file)), http);
         string id = enqueued.Id.ToString();
         if (enqueued.IsReplay)
         {
@@ -271,8 +271,8 @@ internal static class JobEndpoints
             (double)done / job.Iterations,
             estimate.SecondsToEnd,
             job.Priority,
-            Query.ToIso(job.EnqueuedMs),
-            job.FinishedMs == 0 ? null : Query.ToIso(job.FinishedMs),
+            IsoTime.Format(job.EnqueuedMs),
+            job.FinishedMs == 0 ? null : IsoTime.Format(job.FinishedMs),
             job.State is JobState.Completed or JobState.Pulled ? function.Format(job.Digest) : null,
             label.Name.Length == 0 ? null : label.Name,
             label.Batch.Length == 0 ? null : LegacySpellings.DisplayName(label.Batch),

@@ -46,5 +46,5 @@ internal static class JobHistory
 
     private static string By(string? client) => client is null ? "" : $" by {client}";
 
-    private static JobHistoryEntry At(long timeMs, string text) => new(Query.ToIso(timeMs), text);
+    private static JobHistoryEntry At(long timeMs, string text) => new(IsoTime.Format(timeMs), text);
 }

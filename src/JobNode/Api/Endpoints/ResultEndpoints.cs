@@ -60,7 +60,7 @@ internal static class ResultEndpoints
         bool isNewest = Query.IsNewestFirst(order);
         uint leaseMs = (uint)Query.ParseLease(lease).TotalMilliseconds;
         TimeSpan timeout = Query.ParseWait(wait);
-        UInt128 batchKey = Query.BatchKey(Query.ParseBatch(batch));
+        UInt128 batchKey = StoredKeys.OfBatch(Query.ParseBatch(batch));
         Owner? owner = client is not null && string.IsNullOrWhiteSpace(client)
             ? throw new ProblemException(Problems.ParameterInvalid("\"client\" is empty: specify a name, or omit it."))
             : Ownership.OfPull(http, client);
@@ -116,7 +116,7 @@ internal static class ResultEndpoints
             JobId.From(job.Id).ToString(),
             Convert.ToHexStringLower(job.Digest.Span),
             job.Iterations,
-            Query.ToIso(job.FinishedMs),
+            IsoTime.Format(job.FinishedMs),
             job.Name.Length == 0 ? null : job.Name,
             leaseMs == 0 || job.Deliveries == 0 ? null : job.Deliveries,
             HashFunction.NameOf(job.Hash))).ToList());

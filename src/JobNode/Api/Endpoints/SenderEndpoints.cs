@@ -52,7 +52,7 @@ internal static class SenderEndpoints
         [FromServices] Backpressure backpressure)
     {
         Sender sender = Identify(http, batch, source, run: null);
-        sender.SourceKey = Query.SourceKey(sender.Source);
+        sender.SourceKey = StoredKeys.OfSource(sender.Source);
         sender.Files = Query.ParseFiles(files);
         sender.LeaseMs = (uint)(string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease)).TotalMilliseconds;
         backpressure.Check();
@@ -112,7 +112,7 @@ internal static class SenderEndpoints
         RunId id = run is null ? new RunId(0, Caller.Of(http).Name) : RunId.Parse(run, Caller.Of(http));
         return new Sender
         {
-            BatchKey = Query.BatchKey(name).ToBytes(),
+            BatchKey = StoredKeys.OfBatch(name).ToBytes(),
             Batch = name,
             Client = id.Client,
             Source = Query.ParseSource(source ?? ""),
@@ -133,7 +133,7 @@ internal static class SenderEndpoints
     private static Sender[] Find(HttpContext http, ReplicatedJobs jobs, string? batch, string? source)
     {
         Caller caller = Caller.Of(http);
-        UInt128 key = Query.BatchKey(Query.RequireBatch(batch));
+        UInt128 key = StoredKeys.OfBatch(Query.RequireBatch(batch));
         source = source is null ? null : Query.ParseSource(source);
         return jobs.Read<Sender[]>(tables =>
             source is not null && tables.Senders.Find(key, caller.Name, source) is { } own ? [own]

@@ -1,6 +1,5 @@
 // Needed for clients written against version 0.1.
 using System.Text.Json;
-using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 
 namespace JobNode.Api.Legacy;

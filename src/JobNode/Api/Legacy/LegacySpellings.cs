@@ -27,7 +27,7 @@ internal static class LegacySpellings
         }
 
         string other = text == unquoted ? $"\"{unquoted}\"" : unquoted;
-        UInt128[] keys = [Query.HashKey(text!, scope, part), Query.HashKey(other, scope, part)];
+        UInt128[] keys = [StoredKeys.OfRequest(text!, scope, part), StoredKeys.OfRequest(other, scope, part)];
 
         // Version 0.1 used a colon as the separator.
         UInt128[] oldest = part > 0 ? [] : [TextKey.Of($"{scope}:{other}"), TextKey.Of($"{scope}:{text}")];
@@ -54,7 +54,7 @@ internal static class LegacySpellings
     public static string DisplayName(string stored)
     {
         string name = UnicodeNfc.Compose(stored).Trim();
-        return name == stored || !NameVariants(name, name).Contains(Query.BatchKey(stored)) ? stored : name;
+        return name == stored || !NameVariants(name, name).Contains(StoredKeys.OfBatch(stored)) ? stored : name;
     }
 
     /// <summary>Returns the keys of all spellings that are listed under a <see cref="DisplayName"/>.</summary>
@@ -64,7 +64,7 @@ internal static class LegacySpellings
     public static UInt128[] AddTo(Pull pull, string? key, string? batch)
     {
         // Version 0.5 issued a second pull if the batch name was not normalized.
-        pull.OldKeys.Add(Query.NormalizeName(batch) == (batch ?? "") ? [] : KeyVariants(key, "pull", part: 1));
+        pull.OldKeys.Add(Names.Normalize(batch) == (batch ?? "") ? [] : KeyVariants(key, "pull", part: 1));
         pull.OldKeys.Add(KeyVariants(key, "pull"));
         UInt128[] batches = BatchKeys(batch);
         pull.OldBatchKeys.Add(batches[..^1].Select(old => old.ToBytes()));
@@ -75,6 +75,6 @@ internal static class LegacySpellings
     {
         string decomposed = UnicodeNfc.Decompose(name);
         string[] spellings = [name, $"{name} ", decomposed, $"{decomposed} ", original];
-        return [.. spellings.Distinct().Reverse().Select(Query.BatchKey)];
+        return [.. spellings.Distinct().Reverse().Select(StoredKeys.OfBatch)];
     }
 }

@@ -67,7 +67,7 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
         new("priority", FieldType.Integer, Places.Anywhere, "0 (the default) to 9; higher runs first.",
             (job, text, _) => job.Priority = (uint)Query.ParsePriority(text)),
         new("name", FieldType.Text, Places.Anywhere, "A name to find the job by.",
-            (job, text, _) => job.Name = Query.ParseJobName(text)) { IsPerJob = true },
+            (job, text, _) => job.Name = Names.ParseJobName(text)) { IsPerJob = true },
         new("batch", FieldType.Text, Places.Anywhere, "The name of a batch.",
             (job, text, _) => job.Batch = Query.ParseBatch(text)),
         new("idempotencyKey", FieldType.Text, Places.Anywhere, "Makes retries safe: send the same key with each attempt.",

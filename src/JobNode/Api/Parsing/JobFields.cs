@@ -50,7 +50,7 @@ internal sealed class JobFields
 
         fields._context = new JobContext
         {
-            SourceKey = fields._texts[SourceIndex] is { } source ? Query.SourceKey(Query.ParseSource(source)) : 0,
+            SourceKey = fields._texts[SourceIndex] is { } source ? StoredKeys.OfSource(Query.ParseSource(source)) : 0,
             Run = fields._texts[RunIndex] is { } run ? RunId.Parse(run, Caller.Of(request.HttpContext)) : default,
             MayHaveOldKeys = mayHaveOldKeys,
         };

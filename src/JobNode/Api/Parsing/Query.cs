@@ -1,13 +1,8 @@
-using System.Buffers;
 using System.Globalization;
-using System.Text;
-using System.Text.Json;
-using DotNext.Buffers;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
-using JobNode.Jobs.Text;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -21,39 +16,68 @@ internal static class Query
     /// <summary>Upper bound on the length of a valid number or duration.</summary>
     private const int MaxValueLength = 100;
 
-    /// <summary>NFC shrinks text by at most this factor (three Hangul jamo become one syllable).</summary>
-    private const int MaxNfcShrinkFactor = 3;
+    public static ulong ParseIterations(string? text, ulong max)
+    {
+        if (text is null)
+        {
+            throw new ProblemException(Problems.IterationsMissing());
+        }
 
-    public static ulong ParseIterations(string? text, ulong max) => text is null
-        ? throw new ProblemException(Problems.IterationsMissing())
-        : ParseCount(
+        return ParseCount(
             text,
             "iterations",
             1,
             max,
             static max => $"must be a whole number from 1 to {max}, such as 1000, 5M or 1e9, {Problems.EnqueueExample}",
             Problems.IterationsInvalid);
+    }
 
-    public static int ParsePriority(string? text) => string.IsNullOrEmpty(text) ? 0 : (int)ParseCount(
-        text,
-        "priority",
-        0,
-        Limits.MaxPriority,
-        static max => $"must be a whole number from 0 to {max}; higher runs first",
-        Problems.PriorityInvalid);
+    public static int ParsePriority(string? text)
+    {
+        if (string.IsNullOrEmpty(text))
+        {
+            return 0;
+        }
+
+        return (int)ParseCount(
+            text,
+            "priority",
+            0,
+            Limits.MaxPriority,
+            static max => $"must be a whole number from 0 to {max}; higher runs first",
+            Problems.PriorityInvalid);
+    }
 
     /// <summary>Parses the number of results to pull, clamped to the per-request maximum.</summary>
-    public static int ParseTop(string? text) => text is null ? throw new ProblemException(Problems.TopMissing()) : ParseClamped(
-        Limits.MaxJobsPerCommand, text, "top", "; pull again for more", Problems.TopInvalid);
+    public static int ParseTop(string? text)
+    {
+        if (text is null)
+        {
+            throw new ProblemException(Problems.TopMissing());
+        }
+
+        return ParseClamped(Limits.MaxJobsPerCommand, text, "top", "; pull again for more", Problems.TopInvalid);
+    }
 
     /// <summary>Parses the page size, clamped to the maximum.</summary>
     public static int ParseLimit(string? text, int defaultLimit = 100, int max = 1000) =>
         text is null ? defaultLimit : ParseClamped(max, text, "limit", "", Problems.PageInvalid);
 
     /// <summary>Returns null for the first page.</summary>
-    public static PageCursor? ParseCursor(string? text) => text is null ? null
-        : PageCursor.TryParse(text, out PageCursor cursor) ? cursor
-        : throw InvalidCursor();
+    public static PageCursor? ParseCursor(string? text)
+    {
+        if (text is null)
+        {
+            return null;
+        }
+
+        if (!PageCursor.TryParse(text, out PageCursor cursor))
+        {
+            throw InvalidCursor();
+        }
+
+        return cursor;
+    }
 
     public static ProblemException InvalidCursor() =>
         new(Problems.PageInvalid("\"cursor\" must be the nextCursor of the previous page; omit it for the first page."));
@@ -62,12 +86,16 @@ internal static class Query
     public static ulong ParseFiles(string? text) => string.IsNullOrEmpty(text) ? 0 : ParseCount(
         text, "files", 0, int.MaxValue, static max => $"must be a whole number up to {max}", Problems.PageInvalid);
 
-    public static string ParseSource(string text) => !string.IsNullOrWhiteSpace(text) ? ValidateName(text)
-        : throw new ProblemException(Problems.NameInvalid(
-            "\"source\" is missing or blank: name what you are sending, such as a folder's path."));
+    public static string ParseSource(string text)
+    {
+        if (string.IsNullOrWhiteSpace(text))
+        {
+            throw new ProblemException(Problems.NameInvalid(
+                "\"source\" is missing or blank: name what you are sending, such as a folder's path."));
+        }
 
-    /// <summary>Never zero, which means no source.</summary>
-    public static ulong SourceKey(string source) => (ulong)TextKey.Of($"source\0{source}") | 1;
+        return Names.Validate(text);
+    }
 
     public static bool IsNewestFirst(string? order) => order?.ToLowerInvariant() switch
     {
@@ -105,75 +133,35 @@ internal static class Query
                 $"The Idempotency-Key must have at most {MaxKeyLength} characters; a random UUID is enough."));
         }
 
-        return HashKey(text, scope, part);
+        return StoredKeys.OfRequest(text, scope, part);
     }
-
-    /// <inheritdoc cref="ParseKey"/>
-    public static UInt128 HashKey(string text, string scope, int part) =>
-        TextKey.Of($"{scope}\0{text}{(part == 0 ? "" : $"\0{part}")}");
 
     public static string? Unquote(string? text) => text is ['"', .. var quoted, '"'] ? quoted : text;
-
-    /// <summary>Trims, normalizes to NFC and validates a name. Returns an empty string for none.</summary>
-    public static string NormalizeName(string? text)
-    {
-        string name = text?.Trim() ?? "";
-        return ValidateName(name.Length <= MaxNfcShrinkFactor * Limits.MaxNameBytes ? UnicodeNfc.Compose(name) : name);
-    }
-
-    /// <summary>Validates a job name; empty for none. It may be a file name, so it is not normalized unless too long.</summary>
-    public static string ParseJobName(string? text) =>
-        string.IsNullOrWhiteSpace(text) || Encoding.UTF8.GetByteCount(text) > Limits.MaxNameBytes ? NormalizeName(text)
-            : ValidateName(text.Trim('\r', '\n', '\t'));
-
-    /// <summary>Turns an uploaded file's name into a valid job name. Never rejects the upload.</summary>
-    public static string SanitizeFileName(string text)
-    {
-        string name = !HasControlChars(text) ? text
-            : string.Concat(text.Select(c => char.IsControl(c) ? ' ' : c));
-        return string.IsNullOrWhiteSpace(name) ? ""
-            : Encoding.UTF8.GetByteCount(name) <= Limits.MaxNameBytes ? name
-            : Truncate(UnicodeNfc.Compose(name), Limits.MaxNameBytes);
-    }
-
-    /// <summary>Truncates at a grapheme cluster boundary.</summary>
-    private static string Truncate(string name, int maxBytes)
-    {
-        if (Encoding.UTF8.GetByteCount(name) <= maxBytes)
-        {
-            return name;
-        }
-
-        int end = 0;
-        for (int bytes = 0; end < name.Length;)
-        {
-            int next = StringInfo.GetNextTextElementLength(name.AsSpan(end));
-            bytes += Encoding.UTF8.GetByteCount(name.AsSpan(end, next));
-            if (bytes > maxBytes)
-            {
-                break;
-            }
-
-            end += next;
-        }
-
-        return name[..end];
-    }
 
     /// <summary>Shortens client input for quoting in an error message.</summary>
     public static string Excerpt(string text) => text.Length <= MaxValueLength ? text : $"{text[..MaxValueLength]}…";
 
     /// <summary>Parses a batch name; empty for none. A blank name is rejected, because it would match every batch.</summary>
-    public static string ParseBatch(string? text) => NormalizeName(text) is { Length: > 0 } name ? name
-        : string.IsNullOrEmpty(text) ? ""
-        : throw new ProblemException(Problems.NameInvalid(
-            "The batch name is blank: specify a name, or omit it."));
+    public static string ParseBatch(string? text)
+    {
+        string name = Names.Normalize(text);
+        if (name.Length == 0 && !string.IsNullOrEmpty(text))
+        {
+            throw new ProblemException(Problems.NameInvalid("The batch name is blank: specify a name, or omit it."));
+        }
 
-    public static string RequireBatch(string? text) => ParseBatch(text) is { Length: > 0 } name ? name
-        : throw new ProblemException(Problems.NameInvalid("\"batch\" is missing or empty: specify the name of a batch."));
+        return name;
+    }
 
-    /// <param name="name">The result of <see cref="ParseBatch"/>.</param>
-    public static UInt128 BatchKey(string name) => name.Length == 0 ? UInt128.Zero : TextKey.Of($"batch\0{name}");
+    public static string RequireBatch(string? text)
+    {
+        if (string.IsNullOrEmpty(text))
+        {
+            throw new ProblemException(Problems.NameInvalid("\"batch\" is missing or empty: specify the name of a batch."));
+        }
+
+        return ParseBatch(text);
+    }
 
     /// <summary>
     /// Returns the last path segment, decoded exactly once. ASP.NET Core leaves slashes encoded, so its decoded path cannot
@@ -185,8 +173,15 @@ internal static class Query
         return Uri.UnescapeDataString(path[(path.LastIndexOf('/') + 1)..]);
     }
 
-    public static JobId ParseJobId(string text) => JobId.TryParse(text, out JobId id) ? id : throw new ProblemException(
-        Problems.JobIdInvalid("The ID in the path must be a UUID, as returned by an enqueue."));
+    public static JobId ParseJobId(string text)
+    {
+        if (!JobId.TryParse(text, out JobId id))
+        {
+            throw new ProblemException(Problems.JobIdInvalid("The ID in the path must be a UUID, as returned by an enqueue."));
+        }
+
+        return id;
+    }
 
     /// <summary>Parses a duration of up to five minutes. A bare number means seconds.</summary>
     public static TimeSpan ParseWait(string? text) => ParseDuration(
@@ -198,17 +193,32 @@ internal static class Query
         text, "lease", TimeSpan.FromSeconds(1), TimeSpan.FromMilliseconds(Limits.MaxLeaseMs),
         "a duration from 1 second to 12 hours, such as 60s or 10m", Problems.LeaseInvalid);
 
-    public static HashFunction ParseHash(string? text) => string.IsNullOrEmpty(text) ? HashSetting.Default
-        : HashFunction.Find(text) ?? throw new ProblemException(Problems.HashInvalid(
+    public static HashFunction ParseHash(string? text)
+    {
+        if (string.IsNullOrEmpty(text))
+        {
+            return HashSetting.Default;
+        }
+
+        return HashFunction.Find(text) ?? throw new ProblemException(Problems.HashInvalid(
             $"\"hash\" is '{Excerpt(text)}', but it must be {HashSetting.Choices}."));
+    }
 
     public static bool ParseProof(string? text) => ParseBool(text, "proof", Problems.ProofInvalid);
 
     public static bool ParseBool(string? text, string name, Func<string, Problem> reject)
     {
-        bool value = false;
-        return string.IsNullOrEmpty(text) || InputParser.TryParseBool(text, out value) ? value : throw new ProblemException(
-            reject($"\"{name}\" is '{Excerpt(text)}', but it must be true or false."));
+        if (string.IsNullOrEmpty(text))
+        {
+            return false;
+        }
+
+        if (!InputParser.TryParseBool(text, out bool value))
+        {
+            throw new ProblemException(reject($"\"{name}\" is '{Excerpt(text)}', but it must be true or false."));
+        }
+
+        return value;
     }
 
     /// <summary>
@@ -247,34 +257,38 @@ internal static class Query
         return text > json;
     }
 
-    /// <summary>A standard format is several times as fast as a custom one.</summary>
-    public static string ToIso(long unixMs) => string.Create(
-        CultureInfo.InvariantCulture, $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMs).UtcDateTime:s}.{unixMs % 1000:D3}Z");
-
     private static TimeSpan ParseDuration(
         string? text, string name, TimeSpan min, TimeSpan max, string rule, Func<string, Problem> reject)
     {
+        if (string.IsNullOrEmpty(text))
+        {
+            return TimeSpan.Zero;
+        }
+
         string? hint = null;
-        TimeSpan time = TimeSpan.Zero;
-        return string.IsNullOrEmpty(text) || (text.Length <= MaxValueLength
-            && InputParser.TryParseDuration(RestorePlus(text), needsUnit: false, out time, out hint)
+        if (text.Length <= MaxValueLength
+            && InputParser.TryParseDuration(RestorePlus(text), needsUnit: false, out TimeSpan time, out hint)
             && time >= min && time <= max)
-            ? time
-            : throw new ProblemException(reject(
-                $"\"{name}\" is '{Excerpt(text)}', but {(hint is null ? "" : hint + "; ")}it must be {rule}."));
+        {
+            return time;
+        }
+
+        throw new ProblemException(reject(DescribeInvalid(name, text, hint, $"must be {rule}")));
     }
 
-    private static int ParseClamped(int max, string text, string name, string advice, Func<string, Problem> reject) =>
-        (int)Math.Min(
-            (ulong)max,
-            ParseCount(text, name, 1, ulong.MaxValue, _ => $"must be a whole number from 1 to {max}{advice}", reject));
+    private static int ParseClamped(int max, string text, string name, string advice, Func<string, Problem> reject)
+    {
+        ulong count = ParseCount(text, name, 1, ulong.MaxValue, _ => $"must be a whole number from 1 to {max}{advice}", reject);
+        return (int)Math.Min((ulong)max, count);
+    }
 
     /// <summary>Restores the plus in a number such as 1e+06, which URL decoding turns into a space.</summary>
-    private static string RestorePlus(string text) =>
-        text.IndexOf("e ", StringComparison.OrdinalIgnoreCase) is > 0 and var e && e + 2 < text.Length
-            && char.IsAsciiDigit(text[e - 1]) && char.IsAsciiDigit(text[e + 2])
-            ? $"{text[..(e + 1)]}+{text[(e + 2)..]}"
-            : text;
+    private static string RestorePlus(string text)
+    {
+        int e = text.IndexOf("e ", StringComparison.OrdinalIgnoreCase);
+        bool isExponent = e > 0 && e + 2 < text.Length && char.IsAsciiDigit(text[e - 1]) && char.IsAsciiDigit(text[e + 2]);
+        return isExponent ? $"{text[..(e + 1)]}+{text[(e + 2)..]}" : text;
+    }
 
     /// <summary>
     /// <paramref name="rule"/> describes the allowed values. It is a delegate so that the message is built only on failure.
@@ -283,63 +297,19 @@ internal static class Query
         string text, string name, ulong min, ulong max, Func<ulong, string> rule, Func<string, Problem> reject)
     {
         string? hint = null;
-        return text.Length <= MaxValueLength
-            && InputParser.TryParseCount(RestorePlus(text), out ulong count, out hint) && count >= min && count <= max
-            ? count
-            : throw new ProblemException(reject(
-                $"\"{name}\" is '{Excerpt(text)}', but {(hint is null ? "" : hint + "; ")}it {rule(max)}."));
+        if (text.Length <= MaxValueLength
+            && InputParser.TryParseCount(RestorePlus(text), out ulong count, out hint)
+            && count >= min && count <= max)
+        {
+            return count;
+        }
+
+        throw new ProblemException(reject(DescribeInvalid(name, text, hint, rule(max))));
     }
 
-    private static bool HasControlChars(string text)
+    private static string DescribeInvalid(string name, string text, string? hint, string rule)
     {
-        foreach (char c in text)
-        {
-            if (char.IsControl(c))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
-    private static string ValidateName(string name) =>
-        Encoding.UTF8.GetByteCount(name) <= Limits.MaxNameBytes && !HasControlChars(name) ? name
-            : throw new ProblemException(Problems.NameInvalid(
-                $"A name must have at most {Limits.MaxNameBytes} bytes in UTF-8, and no control characters."));
-}
-
-/// <summary>A JSON response with a trailing newline, so that the shell prompt starts on its own line.</summary>
-internal sealed class JsonResponse(object value) : IResult
-{
-    /// <summary>
-    /// Backed by pooled memory. A thousand results would otherwise land on the large object heap and trigger full GCs.
-    /// </summary>
-    [ThreadStatic]
-    private static PoolingBufferWriter<byte>? s_json;
-
-    [ThreadStatic]
-    private static Utf8JsonWriter? s_writer;
-
-    public Task ExecuteAsync(HttpContext httpContext)
-    {
-        PoolingBufferWriter<byte> json = s_json ??= new PoolingBufferWriter<byte>();
-        Utf8JsonWriter writer = s_writer ??= new Utf8JsonWriter(json);
-        try
-        {
-            writer.Reset(json);
-            JsonSerializer.Serialize(writer, value, value.GetType(), ApiJson.Default);
-            writer.Flush();
-            json.Add((byte)'\n');
-            httpContext.Response.ContentType = "application/json";
-            httpContext.Response.ContentLength = json.WrittenCount;
-            httpContext.Response.BodyWriter.Write(json.WrittenMemory.Span);
-        }
-        finally
-        {
-            json.Clear();
-        }
-
-        return httpContext.Response.Body.FlushAsync(httpContext.RequestAborted);
+        string reason = hint is null ? $"it {rule}" : $"{hint}; it {rule}";
+        return $"\"{name}\" is '{Excerpt(text)}', but {reason}.";
     }
 }

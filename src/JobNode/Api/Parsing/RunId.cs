@@ -1,5 +1,3 @@
-using JobNode.Hashing;
-
 namespace JobNode.Api.Parsing;
 
 /// <summary>
@@ -16,12 +14,14 @@ internal readonly record struct RunId(UInt128 Key, string Client)
     public static RunId Parse(string text, Caller caller)
     {
         string[] parts = text.Split(Separator, 2);
-        return parts[0].Length == 0 || text.Length > MaxLength
-            ? throw new ProblemException(Problems.NameInvalid("\"run\" must be a random ID, such as a UUID, to begin a run. "
-                + "After that, send the \"run\" of the response."))
-            : new RunId(
-                TextKey.Of($"run\0{caller.Token?.Name}\0{parts[0]}"),
-                caller.Token is null && parts is [_, { Length: > 0 } client] ? client : caller.Name);
+        if (parts[0].Length == 0 || text.Length > MaxLength)
+        {
+            throw new ProblemException(Problems.NameInvalid(
+                "\"run\" must be a random ID, such as a UUID, to begin a run. After that, send the \"run\" of the response."));
+        }
+
+        bool namesClient = caller.Token is null && parts.Length == 2 && parts[1].Length > 0;
+        return new RunId(StoredKeys.OfRun(parts[0], caller.Token?.Name), namesClient ? parts[1] : caller.Name);
     }
 
     /// <summary>Returns the text that continues the run which <paramref name="text"/> began.</summary>

@@ -1,0 +1,40 @@
+using System.Buffers;
+using System.Text.Json;
+using DotNext.Buffers;
+
+namespace JobNode.Api;
+
+/// <summary>A JSON response with a trailing newline, so that the shell prompt starts on its own line.</summary>
+internal sealed class JsonResponse(object value) : IResult
+{
+    /// <summary>
+    /// Backed by pooled memory. A thousand results would otherwise land on the large object heap and trigger full GCs.
+    /// </summary>
+    [ThreadStatic]
+    private static PoolingBufferWriter<byte>? s_json;
+
+    [ThreadStatic]
+    private static Utf8JsonWriter? s_writer;
+
+    public Task ExecuteAsync(HttpContext httpContext)
+    {
+        PoolingBufferWriter<byte> json = s_json ??= new PoolingBufferWriter<byte>();
+        Utf8JsonWriter writer = s_writer ??= new Utf8JsonWriter(json);
+        try
+        {
+            writer.Reset(json);
+            JsonSerializer.Serialize(writer, value, value.GetType(), ApiJson.Default);
+            writer.Flush();
+            json.Add((byte)'\n');
+            httpContext.Response.ContentType = "application/json";
+            httpContext.Response.ContentLength = json.WrittenCount;
+            httpContext.Response.BodyWriter.Write(json.WrittenMemory.Span);
+        }
+        finally
+        {
+            json.Clear();
+        }
+
+        return httpContext.Response.Body.FlushAsync(httpContext.RequestAborted);
+    }
+}
