@@ -37,7 +37,7 @@ public sealed class CheapChainTests
     {
         await using ClusterUnderTest cluster = await StartAsync(nodes: 1, threads, verifyShare: 0);
         var rows = new JobRow[1];
-        cluster.Get<CheapChains>(0).TryFinish([new(new Job { Iterations = (ulong)count, HasProof = hasProof })], rows);
+        cluster.Get<CheapChains>(0).TryFinish([new(new JobSettings { Iterations = (ulong)count, HasProof = hasProof })], rows);
         Assert.False(rows[0].HasResult);
     }
 
@@ -46,7 +46,7 @@ public sealed class CheapChainTests
     {
         await using ClusterUnderTest cluster = await StartAsync(nodes: 1, threads: 1, verifyShare: 0);
         NewJob[] jobs = [.. Enumerable.Range(0, 200).Select(i =>
-            new NewJob(new Job { Hash = HashFunction.All[i / 70 % 2].Kind, Iterations = (ulong)(2 + (i / 45)) })
+            new NewJob(new JobSettings { Hash = HashFunction.All[i / 70 % 2].Kind, Iterations = (ulong)(2 + (i / 45)) })
             {
                 Digest = HashFunction.All[i / 70 % 2].Hash([(byte)i]),
             })];

@@ -1,12 +1,10 @@
 using System.Net.Http.Json;
 using System.Security.Cryptography;
 using System.Text.Json;
-using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
@@ -79,25 +77,20 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
         string Maybe(string field) => random.Next(3) > 0 ? field : "";
     }
 
-    internal static UInt128 KeyOf(Job file)
+    internal static UInt128 KeyOf(NewJob file)
     {
         var rows = new JobRow[1];
-        var job = new NewJob(new Job(file) { SourceKey = 1 }) { Digest = Digest512.From(file.Digest.Span) };
-        FileKey.Assign([job], rows, new([HashFunction.Sha512.Stream]));
+        FileKey.Assign([file with { Settings = file.Settings with { SourceKey = 1 } }], rows, new([HashFunction.Sha512.Stream]));
         return rows[0].Key;
     }
 
     [Fact]
     public void The_key_of_a_file_never_changes() => Assert.Equal(
         Query.ParseKey("file-59457013ca04b38bc95c3dd19fe1fcd8", "enqueue"),
-        KeyOf(new Job
+        KeyOf(new NewJob(new JobSettings { ClientName = "ana", Batch = "b", Iterations = 3, Priority = 1 })
         {
-            ClientName = "ana",
-            Batch = "b",
-            Iterations = 3,
-            Priority = 1,
             Path = "/d/a",
-            Digest = ByteString.CopyFrom(Convert.FromHexString(Sha512)),
+            Digest = Digest512.From(Convert.FromHexString(Sha512)),
         }));
 
     [Fact]

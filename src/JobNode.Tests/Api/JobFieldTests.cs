@@ -123,7 +123,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         Outcome retry = machine.Apply(LogProtocol.ToEnqueue(new Job(JobWith(field)) { Id = key, Key = key }), 1);
 
         Assert.Equal(Samples[field].IdentifiesJob ? Code.KeyReused : Code.Duplicate, retry.Code);
-        Assert.True(!Samples[field].IdentifiesJob || FileTests.KeyOf(JobWith(field)) != FileTests.KeyOf(JobWith(null)));
+        Assert.True(!Samples[field].IdentifiesJob || FileTests.KeyOf(Parse(field)) != FileTests.KeyOf(Parse(null)));
     }
 
     [Theory]
@@ -141,6 +141,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
             _ => throw new InvalidOperationException($"Older voters would ignore {field}: give it a new protocol, also here."),
         };
 
+        Assert.Equal(introduced, Parse(field).Settings.RequiredProtocol);
         Assert.Equal(introduced, LogProtocol.RequiredBy(with));
         Assert.Equal(introduced, LogProtocol.RequiredBy(LogProtocol.ToEnqueue(with)));
         Assert.InRange(LogProtocol.RequiredBy(Holding(with).Tables), introduced, LogProtocol.Current);
@@ -171,7 +172,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
     /// <summary>Returns a job with one field's sample, or with none.</summary>
-    private static Job JobWith(string? field)
+    private static NewJob Parse(string? field)
     {
         var fields = new JobFields();
         foreach ((string name, string text) in WithIterations(field, field is null ? "" : Samples[field].Text))
@@ -179,9 +180,16 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
             fields.Set(name, text);
         }
 
-        Job job = fields.ToJob(Limits.MaxIterations);
-        (job.Id, job.Digest) = (UInt128.MaxValue.ToBytes(), ByteString.CopyFrom(new byte[64]));
-        job.BatchKey = StoredKeys.OfBatch(job.Batch).ToBytes();
+        return fields.ToJob(Limits.MaxIterations);
+    }
+
+    /// <summary>Returns the same job as it is logged.</summary>
+    private static Job JobWith(string? field)
+    {
+        NewJob parsed = Parse(field);
+        Job job = parsed.Settings.ToMessage();
+        job.Name = parsed.Name;
+        new JobRow { Id = UInt128.MaxValue, Key = parsed.Key?.Value ?? UInt128.Zero }.CopyTo(job);
         return job;
     }
 

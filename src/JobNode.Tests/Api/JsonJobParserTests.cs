@@ -2,9 +2,7 @@ using System.Buffers;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Parsing;
-using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
-using JobNode.Protocol;
 
 namespace JobNode.Tests.Api;
 
@@ -27,7 +25,7 @@ public sealed class JsonJobParserTests
         {
             List<(byte[] Json, int Line)> found = Split(body, chunkBytes);
             Assert.Equal(lines, string.Join(' ', found.Select(job => job.Line)));
-            Assert.All(found, job => Assert.Equal(3UL, Read(job.Json).Job.Iterations));
+            Assert.All(found, job => Assert.Equal(3UL, Read(job.Json).Job.Settings.Iterations));
         }
     }
 
@@ -42,7 +40,7 @@ public sealed class JsonJobParserTests
         List<(byte[] Json, int Line)> found = Split(body, 1);
         Assert.Equal([1, 2], found.Select(job => job.Line));
         Assert.Contains("Line 1: ", Assert.Throws<ProblemException>(() => Read(found[0].Json)).Message);
-        Assert.Equal(3UL, Read(found[1].Json).Job.Iterations);
+        Assert.Equal(3UL, Read(found[1].Json).Job.Settings.Iterations);
     }
 
     [Theory]
@@ -50,10 +48,10 @@ public sealed class JsonJobParserTests
     [InlineData("{\"data\":\"YQ\",\"iterations\":5e6,\"idempotency_key\":\"k\",\"priority\":\"2\",\"name\":null,}")]
     public void Fields_and_numbers_are_accepted_in_all_common_spellings(string json)
     {
-        (Job job, ReadOnlyMemory<byte> data) = Read(Encoding.UTF8.GetBytes(json));
-        Assert.Equal((5_000_000UL, 2U), (job.Iterations, job.Priority));
+        (NewJob job, ReadOnlyMemory<byte> data) = Read(Encoding.UTF8.GetBytes(json));
+        Assert.Equal((5_000_000UL, 2U), (job.Settings.Iterations, job.Settings.Priority));
         Assert.Equal("a"u8, data.Span);
-        Assert.Equal(Query.ParseKey("k", "enqueue").ToBytes(), job.Key);
+        Assert.Equal(Query.ParseKey("k", "enqueue"), job.Key?.Value);
     }
 
     [Theory]
@@ -87,10 +85,10 @@ public sealed class JsonJobParserTests
         Assert.DoesNotContain("System.", message);
     }
 
-    private static (Job Job, ReadOnlyMemory<byte> Data) Read(byte[] json)
+    private static (NewJob Job, ReadOnlyMemory<byte> Data) Read(byte[] json)
     {
         (NewJob job, ReadOnlyMemory<byte>? data) = JsonJobParser.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
-        return (job.Settings, data!.Value);
+        return (job, data!.Value);
     }
 
     /// <summary>Feeds the body to the parser in chunks of the given size.</summary>

@@ -12,26 +12,35 @@ namespace JobNode.Raft;
 internal static class ConfinedKeys
 {
     /// <summary>Returns the key under which a confined client's job is stored, or is to be.</summary>
-    public static UInt128 KeyOf(JobTables tables, UInt128 key, string client) =>
-        tables.Jobs.Keys.Find(OwnKey(key, client)) >= 0
-        || (tables.Jobs.FindByKey(key) is { } job && tables.Clients.IsForeign(job, client))
-            ? OwnKey(key, client)
-            : key;
+    public static UInt128 KeyOf(JobTables tables, UInt128 key, string client)
+    {
+        UInt128 clientKey = ClientKey(key, client);
+        bool usesClientKey = tables.Jobs.Keys.Find(clientKey) >= 0;
+        bool isTaken = tables.Jobs.FindByKey(key) is { } job && tables.Clients.IsForeign(job, client);
+        return usesClientKey || isTaken ? clientKey : key;
+    }
 
     /// <summary>Resolves the keys of an entry's confined enqueues before it is appended to the log.</summary>
     public static void Resolve(JobTables tables, Entry entry)
     {
+        // The state does not know the keys that earlier commands of the same entry take.
         Dictionary<UInt128, string>? claimed = null;
         for (int i = 0; i < entry.Commands.Count; i++)
         {
             if (entry.Commands[i] is { IsConfined: true, NewJob: { Key.IsEmpty: false } job })
             {
                 UInt128 key = KeyOf(tables, job.Key.ToUInt128(), job.ClientName);
-                (claimed ??= []).TryAdd(key, job.ClientName);
-                job.Key = (claimed[key] == job.ClientName ? key : OwnKey(key, job.ClientName)).ToBytes();
+                claimed ??= [];
+                claimed.TryAdd(key, job.ClientName);
+                if (claimed[key] != job.ClientName)
+                {
+                    key = ClientKey(key, job.ClientName);
+                }
+
+                job.Key = key.ToBytes();
             }
         }
     }
 
-    private static UInt128 OwnKey(UInt128 key, string client) => TextKey.Of($"enqueue by {client}\0{key:x32}");
+    private static UInt128 ClientKey(UInt128 key, string client) => TextKey.Of($"enqueue by {client}\0{key:x32}");
 }

@@ -2,7 +2,6 @@ using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Legacy;
@@ -263,18 +262,22 @@ internal sealed class Proposer(
     private Entry CreateEntry(JobTables tables)
     {
         var entry = new Entry();
-        migrations.AddDue(entry, tables);
+
+        // Fair limits are the last migration, and part of a new cluster's first entries.
+        if (!tables.LegacyRules.HasFairLimits)
+        {
+            migrations.AddDue(entry, tables);
+        }
+
         foreach (Proposal proposal in _inFlight)
         {
             for (int i = 0; i < proposal.Commands.Count; i++)
             {
                 entry.Commands.Add(proposal.Commands[i]);
-                LegacyKeys.Resolve(tables, proposal.Commands[i]);
-                ContentKeys.Resolve(tables, proposal.Commands[i]);
             }
         }
 
-        ConfinedKeys.Resolve(tables, entry);
+        CommandPreparer.Prepare(tables, entry);
         clock.Stamp(entry, tables, mayMoveLeases: voters.Supports(LogProtocol.TimeJumps));
         return entry;
     }

@@ -29,7 +29,7 @@ public sealed class LegacyFieldsTests : IDisposable
             LegacyFields legacy = cluster.Get<LegacyFields>(node);
             await ClusterUnderTest.UntilAsync(() => Task.FromResult(!legacy.MayHaveOldKeys), () => "old keys are ruled out");
 
-            Assert.Empty((await ParseKeyedEnqueueAsync(cluster, node)).OldKeys);
+            Assert.Empty((await ParseKeyedEnqueueAsync(cluster, node)).Key!.OldForms);
             Assert.Equal(0u, legacy.BucketOf(Caller.Of(IPAddress.Loopback)));
         }
     }
@@ -44,7 +44,7 @@ public sealed class LegacyFieldsTests : IDisposable
             () => Task.FromResult(cluster.Get<ClusterMonitor>(0).Report?.Totals.HasNamedClients == true),
             () => "the leader has reported the migration");
 
-        Assert.Equal(4, (await ParseKeyedEnqueueAsync(cluster, 0)).OldKeys.Count);
+        Assert.Equal(4, (await ParseKeyedEnqueueAsync(cluster, 0)).Key!.OldForms.Length);
         Assert.Contains("\"id\"", await cluster.Http.GetStringAsync(cluster.Api(0, "/jobs/key:put-0")));
     }
 
@@ -80,7 +80,7 @@ public sealed class LegacyFieldsTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    private static async Task<Job> ParseKeyedEnqueueAsync(ClusterUnderTest cluster, int node)
+    private static async Task<NewJob> ParseKeyedEnqueueAsync(ClusterUnderTest cluster, int node)
     {
         var http = new DefaultHttpContext();
         (http.Request.QueryString, http.Request.Headers[JobEndpoints.KeyHeader]) = (new QueryString("?iterations=3"), "put-0");

@@ -8,7 +8,6 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
-using JobNode.Storage;
 
 namespace JobNode.Api.Endpoints;
 
@@ -21,7 +20,6 @@ internal sealed class CheapChains(
     KernelCatalog kernel,
     VoterSet voters,
     ClusterMonitor monitor,
-    DataDirectory directory,
     NodeOptions options)
 {
     /// <summary>About 8 µs of hashing. Scheduling a job and logging its result take about 20.</summary>
@@ -37,7 +35,7 @@ internal sealed class CheapChains(
     {
         for (int first = 0, end = 0; first < jobs.Length; first = end)
         {
-            Job settings = jobs[first].Settings;
+            JobSettings settings = jobs[first].Settings;
             while (end < jobs.Length && jobs[end].Settings is var next
                 && (next.Hash, next.Iterations, next.HasProof) == (settings.Hash, settings.Iterations, settings.HasProof))
             {
@@ -90,7 +88,7 @@ internal sealed class CheapChains(
             }
 
             var digest = Digest512.From(chain.Digest.Span);
-            Compute(chain, new Span<Digest512>(ref digest));
+            Compute(chain.Hash, chain.Iterations, new Span<Digest512>(ref digest));
             reply.Results.Add(digest.ToBytes());
         }
 
@@ -105,18 +103,17 @@ internal sealed class CheapChains(
             digests[i] = jobs[i].Digest;
         }
 
-        Compute(jobs[0].Settings, digests);
+        Compute(jobs[0].Settings.Hash, jobs[0].Settings.Iterations, digests);
         for (int i = 0; i < jobs.Length; i++)
         {
             rows[i] = rows[i] with { Result = digests[i] };
-            jobs[i].Settings.ComputedBy = directory.NodeId;
         }
     }
 
     /// <summary>Replaces the first iteration of each chain with its last.</summary>
-    private void Compute(Job settings, Span<Digest512> digests)
+    private void Compute(HashKind hash, ulong iterations, Span<Digest512> digests)
     {
-        var function = HashFunction.Of(settings.Hash);
+        var function = HashFunction.Of(hash);
         foreach (ref Digest512 digest in digests)
         {
             if (kernel.Fault?.NextBit(8 * function.DigestBytes) is >= 0 and int bit)
@@ -125,12 +122,12 @@ internal sealed class CheapChains(
             }
         }
 
-        for (ulong done = 1; done < settings.Iterations; done++)
+        for (ulong done = 1; done < iterations; done++)
         {
             lanes.PlanOf(function).HashEach<Digest512>(digests, function.DigestBytes, WriteDigest, digests);
         }
 
-        Interlocked.Add(ref _iterations, digests.Length * ((long)settings.Iterations - 1));
+        Interlocked.Add(ref _iterations, digests.Length * ((long)iterations - 1));
 
         static int WriteDigest(Digest512 digest, Span<byte> message)
         {

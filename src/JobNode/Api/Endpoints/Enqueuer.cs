@@ -9,6 +9,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
+using JobNode.Storage;
 
 namespace JobNode.Api.Endpoints;
 
@@ -21,6 +22,7 @@ internal sealed class Enqueuer(
     CheapChainChecks checks,
     MessageLanes lanes,
     LegacyFields legacy,
+    DataDirectory directory,
     NodeOptions options,
     TimeProvider time)
 {
@@ -29,15 +31,14 @@ internal sealed class Enqueuer(
     {
         var fields = JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
 
-        // Fails the whole request rather than each job, which is what clients expect.
-        await gate.RequireAsync(
-            fields.HasRun ? LogProtocol.Runs : fields.SourceKey == 0 ? 0 : LogProtocol.Files, http.RequestAborted);
+        // This fails the whole request rather than each job, which is what clients expect.
+        await gate.RequireAsync(fields.RequiredProtocol, http.RequestAborted);
         return fields;
     }
 
     /// <summary>Throws unless all voters support the job. Just after a start, it may take seconds until that is known.</summary>
-    public Task RequireSupportAsync(Job job, HttpContext http) =>
-        gate.RequireAsync(LogProtocol.RequiredBy(job), http.RequestAborted);
+    public Task RequireSupportAsync(JobSettings settings, HttpContext http) =>
+        gate.RequireAsync(settings.RequiredProtocol, http.RequestAborted);
 
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -45,71 +46,99 @@ internal sealed class Enqueuer(
     {
         await RequireSupportAsync(job.Settings, http);
         Command[] commands = await ToCommandsAsync([job], http);
-        Enqueued enqueued = ToResult(commands[0], (await router.SendAsync(commands, http.RequestAborted))[0], index: 0);
-        return enqueued.Problem is { } problem ? throw new ProblemException(problem) : enqueued;
+        IReadOnlyList<Outcome> outcomes = await router.SendAsync(commands, http.RequestAborted);
+        Enqueued enqueued = ToResult(commands[0], outcomes[0], index: 0);
+        if (enqueued.Problem is { } problem)
+        {
+            throw new ProblemException(problem);
+        }
+
+        return enqueued;
     }
 
     /// <summary>Enqueues jobs in order, in one log entry.</summary>
     /// <exception cref="NoQuorumException">They were not all committed in time.</exception>
     public async Task<Enqueued[]> EnqueueAsync(Command[] commands, HttpContext http)
     {
-        IReadOnlyList<Outcome> outcomes = commands.Length == 0 ? [] : await router.SendAsync(commands, http.RequestAborted);
-        var results = new Enqueued[Command.WeightOf(commands)];
-        for (int i = 0, next = 0; i < commands.Length; i++)
+        if (commands.Length == 0)
         {
-            for (int index = 0; index < (commands[i].EnqueueFiles?.Count ?? 1); index++)
+            return [];
+        }
+
+        IReadOnlyList<Outcome> outcomes = await router.SendAsync(commands, http.RequestAborted);
+        var results = new Enqueued[Command.WeightOf(commands)];
+        int next = 0;
+        for (int i = 0; i < commands.Length; i++)
+        {
+            int jobCount = commands[i].EnqueueFiles?.Count ?? 1;
+            for (int index = 0; index < jobCount; index++)
             {
-                results[next++] = ToResult(commands[i], outcomes[i], index);
+                results[next + index] = ToResult(commands[i], outcomes[i], index);
             }
+
+            next += jobCount;
         }
 
         return results;
     }
 
-    /// <summary>Files that share their settings also share a command. The caller has checked that the voters support the jobs.
+    /// <summary>
+    /// Gives the jobs their IDs and keys, finishes the cheap ones, and returns the commands that enqueue them. The caller has
+    /// checked that the voters support the jobs.
     /// </summary>
     public ValueTask<Command[]> ToCommandsAsync(ReadOnlySpan<NewJob> jobs, HttpContext http)
     {
-        Caller caller = Caller.Of(http);
-        uint bucket = legacy.BucketOf(caller);
         Span<JobRow> rows = stackalloc JobRow[jobs.Length];
-        Job? previous = null;
-        for (int i = 0; i < jobs.Length; previous = jobs[i++].Settings)
+        for (int i = 0; i < jobs.Length; i++)
         {
-            Job job = jobs[i].Settings;
-            rows[i] = new() { Id = JobId.Create(time.GetUtcNow()).Value, Key = job.Key.ToUInt128(), Digest = jobs[i].Digest };
-            if (!ReferenceEquals(job, previous))
+            rows[i] = new JobRow
             {
-                job.BatchKey = job.Batch == previous?.Batch ? previous.BatchKey : StoredKeys.OfBatch(job.Batch).ToBytes();
-                job.Client = bucket;
-                job.ClientName = job.Run.IsEmpty ? caller.Name : job.ClientName;
-                job.IsGlobalPriority = caller.HasGlobalPriority && job.Priority > 0;
-                job.ClientJobsMax = (uint)options.ClientQuota;
-            }
+                Id = JobId.Create(time.GetUtcNow()).Value,
+                Key = jobs[i].Key?.Value ?? UInt128.Zero,
+                Digest = jobs[i].Digest,
+            };
         }
 
         cheapChains.TryFinish(jobs, rows);
         FileKey.Assign(jobs, rows, lanes.PlanOf(HashFunction.Sha512));
-        var commands = new List<Command>(1);
-        for (int first = 0, end = 0; first < jobs.Length; first = end)
+        Command[] commands = ToCommands(jobs, rows, Caller.Of(http));
+        if (cheapChains.Sample(jobs, rows) is { } sample)
         {
-            while (end < jobs.Length && ReferenceEquals(jobs[end].Settings, jobs[first].Settings))
-            {
-                end++;
-            }
+            return SpotCheckAsync(commands, sample);
+        }
 
-            if (jobs[first].IsFile)
+        return ValueTask.FromResult(commands);
+    }
+
+    /// <summary>Consecutive files with equal settings share a command. Every other job gets its own.</summary>
+    private Command[] ToCommands(ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows, Caller caller)
+    {
+        uint bucket = legacy.BucketOf(caller);
+        var commands = new List<Command>(1);
+        while (!jobs.IsEmpty)
+        {
+            Job message = jobs[0].Settings.ToMessage();
+            message.Client = bucket;
+            message.IsGlobalPriority = caller.HasGlobalPriority && message.Priority > 0;
+            message.ClientJobsMax = (uint)options.ClientQuota;
+            message.ComputedBy = rows[0].HasResult ? directory.NodeId : "";
+
+            int count = 1;
+            if (jobs[0].IsFile)
             {
-                commands.AddRange(LogProtocol.ToEnqueues(ToFileJobs(jobs[first..end], rows[first..end]), voters.Protocol));
+                count = CountFilesLikeFirst(jobs);
+                commands.AddRange(LogProtocol.ToEnqueues(ToFileJobs(message, jobs[..count], rows[..count]), voters.Protocol));
             }
             else
             {
-                commands.Add(ToCommand(jobs[first], rows[first], caller));
+                commands.Add(ToCommand(message, jobs[0], rows[0], caller));
             }
+
+            jobs = jobs[count..];
+            rows = rows[count..];
         }
 
-        Command[] all = [.. commands];
-        return cheapChains.Sample(jobs, rows) is { } sample ? SpotCheckAsync(all, sample) : ValueTask.FromResult(all);
+        return [.. commands];
     }
 
     /// <summary>One wrong result discredits those that were computed with it, so all are left to the scheduler.</summary>
@@ -136,24 +165,40 @@ internal sealed class Enqueuer(
         }
     }
 
-    private static Command ToCommand(in NewJob plain, in JobRow row, Caller caller)
+    private static int CountFilesLikeFirst(ReadOnlySpan<NewJob> jobs)
     {
-        Job job = plain.Settings;
-        (job.Name, job.SourceKey, job.Path, job.LegacyKey) = (plain.Name, 0, "", "");
-        row.CopyTo(job);
-        Command command = LogProtocol.ToEnqueue(job);
+        int count = 1;
+        while (count < jobs.Length && jobs[count].IsFile && jobs[count].Settings == jobs[0].Settings)
+        {
+            count++;
+        }
+
+        return count;
+    }
+
+    /// <summary>Completes the message of a job that is not a file. Its source and path are left out.</summary>
+    private static Command ToCommand(Job message, in NewJob job, in JobRow row, Caller caller)
+    {
+        message.Name = job.Name;
+        if (job.Key is { OldForms.Length: > 0 } key)
+        {
+            message.OldKeys.Add(key.OldForms);
+        }
+
+        row.CopyTo(message);
+        Command command = LogProtocol.ToEnqueue(message);
         command.IsConfined = caller.IsConfined;
         return command;
     }
 
-    private static FileJobs ToFileJobs(ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows)
+    /// <summary>The paths go only as far as the leader, whose <see cref="CommandPreparer"/> removes them.</summary>
+    private static FileJobs ToFileJobs(Job settings, ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows)
     {
-        var files = new FileJobs
-        {
-            Settings = new Job(jobs[0].Settings) { Name = "", Path = "", LegacyKey = "" },
-            Rows = JobRow.ToBytes(rows),
-        };
-        files.Names.Capacity = files.Paths.Capacity = files.LegacyKeys.Capacity = jobs.Length;
+        settings.SourceKey = jobs[0].Settings.SourceKey;
+        var files = new FileJobs { Settings = settings, Rows = JobRow.ToBytes(rows) };
+        files.Names.Capacity = jobs.Length;
+        files.Paths.Capacity = jobs.Length;
+        files.LegacyKeys.Capacity = jobs.Length;
         foreach (ref readonly NewJob job in jobs)
         {
             files.Names.Add(job.Name);
@@ -164,28 +209,54 @@ internal sealed class Enqueuer(
         return files;
     }
 
-    private static Enqueued ToResult(Command command, Outcome outcome, int index) => command.EnqueueFiles is { } files
-        ? ToResult(files.Settings, files.RowAt(index), outcome.Files[index])
-        : ToResult(command.NewJob!, JobRow.Of(command.NewJob!), outcome);
-
-    private static Enqueued ToResult(Job job, in JobRow row, Outcome outcome) => outcome.Code switch
+    private static Enqueued ToResult(Command command, Outcome outcome, int index)
     {
-        Code.KeyReused => new(Problems.IdempotencyKeyReused()),
-        Code.TooManyBatches => new(Problems.TooManyBatches()),
-        Code.QueueFull when outcome.TooManyClients => new(Problems.TooManyClients()),
-        Code.QueueFull => new(Problems.QueueFull()),
-        Code.ClientFull => new(Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true)),
-        Code.RunEnded => new(Problems.RunEnded()),
-        var code => new(
-            Problem: null,
-            new JobId(code == Code.Duplicate ? outcome.Id.ToUInt128() : row.Id),
-            IsReplay: code == Code.Duplicate && outcome.Id.ToUInt128() != row.Id,
-            job.Hash,
-            job.Iterations == 1 ? row.Digest
-                : outcome.HasRowResult ? row.Result
-                : outcome.Result.IsEmpty ? null
-                : Digest512.From(outcome.Result.Span)),
+        if (command.EnqueueFiles is { } files)
+        {
+            return ToResult(files.Settings, files.RowAt(index), outcome.Files[index]);
+        }
+
+        Job job = command.NewJob!;
+        return ToResult(job, JobRow.Of(job), outcome);
+    }
+
+    private static Enqueued ToResult(Job job, in JobRow row, Outcome outcome)
+    {
+        if (FindRefusal(job, outcome) is { } problem)
+        {
+            return new Enqueued(problem);
+        }
+
+        // A duplicate with the row's own ID is a command that this node sent twice, which the client never sees.
+        UInt128 id = outcome.Code == Code.Duplicate ? outcome.Id.ToUInt128() : row.Id;
+        return new Enqueued(Problem: null, new JobId(id), IsReplay: id != row.Id, job.Hash, FindResult(job, row, outcome));
+    }
+
+    private static Problem? FindRefusal(Job job, Outcome outcome) => outcome.Code switch
+    {
+        Code.KeyReused => Problems.IdempotencyKeyReused(),
+        Code.TooManyBatches => Problems.TooManyBatches(),
+        Code.QueueFull when outcome.TooManyClients => Problems.TooManyClients(),
+        Code.QueueFull => Problems.QueueFull(),
+        Code.ClientFull => Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true),
+        Code.RunEnded => Problems.RunEnded(),
+        _ => null,
     };
+
+    private static Digest512? FindResult(Job job, in JobRow row, Outcome outcome)
+    {
+        if (job.Iterations == 1)
+        {
+            return row.Digest;
+        }
+
+        if (outcome.HasRowResult)
+        {
+            return row.Result;
+        }
+
+        return outcome.Result.IsEmpty ? null : Digest512.From(outcome.Result.Span);
+    }
 }
 
 /// <summary>The outcome of an enqueue.</summary>

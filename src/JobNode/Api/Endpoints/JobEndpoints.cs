@@ -93,12 +93,24 @@ internal static class JobEndpoints
         [FromServices] NodeOptions options)
     {
         JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.Query);
-        bool mayHaveFields = http.Request.IsMultipart() || http.Request.IsUrlEncoded();
-        Job job = mayHaveFields && fields.Iterations is null ? new Job() : fields.ToJob(options.MaxIterations);
+        bool mayBeForm = http.Request.IsMultipart() || http.Request.IsUrlEncoded();
+
+        // An invalid query is refused before the body is read, unless a form may still supply the iterations.
+        NewJob job = default;
+        if (!mayBeForm || fields.Iterations is not null)
+        {
+            job = fields.ToJob(options.MaxIterations);
+        }
+
         backpressure.CheckSingleJob();
         http.Request.Decompress();
         (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
-        job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
+        if (mayBeForm)
+        {
+            // The form may have added fields.
+            job = fields.ToJob(options.MaxIterations);
+        }
+
         Enqueued enqueued = await enqueuer.EnqueueAsync(fields.ToUpload(job, digest, Names.SanitizeFileName(file)), http);
         string id = enqueued.Id.ToString();
         if (enqueued.IsReplay)

@@ -6,7 +6,6 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
-using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;
 
@@ -16,7 +15,7 @@ namespace JobNode.Api.Parsing;
 /// </remarks>
 internal static class FileKey
 {
-    /// <summary>For the numbers, the digest and the separators.</summary>
+    /// <summary>The room that the numbers, the digest and the separators need.</summary>
     private const int MaxOtherBytes = 256;
     private const int HashBytes = 16;
 
@@ -28,14 +27,18 @@ internal static class FileKey
     /// </summary>
     public static void Assign(ReadOnlySpan<NewJob> jobs, Span<JobRow> rows, LanePlan<MessageKernel> sha512)
     {
-        int maxChars = -1;
+        bool hasFiles = false;
+        int maxChars = 0;
         foreach (ref readonly NewJob job in jobs)
         {
-            maxChars = !job.IsFile ? maxChars
-                : Math.Max(maxChars, job.Settings.ClientName.Length + job.Settings.Batch.Length + job.Path.Length);
+            if (job.IsFile)
+            {
+                hasFiles = true;
+                maxChars = Math.Max(maxChars, job.Settings.ClientName.Length + job.Settings.Batch.Length + job.Path.Length);
+            }
         }
 
-        if (maxChars < 0)
+        if (!hasFiles)
         {
             return;
         }
@@ -59,7 +62,8 @@ internal static class FileKey
             return 0;
         }
 
-        (Job job, Digest512 digest) = (file.Settings, file.Digest);
+        JobSettings job = file.Settings;
+        Digest512 digest = file.Digest;
         int proof = job.HasProof ? 1 : 0;
         Utf8.TryWrite(
             text,

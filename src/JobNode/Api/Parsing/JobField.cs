@@ -1,9 +1,6 @@
 using System.Collections.Frozen;
 using System.Text;
 using JobNode.Api.Endpoints;
-using JobNode.Api.Legacy;
-using JobNode.Jobs;
-using JobNode.Protocol;
 using JobNode.Settings;
 
 namespace JobNode.Api.Parsing;
@@ -43,56 +40,41 @@ internal enum FieldType
 
 /// <summary>
 /// A field of an enqueue. <see cref="All"/> is the only list of them: the query, forms, JSON lines and <c>/openapi.json</c>
-/// follow it. JobFieldTests names whatever else a new field needs.
+/// follow it. <see cref="JobFields"/> parses them, and JobFieldTests names whatever else a new field needs.
 /// </summary>
 /// <param name="name">The canonical spelling.</param>
 /// <param name="type">Its type.</param>
 /// <param name="places">Where it is accepted.</param>
 /// <param name="description">For <c>/openapi.json</c>.</param>
-/// <param name="parse">Null if the field holds the job's data.</param>
-internal sealed class JobField(string name, FieldType type, Places places, string description, JobField.Parser? parse = null)
+internal sealed class JobField(string name, FieldType type, Places places, string description)
 {
-    /// <summary>Linux's PATH_MAX, with every byte escaped.</summary>
-    private const int MaxPathLength = 3 * 4096;
-
     /// <summary>New fields go last, because generated clients take their arguments in this order.</summary>
     public static readonly JobField[] All =
     [
-        new("data", FieldType.Base64, Places.Form | Places.Json, "The data to hash, as base64."),
-        new("file", FieldType.Text, Places.Form, "The data to hash."),
-        new("text", FieldType.Text, Places.Form | Places.Json, "The data to hash, as text in UTF-8."),
-        new("digest", FieldType.Text, Places.Json, "In place of the data: its hash in hex, which is the first iteration."),
-        new("iterations", FieldType.Count, Places.Anywhere, "How many times to apply the function, such as 1000, 5M or 1e9.",
-            (job, text, context) => job.Iterations = Query.ParseIterations(text, context.MaxIterations)) { IsRequired = true },
-        new("priority", FieldType.Integer, Places.Anywhere, "0 (the default) to 9; higher runs first.",
-            (job, text, _) => job.Priority = (uint)Query.ParsePriority(text)),
-        new("name", FieldType.Text, Places.Anywhere, "A name to find the job by.",
-            (job, text, _) => job.Name = Names.ParseJobName(text)) { IsPerJob = true },
-        new("batch", FieldType.Text, Places.Anywhere, "The name of a batch.",
-            (job, text, _) => job.Batch = Query.ParseBatch(text)),
-        new("idempotencyKey", FieldType.Text, Places.Anywhere, "Makes retries safe: send the same key with each attempt.",
-            ParseKey) { Header = JobEndpoints.KeyHeader, IsPerJob = true },
-        new("proof", FieldType.Boolean, Places.Anywhere, "Keep points along the chain, so that anyone can verify the result.",
-            (job, text, _) => job.HasProof = Query.ParseProof(text)),
-        new("hash", FieldType.Text, Places.Anywhere, $"The function: {HashSetting.Choices}.",
-            (job, text, _) => job.Hash = Query.ParseHash(text).Kind),
+        new("data", FieldType.Base64, Places.Form | Places.Json, "The data to hash, as base64.") { IsData = true },
+        new("file", FieldType.Text, Places.Form, "The data to hash.") { IsData = true },
+        new("text", FieldType.Text, Places.Form | Places.Json, "The data to hash, as text in UTF-8.") { IsData = true },
+        new("digest", FieldType.Text, Places.Json,
+            "In place of the data: its hash in hex, which is the first iteration.") { IsData = true },
+        new("iterations", FieldType.Count, Places.Anywhere,
+            "How many times to apply the function, such as 1000, 5M or 1e9.") { IsRequired = true },
+        new("priority", FieldType.Integer, Places.Anywhere, "0 (the default) to 9; higher runs first."),
+        new("name", FieldType.Text, Places.Anywhere, "A name to find the job by."),
+        new("batch", FieldType.Text, Places.Anywhere, "The name of a batch."),
+        new("idempotencyKey", FieldType.Text, Places.Anywhere,
+            "Makes retries safe: send the same key with each attempt.") { Header = JobEndpoints.KeyHeader },
+        new("proof", FieldType.Boolean, Places.Anywhere, "Keep points along the chain, so that anyone can verify the result."),
+        new("hash", FieldType.Text, Places.Anywhere, $"The function: {HashSetting.Choices}."),
         new("source", FieldType.Text, Places.Query | Places.BulkQuery,
-            "What is being sent, such as a folder. Its files can safely be sent again.",
-            (job, _, context) => job.SourceKey = context.SourceKey),
-        new("path", FieldType.Text, Places.Query | Places.Json, "With a source: identifies the file, together with its content.",
-            (job, text, context) => job.Path = ParsePath(text, "path", context)) { IsPerJob = true },
-        new("legacyKey", FieldType.Text, Places.Json, "With a source: the key that an older CLI gave the file.",
-            (job, text, context) => job.LegacyKey = ParsePath(text, "legacyKey", context)) { IsHidden = true, IsPerJob = true },
-        new("run", FieldType.Text, Places.Query | Places.BulkQuery, "With a batch: the run that POST /senders has begun.",
-            (job, _, context) => (job.Run, job.ClientName) = (context.Run.Key.ToBytes(), context.Run.Client ?? "")),
+            "What is being sent, such as a folder. Its files can safely be sent again."),
+        new("path", FieldType.Text, Places.Query | Places.Json, "With a source: identifies the file, together with its content."),
+        new("legacyKey", FieldType.Text, Places.Json,
+            "With a source: the key that an older CLI gave the file.") { IsHidden = true },
+        new("run", FieldType.Text, Places.Query | Places.BulkQuery, "With a batch: the run that POST /senders has begun."),
     ];
 
     private static readonly FrozenDictionary<string, int> Indexes =
         All.Index().ToFrozenDictionary(entry => entry.Item.Name, entry => entry.Index, StringComparer.Ordinal);
-
-    /// <summary>Validates a field's text, which is null if the request has none, and sets the job's value.</summary>
-    /// <exception cref="ProblemException">The text is invalid.</exception>
-    public delegate void Parser(Job job, string? text, JobContext context);
 
     public static FieldNames FormNames { get; } = new([.. In(Places.Form).Select(known => known.Name)]);
 
@@ -106,14 +88,10 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
 
     public string Description => description;
 
-    public Parser? Parse => parse;
-
-    public bool IsData => parse is null;
+    /// <summary>Whether the field holds the job's data or its digest.</summary>
+    public bool IsData { get; private init; }
 
     public bool IsRequired { get; private init; }
-
-    /// <summary>False for a setting, which the jobs of a request usually share.</summary>
-    public bool IsPerJob { get; private init; }
 
     /// <summary>Whether <c>/openapi.json</c> omits it.</summary>
     public bool IsHidden { get; private init; }
@@ -135,29 +113,4 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
     public static JobField Named(string name) => All[IndexOf(name)];
 
     public bool IsIn(Places place) => (places & place) != Places.None;
-
-    private static void ParseKey(Job job, string? text, JobContext context)
-    {
-        job.Key = Query.ParseKey(text, "enqueue", context.Part).ToBytes();
-        if (context.MayHaveOldKeys)
-        {
-            job.OldKeys.Clear();
-            job.OldKeys.Add(LegacySpellings.KeyVariants(text, "enqueue", context.Part));
-        }
-    }
-
-    private static string ParsePath(string? text, string field, JobContext context) => text is null ? ""
-        : context.SourceKey == 0 ? throw new ProblemException(Problems.NameInvalid(
-            $"\"{field}\" identifies a file, which needs the parameter \"source\": add that, or omit \"{field}\"."))
-        : text.Length > MaxPathLength ? throw new ProblemException(Problems.NameInvalid(
-            $"\"{field}\" must have at most {MaxPathLength} characters."))
-        : text;
 }
-
-/// <summary>What the parser of a field knows besides its text.</summary>
-/// <param name="MaxIterations">This node's limit.</param>
-/// <param name="Part">The job's 1-based position if the jobs of a request share one idempotency key; otherwise 0.</param>
-/// <param name="SourceKey">Derived from the request's "source"; zero if its jobs are not files.</param>
-/// <param name="MayHaveOldKeys">See <see cref="LegacyFields.MayHaveOldKeys"/>.</param>
-/// <param name="Run">The request's "run", or the default value.</param>
-internal readonly record struct JobContext(ulong MaxIterations, int Part, ulong SourceKey, bool MayHaveOldKeys, RunId Run);

@@ -1,36 +1,49 @@
+using Google.Protobuf;
+using JobNode.Api.Legacy;
 using JobNode.Hashing;
-using JobNode.Protocol;
+using JobNode.Jobs;
+using JobNode.Raft;
 
 namespace JobNode.Api.Parsing;
 
-/// <summary>The unparsed text of each <see cref="JobField"/>, collected from the query, a form or a JSON line.</summary>
+/// <summary>Collects the text of each <see cref="JobField"/> from the query, a form or a JSON line, and parses it.</summary>
 internal sealed class JobFields
 {
+    /// <summary>Linux's PATH_MAX, with every byte escaped.</summary>
+    private const int MaxPathLength = 3 * 4096;
+
     private static readonly int IterationsIndex = JobField.IndexOf("iterations");
+    private static readonly int PriorityIndex = JobField.IndexOf("priority");
     private static readonly int NameIndex = JobField.IndexOf("name");
+    private static readonly int BatchIndex = JobField.IndexOf("batch");
     private static readonly int KeyIndex = JobField.IndexOf("idempotencyKey");
+    private static readonly int ProofIndex = JobField.IndexOf("proof");
     private static readonly int HashIndex = JobField.IndexOf("hash");
     private static readonly int SourceIndex = JobField.IndexOf("source");
+    private static readonly int PathIndex = JobField.IndexOf("path");
+    private static readonly int LegacyKeyIndex = JobField.IndexOf("legacyKey");
     private static readonly int RunIndex = JobField.IndexOf("run");
 
     private readonly string?[] _texts = new string?[JobField.All.Length];
-    private JobContext _context;
 
-    /// <summary>Of a request: its first valid line, and that line's job.</summary>
-    private (string?[] Texts, Job Job)? _firstLine;
+    private string _clientName = "";
+    private ByteString _run = ByteString.Empty;
+    private bool _mayHaveOldKeys;
+
+    /// <summary>The settings of the previous job, and the texts that they were parsed from. The next job mostly has the same.
+    /// </summary>
+    private JobSettings? _settings;
+    private SettingTexts _settingTexts;
 
     public string? Iterations => _texts[IterationsIndex];
 
-    public string? Name => _texts[NameIndex];
-
-    public string? Key => _texts[KeyIndex];
-
     public string? Hash => _texts[HashIndex];
 
-    public bool HasRun => _context.Run.Key != UInt128.Zero;
-
     /// <summary>Nonzero if the jobs are files, which are identified by their path and content.</summary>
-    public ulong SourceKey => _context.SourceKey;
+    public ulong SourceKey { get; private set; }
+
+    /// <summary>The protocol that all voters must support for the request's source and run.</summary>
+    public uint RequiredProtocol => Math.Max(_run.IsEmpty ? 0 : LogProtocol.Runs, SourceKey == 0 ? 0 : LogProtocol.Files);
 
     public string? this[string field] => _texts[JobField.IndexOf(field)];
 
@@ -38,71 +51,143 @@ internal sealed class JobFields
     /// <exception cref="ProblemException">The source or the run is invalid.</exception>
     public static JobFields Of(HttpRequest request, Places query, bool mayHaveOldKeys)
     {
-        var fields = new JobFields();
+        Caller caller = Caller.Of(request.HttpContext);
+        var fields = new JobFields { _clientName = caller.Name, _mayHaveOldKeys = mayHaveOldKeys };
         IQueryCollection parameters = request.Query;
         for (int i = 0; i < JobField.All.Length; i++)
         {
-            if (JobField.All[i] is var field && field.IsIn(query))
+            JobField field = JobField.All[i];
+            if (field.IsIn(query))
             {
                 fields._texts[i] = field.Header is null ? parameters[field.Name] : request.Headers[field.Header];
             }
         }
 
-        fields._context = new JobContext
+        if (fields._texts[SourceIndex] is { } source)
         {
-            SourceKey = fields._texts[SourceIndex] is { } source ? StoredKeys.OfSource(Query.ParseSource(source)) : 0,
-            Run = fields._texts[RunIndex] is { } run ? RunId.Parse(run, Caller.Of(request.HttpContext)) : default,
-            MayHaveOldKeys = mayHaveOldKeys,
-        };
+            fields.SourceKey = StoredKeys.OfSource(Query.ParseSource(source));
+        }
+
+        if (fields._texts[RunIndex] is { } text)
+        {
+            var run = RunId.Parse(text, caller);
+            fields._run = run.Key.ToBytes();
+            fields._clientName = run.Client;
+        }
+
         return fields;
     }
 
     /// <exception cref="ProblemException">The field is already set to a different value.</exception>
     public void Set(string field, string value)
     {
-        ref string? current = ref _texts[JobField.IndexOf(field)];
-        current = current is null || current == value ? value : throw new ProblemException(Problems.ParameterInvalid(
-            $"\"{field}\" appears twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
+        int index = JobField.IndexOf(field);
+        if (_texts[index] is { } current && current != value)
+        {
+            throw new ProblemException(Problems.ParameterInvalid(
+                $"\"{field}\" appears twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
+        }
+
+        _texts[index] = value;
     }
 
     /// <summary>Validates the fields and builds a job without its digest.</summary>
-    public Job ToJob(ulong maxIterations, int part = 0) =>
-        Parse(new Job(), _context with { MaxIterations = maxIterations, Part = part }, parsed: null);
-
-    /// <summary>Completes the job of an upload. It is named after its file unless the request names it.</summary>
-    public NewJob ToUpload(Job job, UploadDigest digest, string file) =>
-        new(job) { Digest = digest.For(HashFunction.Of(job.Hash)), Name = Name is null ? file : job.Name };
+    /// <param name="maxIterations">This node's limit.</param>
+    /// <param name="part">The job's 1-based position if the jobs of the request share one idempotency key; otherwise 0.</param>
+    /// <exception cref="ProblemException">A field is invalid.</exception>
+    public NewJob ToJob(ulong maxIterations, int part = 0) => Parse(_texts, maxIterations, part);
 
     /// <summary>Builds the job of a line, which takes whatever it does not say from this request.</summary>
+    /// <exception cref="ProblemException">A field is invalid.</exception>
     public NewJob ToJob(JobFields line, ulong maxIterations, int part)
     {
-        JobContext context = _context with { MaxIterations = maxIterations, Part = line.Key is null ? part : 0 };
-        bool isLikeFirst = true;
+        bool hasOwnKey = line._texts[KeyIndex] is not null;
         for (int i = 0; i < _texts.Length; i++)
         {
             line._texts[i] ??= _texts[i];
-            isLikeFirst &= JobField.All[i].IsPerJob || _firstLine is null || _firstLine.Value.Texts[i] == line._texts[i];
         }
 
-        // Lines share most of their fields, so only those that differ from the first line's are parsed.
-        (string?[] parsed, Job first) = _firstLine ??= (line._texts, line.Parse(new Job(), context, parsed: null));
-        bool sharesSettings = isLikeFirst && SourceKey != 0 && line.Key is null && parsed[KeyIndex] is null;
-        return new NewJob(line.Parse(sharesSettings ? first : new Job(first), context, parsed));
+        return Parse(line._texts, maxIterations, hasOwnKey ? 0 : part);
     }
 
-    /// <param name="job">Receives the values.</param>
-    /// <param name="context">See <see cref="JobField.Parser"/>.</param>
-    /// <param name="parsed">The texts whose values the job already has, or null.</param>
-    private Job Parse(Job job, JobContext context, string?[]? parsed)
+    /// <summary>Completes the job of an upload. It is named after its file unless the request names it.</summary>
+    public NewJob ToUpload(in NewJob job, UploadDigest digest, string file) => job with
     {
-        for (int i = 0; i < _texts.Length; i++)
+        Digest = digest.For(HashFunction.Of(job.Settings.Hash)),
+        Name = _texts[NameIndex] is null ? file : job.Name,
+    };
+
+    private NewJob Parse(string?[] texts, ulong maxIterations, int part) => new(ParseSettings(texts, maxIterations))
+    {
+        Name = Names.ParseJobName(texts[NameIndex]),
+        Key = ParseKey(texts[KeyIndex], part),
+        Path = ParsePath(texts[PathIndex], "path"),
+        LegacyKey = ParsePath(texts[LegacyKeyIndex], "legacyKey"),
+    };
+
+    private JobSettings ParseSettings(string?[] texts, ulong maxIterations)
+    {
+        var given = new SettingTexts(
+            texts[IterationsIndex], texts[PriorityIndex], texts[BatchIndex], texts[ProofIndex], texts[HashIndex]);
+        if (_settings is not null && given == _settingTexts)
         {
-            if (parsed is null || JobField.All[i].IsPerJob || parsed[i] != _texts[i])
-            {
-                JobField.All[i].Parse?.Invoke(job, _texts[i], context);
-            }
+            return _settings;
         }
 
-        return job;
+        ulong iterations = Query.ParseIterations(given.Iterations, maxIterations);
+        string batch = Query.ParseBatch(given.Batch);
+        _settings = new JobSettings
+        {
+            Iterations = iterations,
+            Priority = (uint)Query.ParsePriority(given.Priority),
+            HasProof = Query.ParseProof(given.Proof),
+            Hash = Query.ParseHash(given.Hash).Kind,
+            Batch = batch,
+            BatchKey = KeyOfBatch(batch),
+            ClientName = _clientName,
+            SourceKey = SourceKey,
+            Run = _run,
+        };
+        _settingTexts = given;
+        return _settings;
     }
+
+    /// <summary>Lines with different settings mostly share their batch, so its name is not hashed again.</summary>
+    private ByteString KeyOfBatch(string batch) =>
+        batch == _settings?.Batch ? _settings.BatchKey : StoredKeys.OfBatch(batch).ToBytes();
+
+    private OwnKey? ParseKey(string? text, int part)
+    {
+        UInt128 key = Query.ParseKey(text, "enqueue", part);
+        if (key == UInt128.Zero)
+        {
+            return null;
+        }
+
+        return new OwnKey(key, _mayHaveOldKeys ? LegacySpellings.KeyVariants(text, "enqueue", part) : []);
+    }
+
+    private string ParsePath(string? text, string field)
+    {
+        if (text is null)
+        {
+            return "";
+        }
+
+        if (SourceKey == 0)
+        {
+            throw new ProblemException(Problems.NameInvalid(
+                $"\"{field}\" identifies a file, which needs the parameter \"source\": add that, or omit \"{field}\"."));
+        }
+
+        if (text.Length > MaxPathLength)
+        {
+            throw new ProblemException(Problems.NameInvalid($"\"{field}\" must have at most {MaxPathLength} characters."));
+        }
+
+        return text;
+    }
+
+    /// <summary>The fields of <see cref="JobSettings"/> that may differ within a request.</summary>
+    private readonly record struct SettingTexts(string? Iterations, string? Priority, string? Batch, string? Proof, string? Hash);
 }

@@ -49,6 +49,12 @@ internal sealed class LegacyRules
     /// </summary>
     public bool MayHaveSha256Keys { get; private set; }
 
+    /// <summary>
+    /// False while no job can have a key that its client chose, as the files of 0.13's CLI do. It is not stored either, so a
+    /// snapshot with any key sets it.
+    /// </summary>
+    public bool MayHaveContentKeys { get; private set; }
+
     /// <summary>Whether the state requires a node that supports leases and proofs.</summary>
     public bool UsesLeases => _tables.Deliveries.Leases.Active.Next > 0 || _tables.Jobs.Proofs.Points.Count > 0;
 
@@ -152,9 +158,17 @@ internal sealed class LegacyRules
         : HasNamedClients ? _tables.Pauses.All.Aggregate(hash.Add(_tables.Queues.Pending.FirstSequence), Pauses.Hash).Finish()
         : PausesOfBuckets.Aggregate(hash, Pauses.Hash).Finish();
 
-    public void OnAdded(HashKind function, bool hasOwnKey) => MayHaveSha256Keys |= function == HashKind.Sha256 && hasOwnKey;
+    public void OnAdded(HashKind function, bool hasOwnKey)
+    {
+        MayHaveContentKeys |= hasOwnKey;
+        MayHaveSha256Keys |= function == HashKind.Sha256 && hasOwnKey;
+    }
 
-    public void OnRestored() => MayHaveSha256Keys = _tables.Jobs.Functions.Contains(HashKind.Sha256);
+    public void OnRestored()
+    {
+        MayHaveContentKeys = _tables.Jobs.Keys.Count > 0;
+        MayHaveSha256Keys = _tables.Jobs.Functions.Contains(HashKind.Sha256);
+    }
 
     /// <summary>
     /// No version with other keys can write to a log whose clients are named. So if the state then holds no key at all, it never

@@ -18,24 +18,16 @@ internal static class ContentKeys
     /// <summary>Runs on the leader before a command is logged, and gives a file the key of its earlier job, if any.</summary>
     public static void Resolve(JobTables tables, Command command)
     {
-        if (command.EnqueueFile is { } file)
+        if (command.EnqueueFile is { Path.Length: > 0 } file)
         {
-            if (file.Path.Length > 0 && MayExist(tables, file) && FindKey(tables, file) is { } key)
+            if (MayExist(tables, file) && FindKey(tables, file) is { } key)
             {
                 file.Key = key.ToBytes();
             }
-
-            (file.Path, file.LegacyKey) = ("", "");
         }
-        else if (command.EnqueueFiles is { Paths.Count: > 0 } files)
+        else if (command.EnqueueFiles is { Paths.Count: > 0 } files && MayExist(tables, files.Settings))
         {
-            if (MayExist(tables, files.Settings))
-            {
-                files.Rows = JobRow.ToBytes([.. Enumerable.Range(0, files.Count).Select(i => Resolve(tables, files, i))]);
-            }
-
-            files.Paths.Clear();
-            files.LegacyKeys.Clear();
+            files.Rows = JobRow.ToBytes([.. Enumerable.Range(0, files.Count).Select(i => Resolve(tables, files, i))]);
         }
     }
 
@@ -46,9 +38,12 @@ internal static class ContentKeys
         string settings = $"cli-{file.Iterations}-{file.Priority}{(file.HasProof ? "-proof" : "")}";
         string content = file.LegacyKey.Length > 0 ? file.LegacyKey : Convert.ToHexStringLower(file.Digest.Span);
         string scope = $"{(ulong)TextKey.Of($"{file.ClientName}\0{file.Batch}"):x16}";
-        return function == HashFunction.Sha512 ? [$"{settings}-{scope}-{content}", $"{settings}-{content}"]
-            : file.LegacyKey.Length > 0 ? [$"{settings}-{function.Name}-{scope}-{content}"]
-            : [];
+        if (function == HashFunction.Sha512)
+        {
+            return [$"{settings}-{scope}-{content}", $"{settings}-{content}"];
+        }
+
+        return file.LegacyKey.Length > 0 ? [$"{settings}-{function.Name}-{scope}-{content}"] : [];
     }
 
     /// <summary>The key under which a file was sent again after its job had been cancelled.</summary>
@@ -78,27 +73,47 @@ internal static class ContentKeys
 
     private static UInt128? FindKey(JobTables tables, Job file)
     {
-        foreach (string first in tables.Jobs.Keys.Find(file.Key.ToUInt128()) < 0 ? Of(file) : [])
+        bool hasCurrentKey = tables.Jobs.Keys.Find(file.Key.ToUInt128()) >= 0;
+        if (hasCurrentKey)
         {
-            UInt128? found = null;
-            for (string text = first; TextKey.Of($"enqueue\0{text}") is var key && tables.Jobs.FindByKey(key) is { } job;)
-            {
-                JobLabel label = tables.Labels.Of(job.Id);
-                found = BelongsTo(file, tables.Clients.NameOf(job.Client), label.Batch, label.Name) ? key : found;
-                if (job.State != JobState.Cancelled)
-                {
-                    break;
-                }
+            return null;
+        }
 
-                text = Successor(text, new JobId(job.Id).ToString());
-            }
-
-            if (found is not null)
+        foreach (string text in Of(file))
+        {
+            if (FindLatestKey(tables, file, text) is { } key)
             {
-                return found;
+                return key;
             }
         }
 
         return null;
+    }
+
+    /// <summary>Follows a content key through its successors, and returns the last whose job belongs to the file.</summary>
+    private static UInt128? FindLatestKey(JobTables tables, Job file, string text)
+    {
+        UInt128? found = null;
+        while (true)
+        {
+            UInt128 key = TextKey.Of($"enqueue\0{text}");
+            if (tables.Jobs.FindByKey(key) is not { } job)
+            {
+                return found;
+            }
+
+            JobLabel label = tables.Labels.Of(job.Id);
+            if (BelongsTo(file, tables.Clients.NameOf(job.Client), label.Batch, label.Name))
+            {
+                found = key;
+            }
+
+            if (job.State != JobState.Cancelled)
+            {
+                return found;
+            }
+
+            text = Successor(text, new JobId(job.Id).ToString());
+        }
     }
 }

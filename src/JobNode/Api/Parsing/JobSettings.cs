@@ -1,0 +1,49 @@
+using Google.Protobuf;
+using JobNode.Hashing;
+using JobNode.Protocol;
+using JobNode.Raft;
+
+namespace JobNode.Api.Parsing;
+
+/// <summary>The validated fields that the jobs of a request usually share. Files with equal settings share a command.</summary>
+internal sealed record JobSettings
+{
+    public ulong Iterations { get; init; }
+
+    public uint Priority { get; init; }
+
+    public HashKind Hash { get; init; }
+
+    public bool HasProof { get; init; }
+
+    /// <summary>The name of the batch; empty if there is none.</summary>
+    public string Batch { get; init; } = "";
+
+    public ByteString BatchKey { get; init; } = ByteString.Empty;
+
+    /// <summary>The owner of the jobs: the caller, or the client that began the run.</summary>
+    public string ClientName { get; init; } = "";
+
+    /// <summary>The key of the request's "source"; zero if it has none.</summary>
+    public ulong SourceKey { get; init; }
+
+    /// <summary>The key of the request's "run"; empty if it has none.</summary>
+    public ByteString Run { get; init; } = ByteString.Empty;
+
+    /// <summary>The protocol that all voters must support for the function and the proof.</summary>
+    /// <remarks><see cref="JobFields.RequiredProtocol"/> covers the source and the run.</remarks>
+    public uint RequiredProtocol => Math.Max(HashFunction.Of(Hash).Protocol, HasProof ? LogProtocol.LeasesAndProofs : 0);
+
+    /// <summary>Returns a new message with these settings, except for the source, which only the message of a file has.</summary>
+    public Job ToMessage() => new()
+    {
+        Iterations = Iterations,
+        Priority = Priority,
+        Hash = Hash,
+        HasProof = HasProof,
+        Batch = Batch,
+        BatchKey = BatchKey,
+        ClientName = ClientName,
+        Run = Run,
+    };
+}
