@@ -47,7 +47,7 @@ internal static class DiskHangFaults
 
     private static async Task WatchAsync(FaultContext context, Host host, bool mustAccept)
     {
-        Client client = context.Load.NewClient([host]);
+        LoadClient client = context.Load.NewClient([host]);
         long begin = Stopwatch.GetTimestamp();
         long acceptedAt = begin;
 

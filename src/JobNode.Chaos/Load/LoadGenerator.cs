@@ -68,12 +68,12 @@ internal sealed class LoadGenerator
     }
 
     /// <summary>Creates a client that reaches all nodes through the proxy.</summary>
-    public Client NewClient() => NewClient(_cluster.Hosts, Proxy);
+    public LoadClient NewClient() => NewClient(_cluster.Hosts, Proxy);
 
-    public Client NewClient(IEnumerable<Host> hosts, DelayingProxy? proxy = null)
+    public LoadClient NewClient(IEnumerable<Host> hosts, DelayingProxy? proxy = null)
     {
         int number = Interlocked.Increment(ref _clients);
-        return new Client(
+        return new LoadClient(
             $"{_seed}.{number}",
             Http,
             [.. hosts.Select(host => host.Api)],
@@ -106,7 +106,7 @@ internal sealed class LoadGenerator
     {
         var accepted = new TaskCompletionSource<TimeSpan>(TaskCreationOptions.RunContinuationsAsynchronously);
         Uri[] nodes = [.. hosts.Select(host => host.Api)];
-        Client client = NewClient(hosts);
+        LoadClient client = NewClient(hosts);
         for (int i = 0; !accepted.Task.IsCompleted && Stopwatch.GetElapsedTime(begin) < FailoverTimeout; i++)
         {
             _ = SendAsync(nodes[i % nodes.Length]);
@@ -157,7 +157,7 @@ internal sealed class LoadGenerator
         }
 
         _report.Log("all jobs are finished");
-        Client last = NewClient();
+        LoadClient last = NewClient();
         await last.Consumer.PullAllAsync();
 
         // The remaining jobs were cancelled, lost, or pulled by a request whose response was lost. Find out which.

@@ -51,8 +51,8 @@ public sealed class ClientHistoryTests
         var power = new PowerFailures { InnerHandler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(1) } };
         using var http = new HttpClient(power) { Timeout = Timeout.InfiniteTimeSpan };
         Uri[] nodes = [.. Enumerable.Range(0, cluster.Count).Select(node => cluster.Api(node, "/"))];
-        Client[] clients = [.. Enumerable.Range(0, Clients).Select(
-            number => new Client(
+        LoadClient[] clients = [.. Enumerable.Range(0, Clients).Select(
+            number => new LoadClient(
                 $"{seed}.{number}", http, nodes, history, report, HashCode.Combine(seed, number)))];
         var poller = new Poller($"{seed}.poller", http, nodes, history, report, seed);
         await using var elections = new ElectionMonitor(http, nodes, () => history.Now);

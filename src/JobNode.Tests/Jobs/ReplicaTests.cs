@@ -108,7 +108,7 @@ public sealed class ReplicaTests
 
         yield return Join(Enumerable.Range(1, 12).Select(key => tables.Jobs.FindByKey((UInt128)key)?.Id));
         string[] clients = [.. Enumerable.Range(0, 5).Select(number => $"client{number}")];
-        foreach (Client client in clients.SelectMany(tables.Clients.NumbersOf).Select(number => tables.Clients[number]))
+        foreach (ClientAccount client in clients.SelectMany(tables.Clients.NumbersOf).Select(number => tables.Clients[number]))
         {
             yield return $"{PropertiesOf(client)} {client.Results.Queue.Count} {tables.Labels.CountParts(client.Number)}";
         }

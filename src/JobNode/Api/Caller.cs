@@ -32,7 +32,7 @@ internal sealed record Caller(string Name, IPAddress Address)
     public static Caller Of(HttpContext http) => http.Features.Get<Caller>() ?? Of(http.Connection.RemoteIpAddress);
 
     public static Caller Of(IPAddress? address) =>
-        new(Client.NameOf(address ?? IPAddress.None), address ?? IPAddress.None);
+        new(ClientAccount.NameOf(address ?? IPAddress.None), address ?? IPAddress.None);
 
     /// <summary>Applies a token. The line for anonymous callers grants its scopes, but no name.</summary>
     public Caller WithToken(TokenFile.Token token) => this with

@@ -153,7 +153,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
     private Outcome? FindRefusal(Job command, UInt128 batch)
     {
-        Client? client = tables.Clients.Find(command);
+        ClientAccount? client = tables.Clients.Find(command);
         return command.ClientJobsMax > 0 && client?.Outstanding >= command.ClientJobsMax ? new() { Code = Code.ClientFull }
             : client is null && tables.Clients.Count >= Limits.MaxClients ? new() { Code = Code.QueueFull, TooManyClients = true }
             : batch != UInt128.Zero && tables.Capacity.RefusesNewBatches && tables.Labels.FindBatch(batch) is null

@@ -141,7 +141,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, Labels l
     }
 
     /// <summary>When a client's oldest unfinished job was enqueued, or null if it has none.</summary>
-    public long? OldestPendingMs(Client client)
+    public long? OldestPendingMs(ClientAccount client)
     {
         // The first job of each queue is its oldest.
         long? oldest = null;
@@ -170,7 +170,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, Labels l
     /// </summary>
     private (SequenceQueue? Queue, JobState State) QueueOf(ResultFilter filter)
     {
-        Client? client = filter.Client is null ? null : clients.Find(filter.Client);
+        ClientAccount? client = filter.Client is null ? null : clients.Find(filter.Client);
         if (filter.Batch == UInt128.Zero)
         {
             return (filter.Client is null ? Completed : client?.Results.Queue, JobState.None);

@@ -115,9 +115,10 @@ internal sealed class ReplicatedJobs(
     }
 
     /// <summary>Lazily runs a query for each client, in pages.</summary>
-    public IEnumerable<T> ReadClients<T>(Func<JobTables, Client, T> query) => ReadPages<T, int>((tables, first) =>
+    public IEnumerable<T> ReadClients<T>(Func<JobTables, ClientAccount, T> query) => ReadPages<T, int>((tables, first) =>
     {
-        IEnumerable<Client> clients = Enumerable.Range(first, ClientsPerRead).Select(tables.Clients.Find).OfType<Client>();
+        IEnumerable<ClientAccount> clients =
+            Enumerable.Range(first, ClientsPerRead).Select(tables.Clients.Find).OfType<ClientAccount>();
         int? next = first + ClientsPerRead < tables.Clients.NumberLimit ? first + ClientsPerRead : null;
         return (clients.Select(client => query(tables, client)), next);
     });

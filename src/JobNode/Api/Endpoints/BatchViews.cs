@@ -77,7 +77,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             .Select(client => client.View with { EtaSeconds = client.View.Pending == 0 ? null : eta.OfClient(client.Number) })
             .ToList());
 
-        static (int, ClientView) Read(JobTables tables, Client client) => (client.Number, new ClientView(
+        static (int, ClientView) Read(JobTables tables, ClientAccount client) => (client.Number, new ClientView(
             tables.Clients.NameOf(client.Number), client.Pending, client.Results.Queue.Count, EtaSeconds: null, client.Paused));
     }
 

@@ -95,7 +95,7 @@ internal static class Ownership
         request.Headers.GetCommaSeparatedValues(PreferHeader).Contains(preference, StringComparer.OrdinalIgnoreCase);
 
     private static Owner? Parse(HttpContext http, string? client, bool ignorePreference) =>
-        !string.IsNullOrEmpty(client) ? new Owner { Name = Client.Normalize(client) }
+        !string.IsNullOrEmpty(client) ? new Owner { Name = ClientAccount.Normalize(client) }
         : !ignorePreference && PrefersOwnJobs(http.Request) ? new Owner { Name = Caller.Of(http).Name, IsPreference = true }
         : null;
 

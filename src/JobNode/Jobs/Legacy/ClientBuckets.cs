@@ -47,7 +47,7 @@ internal sealed class ClientBuckets
     {
         NameClients = new NameClients
         {
-            Names = { All.Select(known => new ClientName(known) { Name = Client.Normalize(known.Name) }) },
+            Names = { All.Select(known => new ClientName(known) { Name = ClientAccount.Normalize(known.Name) }) },
         },
     };
 

@@ -53,7 +53,7 @@ internal static class SmallClientPages
         return new PageCursor(queue, filter.IsNewestFirst ? label.Sequence + 1 : label.Sequence);
     }
 
-    private static IEnumerable<int> SlotsOf(JobTables tables, Client client)
+    private static IEnumerable<int> SlotsOf(JobTables tables, ClientAccount client)
     {
         SequenceQueue?[] queues =
         [

@@ -47,7 +47,7 @@ internal sealed class Capacity(JobTables tables)
                 return false;
             }
 
-            Client? client = tables.Clients.Find(command);
+            ClientAccount? client = tables.Clients.Find(command);
             UInt128 batch = command.BatchKey.ToUInt128();
             bool addsPart = batch != UInt128.Zero && !tables.Labels.HasJobsOf(Clients.NameOf(command), batch);
             bool isLarge = client is not null && IsLarge(client, command.ClientJobsMax, maxJobs);
@@ -67,7 +67,7 @@ internal sealed class Capacity(JobTables tables)
     private long Unreserved(int maxJobs) => maxJobs - ((long)maxJobs * Policy.ReservePercent / 100);
 
     /// <summary>A quota above half of the capacity lets a client use that much, reserve included.</summary>
-    private bool IsLarge(Client client, uint quota, int maxJobs) => quota > 0
+    private bool IsLarge(ClientAccount client, uint quota, int maxJobs) => quota > 0
         && client.Weight + ((long)tables.Labels.CountParts(client.Number) * Policy.BatchWeight) > Math.Max(maxJobs / 2, quota);
 
     /// <summary>Frees capacity before retention ends by evicting a cancelled job or, failing that, some pulled jobs.</summary>

@@ -11,8 +11,8 @@ namespace JobNode.Jobs.Sharing;
 /// <remarks>A job stores its client's number, because a name would not fit in its 128 bytes.</remarks>
 internal sealed class Clients
 {
-    private readonly List<Client?> _byNumber = [];
-    private readonly Dictionary<string, Client> _byName = [];
+    private readonly List<ClientAccount?> _byNumber = [];
+    private readonly Dictionary<string, ClientAccount> _byName = [];
 
     /// <summary>The unused numbers below the length of <see cref="_byNumber"/>.</summary>
     private readonly SortedSet<int> _free = [];
@@ -22,7 +22,7 @@ internal sealed class Clients
 
     public int Count => _byNumber.Count - _free.Count;
 
-    public IEnumerable<Client> All => _byNumber.OfType<Client>();
+    public IEnumerable<ClientAccount> All => _byNumber.OfType<ClientAccount>();
 
     /// <summary>No client has this number or a higher one.</summary>
     public int NumberLimit => _byNumber.Count;
@@ -31,15 +31,15 @@ internal sealed class Clients
     public UInt128 Checksum { get; private set; }
 
     /// <summary>The client with a number that is in use.</summary>
-    public Client this[int number] =>
+    public ClientAccount this[int number] =>
         Find(number) ?? (Buckets is null ? throw new InvariantException("a job has no client") : GetOrCreate(number));
 
-    public Client? Find(int number) => (uint)number < _byNumber.Count ? _byNumber[number] : null;
+    public ClientAccount? Find(int number) => (uint)number < _byNumber.Count ? _byNumber[number] : null;
 
-    public Client? Find(string name) => _byName.GetValueOrDefault(name);
+    public ClientAccount? Find(string name) => _byName.GetValueOrDefault(name);
 
     /// <summary>Returns the client that a new job would belong to, or null if that has no jobs yet.</summary>
-    public Client? Find(Job command) => Buckets is null ? Find(NameOf(command)) : Find((int)command.Client);
+    public ClientAccount? Find(Job command) => Buckets is null ? Find(NameOf(command)) : Find((int)command.Client);
 
     /// <summary>Returns the numbers of the clients with this name. Only <see cref="Buckets"/> yield more than one.</summary>
     public int[] NumbersOf(string name) => Buckets?.Find(name) ?? (Find(name) is { } client ? [client.Number] : []);
@@ -60,9 +60,9 @@ internal sealed class Clients
         : (Find(command) ?? Add(_free.Count > 0 ? _free.Min : _byNumber.Count, NameOf(command))).Number;
 
     /// <summary>Adds a client, or names one that has only a number.</summary>
-    public Client Add(int number, string name)
+    public ClientAccount Add(int number, string name)
     {
-        Client client = GetOrCreate(number);
+        ClientAccount client = GetOrCreate(number);
         client.Name = name;
         Invariant.That(name.Length == 0 || _byName.TryAdd(name, client), "clients have distinct names");
         Checksum += Hash(client);
@@ -73,7 +73,7 @@ internal sealed class Clients
     /// <returns>True if its client is now forgotten.</returns>
     public bool RemoveJob(int number)
     {
-        Client client = this[number];
+        ClientAccount client = this[number];
         bool isForgotten = --client.Jobs == 0 && Buckets is null;
         if (isForgotten)
         {
@@ -83,7 +83,7 @@ internal sealed class Clients
         return isForgotten;
     }
 
-    public void Remove(Client client)
+    public void Remove(ClientAccount client)
     {
         Checksum -= Hash(client);
         _byName.Remove(client.Name);
@@ -91,10 +91,10 @@ internal sealed class Clients
         _free.Add(client.Number);
     }
 
-    private static UInt128 Hash(Client client) =>
+    private static UInt128 Hash(ClientAccount client) =>
         new StateHash(StateHash.ItemKind.Client).Add((ulong)client.Number).AddText(client.Name).Finish();
 
-    private Client GetOrCreate(int number)
+    private ClientAccount GetOrCreate(int number)
     {
         Invariant.That(number is >= 0 and < Limits.MaxClients, "the client is within bounds");
         while (_byNumber.Count <= number)
@@ -106,7 +106,7 @@ internal sealed class Clients
         if (_byNumber[number] is null)
         {
             _free.Remove(number);
-            _byNumber[number] = new Client(number);
+            _byNumber[number] = new ClientAccount(number);
         }
 
         return _byNumber[number]!;

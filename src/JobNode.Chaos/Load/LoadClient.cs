@@ -7,7 +7,7 @@ namespace JobNode.Chaos.Load;
 /// A client that follows the documented retry protocol: it sends each request to a random node and, after a rejection or a lost
 /// response, retries on a random node with the same idempotency key.
 /// </summary>
-internal sealed class Client
+internal sealed class LoadClient
 {
     private const int MaxSampledIds = 100;
 
@@ -26,7 +26,7 @@ internal sealed class Client
     /// <param name="report">Receives the anomalies in responses.</param>
     /// <param name="seed">Seeds its choice of requests.</param>
     /// <param name="proxy">The proxy between it and the nodes, or null.</param>
-    public Client(
+    public LoadClient(
         string name,
         HttpClient http,
         IReadOnlyList<Uri> nodes,

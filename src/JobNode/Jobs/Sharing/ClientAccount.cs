@@ -7,7 +7,7 @@ namespace JobNode.Jobs.Sharing;
 
 /// <summary>The owner of jobs, and the unit of fair shares, quotas and pauses.</summary>
 /// <param name="number">Stands for the name in <see cref="JobRecord.Client"/>.</param>
-internal sealed class Client(int number)
+internal sealed class ClientAccount(int number)
 {
     public int Number => number;
 
