@@ -22,7 +22,7 @@ export MSBUILDDISABLENODEREUSE := 1
 # The compiler does not run long enough to gain from profiling itself.
 export DOTNET_TieredPGO := 0
 
-SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 docs/http.md *.props global.json -type f \
+SOURCES := $(shell find src/JobNode src/JobNode.Client src/JobNode.Kernel512 docs/http.md *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \

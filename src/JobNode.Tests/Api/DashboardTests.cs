@@ -327,7 +327,7 @@ public sealed class DashboardTests
             $" {Token}\r\n", $"\uFEFF'{Token}' # mine", $"Bearer \"{Token}\"", $"\"authorization: bearer {Token}\"",
             $"{Token} enqueue, pull Anna B",
         ];
-        Assert.All(ofCli, text => Assert.Equal(Token, TokenFile.ParseToken(text)));
+        Assert.All(ofCli, text => Assert.Equal(Token, TokenText.Parse(text)));
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer another-token";
         await using OpenPage open = await Browser.OpenAsync(node.Url);

@@ -56,14 +56,14 @@ public sealed class LongInputTests
         ["Accept"] = text => Query.WantsText(new DefaultHttpContext { Request = { Headers = { Accept = text } } }.Request),
         ["Content-Encoding"] = text =>
             new DefaultHttpContext { Request = { Headers = { ContentEncoding = text } } }.Request.Decompress(),
-        ["a wrapped value"] = text => InputParser.Unwrap(text),
+        ["a wrapped value"] = text => PastedText.Unwrap(text),
         ["a count in a file"] = text => _ = InputParser.TryParseCount(text, out _, out _),
         ["a time in a file"] = text => _ = InputParser.TryParseDuration(text, needsUnit: true, out _, out _),
         ["a size in a file"] = text => _ = InputParser.TryParseSize(text, out _, out _),
         ["a share in a file"] = text => _ = InputParser.TryParsePercent(text, out _, out _),
         ["a path"] = text => _ = InputParser.TryParsePath(text, out _, out _),
         ["an address"] = text => _ = HostPort.TryParse(text, 1, out _, out _),
-        ["a token"] = text => TokenFile.ParseToken(text),
+        ["a token"] = text => TokenText.Parse(text),
     };
 
     public static TheoryData<string> Parsers => [.. _parsers.Keys];

@@ -1,5 +1,5 @@
 using System.Net;
-using JobNode.Cli.Http;
+using JobNode.Client.Http;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;

@@ -170,7 +170,7 @@ public sealed class InputParserTests
     [InlineData("\"", "\"")]
     [InlineData("", "")]
     public void Whitespace_quotes_and_comments_are_stripped(string text, string expected) =>
-        Assert.Equal(expected, InputParser.Unwrap(text));
+        Assert.Equal(expected, PastedText.Unwrap(text));
 
     [Theory]
     [InlineData("/nowhere/data\r", "/nowhere/data")]

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using JobNode.Platform;
 
 namespace JobNode.Cli;
 
@@ -32,11 +33,29 @@ internal sealed class Interrupts : IDisposable
         _stop.Dispose();
     }
 
+    /// <summary>
+    /// A shell stops its script only if the command dies of Ctrl-C, and takes any exit code to mean that the command has handled
+    /// it. The shell reports that death as 130 too.
+    /// </summary>
+    private void EndBySigintIfInterrupted()
+    {
+        if (Environment.ExitCode == ExitCode.Interrupted)
+        {
+            Array.ForEach(_registrations, registration => registration.Dispose());
+            ShutdownSignals.RaiseSigint();
+        }
+    }
+
     private void OnSignal(PosixSignalContext signal)
     {
         signal.Cancel = true;
         if (!_stop.IsCancellationRequested)
         {
+            if (signal.Signal == PosixSignal.SIGINT)
+            {
+                AppDomain.CurrentDomain.ProcessExit += (_, _) => EndBySigintIfInterrupted();
+            }
+
             _stoppedAt = _time.GetTimestamp();
             _stop.Cancel();
         }

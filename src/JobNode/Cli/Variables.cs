@@ -25,11 +25,11 @@ internal sealed partial class Variables
     {
         foreach ((string name, string value) in environment.OrderBy(variable => variable.Name, StringComparer.Ordinal))
         {
-            string unquoted = InputParser.Unwrap(name);
+            string unquoted = PastedText.Unwrap(name);
             if (unquoted.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase)
                 && !ServiceLinkRegex().IsMatch($"{unquoted}={value}"))
             {
-                _values.TryAdd(unquoted, InputParser.Unwrap(value));
+                _values.TryAdd(unquoted, PastedText.Unwrap(value));
             }
         }
     }

@@ -46,6 +46,17 @@ internal sealed class ShutdownSignals : IDisposable
 
     public string Reason { get; private set; } = "it got a signal (SIGTERM or Ctrl-C)";
 
+    /// <summary>Ends the process by SIGINT. Returns on Windows, and where the signal has no effect, as for process 1.</summary>
+    public static void RaiseSigint()
+    {
+        const int Sigint = 2;
+        if (!OperatingSystem.IsWindows() && Libc.Kill(Environment.ProcessId, Sigint) == 0)
+        {
+            // The runtime restores the terminal on another thread, and then lets the signal take effect.
+            Thread.Sleep(TimeSpan.FromSeconds(1));
+        }
+    }
+
     public void Dispose()
     {
         foreach (PosixSignalRegistration handler in _handlers)

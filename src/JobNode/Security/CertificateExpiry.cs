@@ -16,7 +16,7 @@ internal static class CertificateExpiry
     public static string? FindWarning(
         X509Certificate2 own, X509Certificate2Collection authorities, TlsFiles files, DateTimeOffset now)
     {
-        if (FindNotYetValid([own], now) is { } early)
+        if (CertificateDates.FindNotYetValid([own], now) is { } early)
         {
             return $"The certificate {files.Certificate} {early}";
         }
@@ -38,16 +38,6 @@ internal static class CertificateExpiry
 
         return null;
     }
-
-    /// <summary>
-    /// Returns a message fragment if any certificate is not yet valid, which usually means that a clock is behind.
-    /// </summary>
-    public static string? FindNotYetValid(IEnumerable<X509Certificate2> certificates, DateTimeOffset now) =>
-        certificates.FirstOrDefault(certificate => now.UtcDateTime < certificate.NotBefore.ToUniversalTime()) is not { } early
-            ? null
-            : $"is not valid before {early.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm} UTC, but the clock of "
-                + $"{Environment.MachineName} says {now.UtcDateTime:yyyy-MM-dd HH:mm}. Correct that clock, or the one where "
-                + "the certificate was issued.";
 
     /// <summary>
     /// Returns null until less than min(30 days, lifetime / 5) remains. Automated renewal normally happens before then.

@@ -262,7 +262,7 @@ internal sealed class Certificates(
             is X509ChainStatusFlags.PartialChain
             or X509ChainStatusFlags.UntrustedRoot
             or X509ChainStatusFlags.NotSignatureValid);
-        string? early = CertificateExpiry.FindNotYetValid(
+        string? early = CertificateDates.FindNotYetValid(
             chain.ChainElements.Select(element => element.Certificate), DateTimeOffset.UtcNow);
 
         // The names are untrusted: strip control characters to prevent log forging and terminal escape injection.

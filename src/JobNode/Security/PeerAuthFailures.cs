@@ -95,7 +95,3 @@ internal sealed class PeerAuthFailures(TimeProvider time)
         }
     }
 }
-
-/// <summary>This node rejects the certificate or join token of a peer that it connected to.</summary>
-/// <param name="reason">A clause about the peer, followed by the remedy.</param>
-internal sealed class PeerRejectedException(string reason) : AuthenticationException(reason);

@@ -196,7 +196,7 @@ internal static partial class InputParser
             return true;
         }
 
-        path = Unwrap(text);
+        path = PastedText.Unwrap(text);
         if (Path.Exists(path))
         {
             return true;
@@ -209,16 +209,6 @@ internal static partial class InputParser
         }
 
         return path.Length > 0 && hint is null;
-    }
-
-    /// <summary>
-    /// Strips what env files and token files leave around a value: whitespace, CRLF, a byte order mark, quotes and a trailing
-    /// comment. "#" starts a comment only when surrounded by whitespace, because "shop #1" is a valid name.
-    /// </summary>
-    public static string Unwrap(string text)
-    {
-        text = text.Trim().Trim('\uFEFF').Trim();
-        return WrappedRegex().Match(text) is { Success: true } wrapped ? wrapped.Groups["value"].Value : text;
     }
 
     private static bool TryParsePower(string radix, string exponent, out ulong count)
@@ -294,15 +284,6 @@ internal static partial class InputParser
 
     private static string CommaHint(string number, string unit) =>
         $"it has a comma, so write {number.Replace(',', '.')}{unit}";
-
-    // This matches a value that is quoted, followed by a comment, or both.
-    [GeneratedRegex(
-        """
-        ^(?:(?<mark>["'])(?<value>.*?)\k<mark>(?:\s+\#(?:\s.*)?)?|(?<value>.+?)(?<=\S)\s+\#(?:\s.*)?)$
-        """,
-        RegexOptions.ExplicitCapture | RegexOptions.Singleline | RegexOptions.IgnorePatternWhitespace,
-        RegexTimeoutMs)]
-    private static partial Regex WrappedRegex();
 
     // Spaces may precede the unit and separate groups of three digits. "E" is a unit (exa) unless digits follow it.
     [GeneratedRegex(

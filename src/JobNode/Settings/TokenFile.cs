@@ -9,7 +9,7 @@ namespace JobNode.Settings;
 /// A file of bearer tokens, one per line: <c>TOKEN [SCOPE,SCOPE] [name]</c>. In a file with scopes, the line <c>* SCOPE,SCOPE</c>
 /// grants scopes to anonymous callers.
 /// </summary>
-internal sealed partial class TokenFile
+internal sealed class TokenFile
 {
     private const string Anonymous = "*";
 
@@ -25,13 +25,13 @@ internal sealed partial class TokenFile
         string[] lines = TextFile.Read(path, FileLimit.Tokens).ReplaceLineEndings("\n").Split('\n');
         for (int i = 0; i < lines.Length; i++)
         {
-            string text = InputParser.Unwrap(lines[i]);
+            string text = PastedText.Unwrap(lines[i]);
             if (text.Length == 0 || text[0] == '#')
             {
                 continue;
             }
 
-            Match line = LineRegex().Match(text);
+            Match line = TokenText.LineRegex().Match(text);
             string token = line.Groups["token"].Value;
             if (token == Anonymous && !hasScopes)
             {
@@ -39,7 +39,7 @@ internal sealed partial class TokenFile
                 continue;
             }
 
-            if (token != Anonymous && (token.Length is < 16 or > 256 || !IsToken(token)))
+            if (token != Anonymous && (token.Length is < 16 or > 256 || !TokenText.IsToken(token)))
             {
                 throw new IOException(
                     $"{path}, line {i + 1}: a token must have 16 to 256 letters, digits or -._~+/=; create one with: "
@@ -91,16 +91,6 @@ internal sealed partial class TokenFile
 
     public IEnumerable<string> All => _tokens.Values.Select(token => token.Secret);
 
-    /// <summary>
-    /// Parses a standalone token, or returns null if it is not a valid bearer token. The length is not limited, because a proxy's
-    /// token may be longer than ours.
-    /// </summary>
-    public static string? ParseToken(string text)
-    {
-        string token = LineRegex().Match(InputParser.Unwrap(text)).Groups["token"].Value;
-        return IsToken(token) ? token : null;
-    }
-
     /// <summary>Looks up a token, or returns null if it is unknown. An empty string denotes an anonymous caller.</summary>
     public Token? Find(string presented) => presented.Length == 0 ? _anonymous : _tokens.GetValueOrDefault(Hash(presented));
 
@@ -138,20 +128,6 @@ internal sealed partial class TokenFile
         string label = entry.Label.Length > 0 ? entry.Label : earlier.Label;
         return new Token(entry.Secret, [.. earlier.Scopes.Union(entry.Scopes)], label);
     }
-
-    // A token has the b64token character set of RFC 6750, section 2.1.
-    private static bool IsToken(string text) => text.Length > 0
-        && text.All(static c => char.IsAsciiLetterOrDigit(c) || "-._~+/=".Contains(c, StringComparison.Ordinal));
-
-    // Commas between scopes may be surrounded by spaces. The name starts at the first word that is not joined by a comma.
-    [GeneratedRegex(
-        """
-        ^(?:(?:authorization:\s*)?bearer\s+)?["']?(?<token>[^\s"']+)["']?(?!\S)
-        (?:\s+(?<scopes>(?>\w+(?:\s*[,;]\s*\w+)*))(?!\S))?(?<name>.*)$
-        """,
-        RegexOptions.ExplicitCapture | RegexOptions.IgnoreCase | RegexOptions.IgnorePatternWhitespace,
-        InputParser.RegexTimeoutMs)]
-    private static partial Regex LineRegex();
 
     /// <summary>One entry of the file.</summary>
     /// <param name="Secret">The token itself; empty for anonymous callers.</param>

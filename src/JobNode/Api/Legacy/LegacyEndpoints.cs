@@ -38,10 +38,16 @@ internal static partial class LegacyEndpoints
     }
 
     /// <summary>
-    /// Whether the client expects the legacy <c>GET /events</c> stream. Many legacy clients send no Accept header.
+    /// Whether the client expects the legacy <c>GET /events</c> stream. Many legacy clients send no Accept header, but none sends
+    /// the history's parameter.
     /// </summary>
-    public static bool WantsStatusStream(HttpRequest request) => request.Headers.Accept is { Count: 0 } or [""]
-        || request.Headers.Accept.ToString().Contains(EventStream, StringComparison.OrdinalIgnoreCase);
+    public static bool WantsStatusStream(HttpRequest request)
+    {
+        string accept = request.Headers.Accept.ToString();
+        return accept.Length == 0
+            ? !request.Query.ContainsKey("last")
+            : accept.Contains(EventStream, StringComparison.OrdinalIgnoreCase);
+    }
 
     /// <summary>Streams the status as server-sent events, one per change.</summary>
     public static async Task StreamStatusAsync(HttpContext http, StatusView view, IHostApplicationLifetime lifetime)

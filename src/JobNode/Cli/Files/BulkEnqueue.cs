@@ -1,10 +1,8 @@
-using System.Net;
-using System.Net.Http.Headers;
-using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Api.BulkEnqueue;
 using JobNode.Cli.Http;
+using JobNode.Client.Sending;
 using JobNode.Hashing;
 using JobNode.Jobs;
 
@@ -25,67 +23,25 @@ internal readonly record struct SentJob(JobId Id, bool IsReplay, Digest512? Resu
 /// <param name="wantsResults">Whether to ask for the results that are known at once.</param>
 internal sealed class BulkEnqueue(ApiClient client, HashFunction function, bool wantsResults = false)
 {
-    /// <summary>Holds any line of a response.</summary>
-    private const int BufferBytes = 64 << 10;
-
     /// <param name="query">Starts with <see cref="JobOptions.Query"/>.</param>
     /// <param name="lines">NDJSON, with a newline after each job.</param>
     /// <param name="onJob">Receives the index and the job of each line that is accepted, even if another is not.</param>
     /// <param name="cancellation">Ends the command.</param>
     /// <exception cref="CliException">A line was refused or not answered.</exception>
-    public async Task SendAsync(
-        string query, ReadOnlyMemory<byte> lines, Action<int, SentJob> onJob, CancellationToken cancellation)
+    public Task SendAsync(string query, ReadOnlyMemory<byte> lines, Action<int, SentJob> onJob, CancellationToken cancellation)
     {
-        Uri target = client.Nodes.Current;
-        var content = new ReadOnlyMemoryContent(lines);
-        content.Headers.ContentType = new MediaTypeHeaderValue("application/x-ndjson");
-        CliException? rejection = null;
-        int answers = await client.TransferAsync(
-            HttpMethod.Post,
-            $"/jobs?{query}",
-            ReadAsync,
-            cancellation,
-            content,
-            preference: wantsResults ? BulkResponseWriter.WithResults : null);
-        rejection ??= answers < lines.Span.Count((byte)'\n') ? new(ExitCode.Unreachable, "the response was cut off.") : null;
-        if (rejection is null)
-        {
-            return;
-        }
+        string? preference = wantsResults ? BulkResponseWriter.WithResults : null;
+        return BulkRequest.SendAsync(client.Connection, query, lines, preference, ReadAccepted, cancellation).WithExitCodeAsync();
 
-        if (rejection.Code != ExitCode.Failed)
+        bool ReadAccepted(int index, ReadOnlySpan<byte> line)
         {
-            client.Nodes.FailOver(target);
-        }
-
-        throw rejection;
-
-        async Task<int> ReadAsync(HttpResponseMessage response, CancellationToken token)
-        {
-            await using Stream body = await response.Content.ReadAsStreamAsync(token);
-            byte[] buffer = new byte[BufferBytes];
-            int index = 0;
-            for (int kept = 0; await ApiClient.ReadAsync(body, buffer.AsMemory(kept), token) is > 0 and int read;)
+            SentJob job = Parse(line);
+            if (job.Exists)
             {
-                ReadOnlySpan<byte> rest = buffer.AsSpan(0, kept + read);
-                for (int length; (length = rest.IndexOf((byte)'\n')) >= 0; rest = rest[(length + 1)..], index++)
-                {
-                    if (Parse(rest[..length]) is { Exists: true } job)
-                    {
-                        onJob(index, job);
-                    }
-                    else
-                    {
-                        var status = (HttpStatusCode)ApiClient.Deserialize(rest[..length], ApiJson.Default.ProblemView).Status;
-                        rejection ??= ApiErrors.OfResponse(target, status, Encoding.UTF8.GetString(rest[..length]));
-                    }
-                }
-
-                rest.CopyTo(buffer);
-                kept = rest.Length;
+                onJob(index, job);
             }
 
-            return index;
+            return job.Exists;
         }
     }
 

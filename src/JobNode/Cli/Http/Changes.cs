@@ -8,8 +8,8 @@ internal static class Changes
 {
     /// <summary>Sends a mutating request and prints the response's message.</summary>
     /// <remarks>
-    /// With a key, an unanswered request is retried once, which also makes a delayed duplicate a no-op. A 503 is final, because
-    /// it says how much was changed, which the answer to a retry might not.
+    /// With a key, an unanswered request is retried once, which also makes a delayed duplicate a no-op. A node's 503 is final,
+    /// because it says how much was changed, which the answer to a retry might not.
     /// </remarks>
     public static async Task ChangeAsync(
         this ApiClient client,
@@ -23,7 +23,7 @@ internal static class Changes
         string json = await Retries.ForRequest(parsed, attempts: key is null ? 1 : 2).RunAsync(
             () => client.SendAsync(method, path, cancellation, key, ownJobs: ownJobs),
             cancellation,
-            isFinal: failure => failure.Code == ExitCode.NoLeader);
+            isFinal: failure => failure is { Code: ExitCode.NoLeader, Problem: not null });
         await parsed.Out.WriteLineAsync(
             parsed.AsJson ? json : Terminal.Format(parsed.Out, ApiClient.Deserialize(json, ApiJson.Default.Done).Detail));
     }

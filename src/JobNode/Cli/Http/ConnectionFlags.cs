@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
+using JobNode.Client.Http;
 using JobNode.Platform;
 using JobNode.Settings;
 
@@ -10,14 +11,16 @@ internal sealed class ConnectionFlags(Verb verb)
 {
     private const string TokenVariable = "JOBNODE_TOKEN";
 
+    private static readonly SettingNames Names = new(Node: "--node", Address: "--node", Ca: "--ca");
+
     private readonly Option<string?> _node = verb.Define(Flags.Value(
         "--node",
         "HOST:PORT",
-        "API address of any node (default 127.0.0.1:5000).",
+        $"API address of any node, or several separated by commas (default {NodeAddress.Default}).",
         (string text, out string? hint) =>
         {
             hint = null;
-            return NodeAddress.Parse(text, "http") is null ? null : text;
+            return NodeAddress.ParseList(text, "http") is null ? null : text;
         },
         "HOST:PORT or https://HOST:PORT").Alias("-n"));
 
@@ -35,39 +38,69 @@ internal sealed class ConnectionFlags(Verb verb)
         ConnectionFlags flags = ((Verb)parsed.CommandResult.Command).Connection!;
         return string.Concat(new[] { flags._node, flags._ca, flags._tokenFile }.Select(flag =>
             parsed.GetValue(flag) is { } value && !parsed.IsFromVariable(flag)
-                ? $" {flag.Name} {Shell.Quote(NodeAddress.WithoutUser(value))}"
+                ? $" {flag.Name} {Shell.Quote(flag == flags._node ? WithoutUsers(value) : value)}"
                 : ""));
     }
 
+    /// <summary>Whether the user gave several addresses, which a command about one node must refuse.</summary>
+    public static bool HasSeveralNodes(ParseResult parsed) =>
+        NodeAddress.Split(ValueOf(parsed, flags => flags._node) ?? "").Length > 1;
+
     public static ApiClient Connect(ParseResult parsed)
     {
-        string? ca = ValueOf(flags => flags._ca);
-        string node = ValueOf(flags => flags._node) ?? "127.0.0.1:5000";
-        Uri address = NodeAddress.Parse(node, ca is null ? "http" : "https")!;
-        if (NodeAddress.WithoutUser(node) != node)
+        string? ca = ValueOf(parsed, flags => flags._ca);
+        string list = ValueOf(parsed, flags => flags._node) ?? NodeAddress.Default;
+        Uri[] nodes = NodeAddress.ParseList(list, ca is null ? "http" : "https")!;
+        if (NodeAddress.Split(list).Any(node => NodeAddress.WithoutUser(node) != node))
         {
             parsed.WriteNotice("the user and password in the node's address are ignored. To sign in, use --token-file.");
         }
 
-        if (address.Scheme == Uri.UriSchemeHttps)
+        if (nodes.Any(node => node.Scheme == Uri.UriSchemeHttps))
         {
             Crypto.RequireTls();
         }
 
-        string? token = ValueOf(flags => flags._tokenFile) is { } file
-            ? new TokenFile(file, hasScopes: false).First
-            : ValueOf(flags => flags._token) is { Length: > 0 } text
-            ? TokenFile.ParseToken(text) ?? throw new CliException(
-                ExitCode.Usage,
-                $"{TokenVariable} is not a token: it may contain only letters, digits and -._~+/=. Copy it again, or use "
-                + "--token-file.")
-            : null;
-        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.WriteNotice, parsed.Time);
+        string? tokenFile = ValueOf(parsed, flags => flags._tokenFile);
 
-        // A flag may also precede the subcommand, as in 'members --node a remove b'.
-        string? ValueOf(Func<ConnectionFlags, Option<string?>> flag) =>
-            parsed.CommandResult.Command.Parents.Prepend(parsed.CommandResult.Command)
-                .Select(command => command is Verb { Connection: { } flags } ? parsed.GetValue(flag(flags)) : null)
-                .FirstOrDefault(value => value is not null);
+        // A pipe or a terminal has no length, and cannot be read twice.
+        bool canReread = tokenFile is not (null or "-") && File.Exists(tokenFile) && HasLength(tokenFile);
+        return new ApiClient(new Connection(new ConnectionSettings
+        {
+            Nodes = nodes,
+            Token = tokenFile is null ? ParseTokenVariable(ValueOf(parsed, flags => flags._token)) : ReadToken(tokenFile),
+            ReadToken = canReread ? () => ReadToken(tokenFile!) : null,
+            CaCertificates = ca is null ? null : CertificateFile.Read(ca),
+            Names = Names,
+            Warn = parsed.WriteNotice,
+            Time = parsed.Time,
+        }));
+    }
+
+    /// <summary>A flag may also precede the subcommand, as in 'members --node a remove b'.</summary>
+    private static string? ValueOf(ParseResult parsed, Func<ConnectionFlags, Option<string?>> flag) =>
+        parsed.CommandResult.Command.Parents.Prepend(parsed.CommandResult.Command)
+            .Select(command => command is Verb { Connection: { } flags } ? parsed.GetValue(flag(flags)) : null)
+            .FirstOrDefault(value => value is not null);
+
+    private static string WithoutUsers(string nodes) =>
+        string.Join(',', NodeAddress.Split(nodes).Select(NodeAddress.WithoutUser));
+
+    private static bool HasLength(string path) =>
+        (File.ResolveLinkTarget(path, returnFinalTarget: true) ?? new FileInfo(path)) is FileInfo { Exists: true, Length: > 0 };
+
+    private static string ReadToken(string file) => new TokenFile(file, hasScopes: false).First;
+
+    private static string? ParseTokenVariable(string? text)
+    {
+        if (string.IsNullOrEmpty(text))
+        {
+            return null;
+        }
+
+        return TokenText.Parse(text) ?? throw new CliException(
+            ExitCode.Usage,
+            $"{TokenVariable} is not a token: it may contain only letters, digits and -._~+/=. Copy it again, or use "
+            + "--token-file.");
     }
 }

@@ -68,6 +68,11 @@ internal static class MemberVerbs
         verb.DefineJson();
         return verb.WithApiAction(async (parsed, client, cancellation) =>
         {
+            if (ConnectionFlags.HasSeveralNodes(parsed))
+            {
+                throw new CliException(ExitCode.Usage, "drain stops one node, but several are given. Name it with --node.");
+            }
+
             bool isLeaving = parsed.GetValue(leave);
             ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
             NodeStatus node = status.Node;
@@ -151,7 +156,7 @@ internal static class MemberVerbs
     {
         string problem = "no other node answers, so it may still be a voter. Check with 'jobnode members' once they are back.";
         long started = client.Time.GetTimestamp();
-        for (int asked = 0; asked < client.Nodes.Count || client.Time.GetElapsedTime(started) < LeaveTimeout; asked++)
+        for (int asked = 0; asked < client.Connection.Nodes.Count || client.Time.GetElapsedTime(started) < LeaveTimeout; asked++)
         {
             try
             {

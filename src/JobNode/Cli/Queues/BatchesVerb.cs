@@ -60,7 +60,7 @@ internal static class BatchesVerb
     private static async Task ListAsync(
         ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
     {
-        await client.CheckVersionAsync(cancellation);
+        await client.ConnectAsync(cancellation);
         selection = await new JobScope(parsed, client, selection).FixAsync(cancellation);
         List<BatchView> batches = await Batches.ListAsync(client, selection, cancellation)
             .OrderBy(batch => batch.Name, StringComparer.Ordinal).ToListAsync(cancellation);

@@ -82,7 +82,7 @@ internal static class BulkVerbs
                 ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
         }
 
-        await client.CheckVersionAsync(cancellation);
+        await client.ConnectAsync(cancellation);
         if (selection.Ids.Count > 0)
         {
             // Cancelling a single job is idempotent, so it needs no key.

@@ -5,14 +5,16 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client.Consuming;
 using JobNode.Platform;
+using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
 
 /// <summary><c>jobnode pull --follow --exec</c>: runs a command per result and acknowledges the result on success.</summary>
 /// <remarks>
-/// Leases one result at a time, leaving the rest to other consumers. If the command fails, the lease is left to expire and the
-/// result is redelivered.
+/// It leases one result at a time, and leaves the rest to other consumers. If the command fails, the lease is left to expire and
+/// the result is redelivered.
 /// </remarks>
 internal sealed class PullExec(
     PullVerb pull, PullNotices notices, PullOptions options, ParseResult parsed, ApiClient client)
@@ -23,6 +25,7 @@ internal sealed class PullExec(
 
     public async Task RunAsync(CancellationToken cancellation)
     {
+        var delays = new RedeliveryDelays(_lease, client.Time);
         long remaining = options.Count ?? long.MaxValue;
         while (remaining > 0 && !cancellation.IsCancellationRequested)
         {
@@ -30,7 +33,7 @@ internal sealed class PullExec(
             List<PulledJob> jobs;
             try
             {
-                jobs = await _retries.RunAsync(() => PullAsync(key, "10s", cancellation), cancellation);
+                jobs = await _retries.RunAsync(() => PullAsync(key, _lease, "10s", cancellation), cancellation);
             }
             catch (OperationCanceledException)
             {
@@ -39,18 +42,42 @@ internal sealed class PullExec(
 
             foreach (PulledJob job in jobs)
             {
+                long startedAt = client.Time.GetTimestamp();
                 int code = await RunCommandAsync(job, key);
                 if (code == 0)
                 {
+                    delays.Forget(job.Id);
                     await _retries.RunAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
                     notices.Pulled++;
                     remaining--;
                 }
                 else
                 {
-                    parsed.WriteNotice($"the command exited with {code} for {job.Name ?? job.Id}, so it will be redelivered.");
+                    TimeSpan delay = delays.AddFailure(job.Id, client.Time.GetElapsedTime(startedAt));
+                    await PostponeAsync(job, key, code, delay, cancellation);
                 }
             }
+        }
+    }
+
+    /// <summary>Names a result whose command has failed, and extends its lease if the others need the time.</summary>
+    private async Task PostponeAsync(PulledJob job, string key, int code, TimeSpan delay, CancellationToken cancellation)
+    {
+        string failure = $"the command exited with {code} for {job.Name ?? job.Id}, so it will be redelivered";
+        if (delay <= _lease)
+        {
+            parsed.WriteNotice($"{failure}.");
+            return;
+        }
+
+        parsed.WriteNotice($"{failure} in {HumanFormat.Duration(delay.TotalSeconds)}, to give the other results a turn.");
+        try
+        {
+            await _retries.RunAsync(() => PullAsync(key, delay, "0", cancellation), cancellation);
+        }
+        catch (OperationCanceledException)
+        {
+            // The command is ending, so the result may as well return after its ordinary lease.
         }
     }
 
@@ -69,8 +96,8 @@ internal sealed class PullExec(
         // A second Ctrl-C exits immediately and kills the child.
         bool isExiting = false;
         AppDomain.CurrentDomain.ProcessExit += OnProcessExit;
-        using var renewal = new CancellationTokenSource();
-        Task renewing = RenewLeaseAsync(job.Id, key, renewal.Token);
+        await using var renewal = new LeaseRenewal(
+            token => _retries.RunAsync(() => PullAsync(key, _lease, "0", token), token), _lease, client.Time, parsed.WriteNotice);
         try
         {
             await using Stream input = command.StandardInput.BaseStream;
@@ -83,8 +110,6 @@ internal sealed class PullExec(
 
         await command.WaitForExitAsync();
         AppDomain.CurrentDomain.ProcessExit -= OnProcessExit;
-        await renewal.CancelAsync();
-        await renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (isExiting)
         {
             // Returning from Main would replace the pending exit code with 0.
@@ -100,22 +125,12 @@ internal sealed class PullExec(
         }
     }
 
-    /// <summary>Renews the lease until cancelled or until the lease is lost.</summary>
-    private async Task RenewLeaseAsync(string id, string key, CancellationToken token)
-    {
-        for (bool isLeased = true; isLeased;)
-        {
-            await Task.Delay(_lease / 3, client.Time, token);
-            isLeased = (await _retries.RunAsync(() => PullAsync(key, "0", token), token)).Exists(job => job.Id == id);
-        }
-    }
-
     /// <summary>Leases one result. Reusing the key of an earlier pull renews that lease.</summary>
-    private async Task<List<PulledJob>> PullAsync(string key, string wait, CancellationToken cancellation)
+    private async Task<List<PulledJob>> PullAsync(string key, TimeSpan lease, string wait, CancellationToken cancellation)
     {
         // Refresh the list of failover nodes.
         (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
-        string json = await pull.PullAsync(1, key, cancellation, $"&lease={_lease.TotalSeconds}s&wait={wait}");
+        string json = await pull.PullAsync(1, key, cancellation, $"&lease={Math.Ceiling(lease.TotalSeconds)}s&wait={wait}");
         List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
         if (jobs.Count == 0)
         {

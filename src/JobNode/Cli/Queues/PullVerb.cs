@@ -66,7 +66,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             + "result is redelivered."));
         Option<int?> lease = verb.Define(
             Flags.Seconds("--lease", "With --exec: time until a result is redelivered if its command fails or this process dies "
-            + "(default 60).", MaxLeaseSeconds));
+            + "(default 60). Failing results wait longer if they would starve the others.", MaxLeaseSeconds));
         verb.DefineJson("Print the response of POST /pullCompleted, a line of JSON; with --follow or --all, a line "
             + "per result.");
         return verb.WithApiAction((parsed, client, cancellation) =>

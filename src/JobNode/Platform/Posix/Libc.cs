@@ -78,6 +78,9 @@ internal static unsafe partial class Libc
     [LibraryImport(Name, EntryPoint = "signal")]
     public static partial nint SetSignalHandler(int signal, nint handler);
 
+    [LibraryImport(Name, EntryPoint = "kill")]
+    public static partial int Kill(int process, int signal);
+
     [LibraryImport(Name, EntryPoint = "mprotect", SetLastError = true)]
     public static partial int Protect(void* address, nuint bytes, int protection);
 

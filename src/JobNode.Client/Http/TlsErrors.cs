@@ -2,7 +2,7 @@ using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Security;
 
-namespace JobNode.Cli.Http;
+namespace JobNode.Client.Http;
 
 /// <summary>Says what is wrong with a node's certificate, and what to do. .NET would only name its flags.</summary>
 internal static class TlsErrors
@@ -11,31 +11,31 @@ internal static class TlsErrors
         X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot | X509ChainStatusFlags.NotSignatureValid;
 
     /// <summary>Accepts exactly what .NET does, and otherwise throws a <see cref="PeerRejectedException"/>.</summary>
-    public static RemoteCertificateValidationCallback CreateValidator(TimeProvider time) =>
+    public static RemoteCertificateValidationCallback CreateValidator(SettingNames settings, TimeProvider time) =>
         (stream, certificate, chain, errors) => errors == SslPolicyErrors.None ? true : throw new PeerRejectedException(
             certificate is X509Certificate2 leaf && chain is not null
-                ? Explain(((SslStream)stream).TargetHostName, leaf, chain, time.GetUtcNow())
+                ? Explain(((SslStream)stream).TargetHostName, leaf, chain, settings, time.GetUtcNow())
                 : "it has no certificate. Start the node with --api-cert and --api-key.");
 
-    private static string Explain(string host, X509Certificate2 leaf, X509Chain chain, DateTimeOffset now)
+    private static string Explain(string host, X509Certificate2 leaf, X509Chain chain, SettingNames settings, DateTimeOffset now)
     {
         X509Certificate2[] certificates = [.. chain.ChainElements.Select(element => element.Certificate)];
         if (Array.Exists(chain.ChainStatus, status => (status.Status & Untrusted) != X509ChainStatusFlags.NoError))
         {
             return $"its certificate was issued by {leaf.Issuer}, which "
                 + (chain.ChainPolicy.TrustMode == X509ChainTrustMode.CustomRootTrust
-                    ? "is not the CA in --ca. Use the ca.pem of this cluster."
-                    : "this machine does not trust. If that is your cluster's CA, add --ca FILE with its ca.pem.");
+                    ? $"is not the CA in {settings.Ca}. Use the ca.pem of this cluster."
+                    : $"this machine does not trust. If that is your cluster's CA, add {settings.Ca} with its ca.pem.");
         }
 
-        if (CertificateExpiry.FindNotYetValid(certificates, now) is { } early)
+        if (CertificateDates.FindNotYetValid(certificates, now) is { } early)
         {
             return $"its certificate {early}";
         }
 
         if (Array.FindLast(certificates, each => each.NotAfter.ToUniversalTime() < now.UtcDateTime) is { } expired)
         {
-            string end = $"expired on {expired.NotAfter.ToUniversalTime():yyyy-MM-dd HH:mm} UTC, or the clock here is wrong";
+            string end = $"expired on {CertificateDates.Format(expired.NotAfter)} UTC, or the clock here is wrong";
             return expired.Equals(leaf)
                 ? $"its certificate {end}. Replace the node's --api-cert; no restart is needed."
                 : $"the CA of its certificate {end}. Replace the CA, and then the node's --api-cert.";
@@ -50,7 +50,7 @@ internal static class TlsErrors
         string[] names = [.. leaf.Extensions.OfType<X509SubjectAlternativeNameExtension>()
             .SelectMany(extension => extension.EnumerateDnsNames().Concat(extension.EnumerateIPAddresses().Select(ip => $"{ip}")))
             .DefaultIfEmpty(leaf.GetNameInfo(X509NameType.SimpleName, forIssuer: false))];
-        return $"its certificate is for {string.Join(", ", names)}, not for {host}. Use such a name in --node, or issue a new "
-            + $"certificate with 'jobnode certs node NAME --address {host} --replace'.";
+        return $"its certificate is for {string.Join(", ", names)}, not for {host}. Use such a name in {settings.Node}, or "
+            + $"issue a new certificate with 'jobnode certs node NAME --address {host} --replace'.";
     }
 }

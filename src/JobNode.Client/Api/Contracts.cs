@@ -1,6 +1,4 @@
 using System.Text.Json.Serialization;
-using JobNode.Api.Endpoints;
-using JobNode.Api.Status;
 
 namespace JobNode.Api;
 
@@ -180,45 +178,6 @@ internal sealed record JobPage(IReadOnlyList<JobView> Jobs, string? NextCursor);
 /// <summary>A page of <c>GET /batches</c>. The cursor is null on the last one.</summary>
 internal sealed record BatchPage(IReadOnlyList<BatchView> Batches, string? NextCursor);
 
-/// <summary>The response to <c>GET /status</c>: this node, and the cluster as the leader last reported it.</summary>
-/// <param name="Node">The responding node.</param>
-/// <param name="Leader">API address of the leader, or null while there is none.</param>
-/// <param name="Term">Raft term.</param>
-/// <param name="CommitIndex">Highest committed log index known here; 0 on a node without a log.</param>
-/// <param name="AppliedIndex">Highest log index applied here.</param>
-/// <param name="StateDigest">Hash of the state at <paramref name="AppliedIndex"/>, the same on every voter: 32 hex digits.
-/// Null on a node without a log.</param>
-/// <param name="Queue">Jobs by state.</param>
-/// <param name="Nodes">All nodes known to the leader.</param>
-/// <param name="IterationsPerSecond">Capacity with all lanes busy.</param>
-/// <param name="IterationsPerSecondNow">Throughput over the last few seconds.</param>
-/// <param name="IterationsRemaining">Iterations left, sampled at the same time as <paramref name="Queue"/>.</param>
-/// <param name="EtaSeconds">Estimated seconds until the queue is empty; null if unknown.</param>
-/// <param name="NodesWanted">Number of similar nodes needed to drain the queue within <c>--drain-target</c>. A job that takes
-/// longer than that counts as one lane, because more nodes cannot speed it up.</param>
-/// <param name="Refusals">The limits that are reached, each with a remedy; null if none is.</param>
-/// <param name="FedShare">If the leader is the limit, the fraction of the lanes that it keeps busy; otherwise 0.</param>
-internal sealed record ClusterStatus(
-    NodeStatus Node,
-    string? Leader,
-    long Term,
-    long CommitIndex,
-    long AppliedIndex,
-    string? StateDigest,
-    QueueStatus Queue,
-    IReadOnlyList<MemberStatus> Nodes,
-    double IterationsPerSecond,
-    double IterationsPerSecondNow,
-    double IterationsRemaining,
-    double? EtaSeconds,
-    int NodesWanted,
-    IReadOnlyList<string>? Refusals = null,
-    double FedShare = 0)
-{
-    /// <summary>A human-readable health summary.</summary>
-    public Verdict Verdict => Verdict.Of(this);
-}
-
 /// <summary>The responding node.</summary>
 /// <param name="Id">16 hex digits.</param>
 /// <param name="Address">Its cluster address.</param>
@@ -362,29 +321,3 @@ internal sealed record CancelledJob(string Id, string State, string Detail);
 /// <param name="Detail">What is wrong with this request, and what to do.</param>
 /// <param name="Node">The responding node.</param>
 internal sealed record ProblemView(string Type, string Title, int Status, string Detail, string Node);
-
-[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
-[JsonSerializable(typeof(EnqueuedJob))]
-[JsonSerializable(typeof(List<PulledJob>))]
-[JsonSerializable(typeof(List<string>))]
-[JsonSerializable(typeof(BatchView))]
-[JsonSerializable(typeof(BatchPage))]
-[JsonSerializable(typeof(List<BatchView>))]
-[JsonSerializable(typeof(List<ClientView>))]
-[JsonSerializable(typeof(JobView))]
-[JsonSerializable(typeof(JobPage))]
-[JsonSerializable(typeof(ResultPage))]
-[JsonSerializable(typeof(List<JobHistoryEntry>))]
-[JsonSerializable(typeof(ClusterStatus))]
-[JsonSerializable(typeof(EventHistoryView))]
-[JsonSerializable(typeof(Done))]
-[JsonSerializable(typeof(RunView))]
-[JsonSerializable(typeof(CallerView))]
-[JsonSerializable(typeof(WorkEstimate))]
-[JsonSerializable(typeof(MemberList))]
-[JsonSerializable(typeof(CancelledJob))]
-[JsonSerializable(typeof(ChangedJobs))]
-[JsonSerializable(typeof(ProblemView))]
-[JsonSerializable(typeof(bool?))]
-[JsonSerializable(typeof(string))]
-internal sealed partial class ApiJson : JsonSerializerContext;

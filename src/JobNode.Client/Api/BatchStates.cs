@@ -1,6 +1,6 @@
 namespace JobNode.Api;
 
-/// <summary>The states of a batch in the API, as strings like the <see cref="JobStates"/>. The first that applies wins.</summary>
+/// <summary>The states of a batch in the API, as strings like those of a job. The first that applies wins.</summary>
 internal static class BatchStates
 {
     /// <summary>A sender has stopped before it had sent all of its jobs.</summary>

@@ -1,4 +1,6 @@
-namespace JobNode.Cli.Http;
+using JobNode.Runtime;
+
+namespace JobNode.Client.Http;
 
 /// <summary>
 /// Detects a dead node during an upload or download. Transfers have no timeout, so this probes <c>/livez</c> while one is in
@@ -14,33 +16,34 @@ internal static class UploadWatchdog
     public static async Task<T> RunAsync<T>(
         Func<CancellationToken, Task<T>> transfer, HttpClient http, Uri livez, TimeProvider time, CancellationToken cancellation)
     {
-        using var cts = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        Task<T> result = transfer(cts.Token);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        Task<T> result = transfer(stop.Token);
         int failures = 0;
-        while (await Task.WhenAny(result, Task.Delay(ProbeInterval, time, cancellation)) != result
+        while (await Task.WhenAny(result, Task.Delay(ProbeInterval, time, cancellation)).ConfigureAwait(false) != result
             && !cancellation.IsCancellationRequested)
         {
-            failures = await IsAliveAsync(http, livez, time, cancellation) ? 0 : failures + 1;
+            failures = await IsAliveAsync(http, livez, time, cancellation).ConfigureAwait(false) ? 0 : failures + 1;
             if (failures == MaxProbeFailures && !result.IsCompleted)
             {
-                await cts.CancelAsync();
+                await stop.CancelAsync().ConfigureAwait(false);
                 await ((Task)result).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                return result.IsCompletedSuccessfully ? await result : throw new TimeoutException();
+                if (!result.IsCompletedSuccessfully)
+                {
+                    throw new TimeoutException();
+                }
             }
         }
 
-        return await result;
+        return await result.ConfigureAwait(false);
     }
 
-    private static async Task<bool> IsAliveAsync(
-        HttpClient http, Uri livez, TimeProvider time, CancellationToken cancellation)
+    private static async Task<bool> IsAliveAsync(HttpClient http, Uri livez, TimeProvider time, CancellationToken cancellation)
     {
-        using var timeout = new CancellationTokenSource(ProbeTimeout, time);
-        using var cts = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellation);
+        using var timeout = new TimeoutTokenSource(ProbeTimeout, time, cancellation);
         try
         {
-            using HttpResponseMessage response = await http.GetAsync(
-                livez, HttpCompletionOption.ResponseHeadersRead, cts.Token);
+            using HttpResponseMessage response =
+                await http.GetAsync(livez, HttpCompletionOption.ResponseHeadersRead, timeout.Token).ConfigureAwait(false);
             return true;
         }
         catch (Exception error) when (error is HttpRequestException or OperationCanceledException)

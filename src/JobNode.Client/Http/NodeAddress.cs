@@ -1,16 +1,38 @@
 using JobNode.Settings;
 
-namespace JobNode.Cli.Http;
+namespace JobNode.Client.Http;
 
-/// <summary>Converts between the syntax of <c>--node</c> and the base URL of a node's API.</summary>
+/// <summary>Converts between an address as users write it and the base URL of a node's API.</summary>
 internal static class NodeAddress
 {
+    public const string Default = "127.0.0.1:5000";
+
+    /// <summary>Splits a list of addresses at commas and white space.</summary>
+    public static string[] Split(string list) =>
+        list.Split([',', ' ', '\t', '\r', '\n', '\uFEFF'], StringSplitOptions.RemoveEmptyEntries);
+
+    /// <summary>Parses a list of addresses. Returns null if it is empty, or if one of them is invalid.</summary>
+    public static Uri[]? ParseList(string list, string scheme)
+    {
+        string[] addresses = Split(list);
+        Uri[] nodes = [.. addresses.Select(address => Parse(address, scheme)).OfType<Uri>()];
+        return nodes.Length > 0 && nodes.Length == addresses.Length ? [.. nodes.Distinct()] : null;
+    }
+
     /// <summary>Parses HOST[:5000] or a URL; null if invalid. A proxy may serve the API under a path prefix.</summary>
     public static Uri? Parse(string text, string scheme)
     {
-        string url = text.Contains("://", StringComparison.Ordinal) ? text.Trim()
-            : HostPort.TryParse(text, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? $"{scheme}://{endpoint}"
-            : "";
+        string url = text.Trim();
+        if (!url.Contains("://", StringComparison.Ordinal))
+        {
+            if (!HostPort.TryParse(url, HostPort.DefaultApiPort, out HostPort endpoint, out _))
+            {
+                return null;
+            }
+
+            url = $"{scheme}://{endpoint}";
+        }
+
         if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? node) || node.Scheme is not ("http" or "https"))
         {
             return null;

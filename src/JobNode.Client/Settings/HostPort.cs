@@ -123,14 +123,14 @@ internal readonly partial record struct HostPort(string Host, int Port)
     [GeneratedRegex(
         @"^\s*(?:(?<scheme>https?|tcp)://)?(?<authority>[^/\s]+)(?:/(?<path>\S+)?)?\s*$",
         RegexOptions.ExplicitCapture | RegexOptions.IgnoreCase,
-        InputParser.RegexTimeoutMs)]
+        Timeout.Infinite)]
     private static partial Regex UrlRegex();
 
     // A host is "*" for listening, or a DNS name (RFC 1123). Underscores are allowed because container networks use them.
-    [GeneratedRegex(@"^(?:\*|[a-z0-9._-]{1,253})$", RegexOptions.None, InputParser.RegexTimeoutMs)]
+    [GeneratedRegex(@"^(?:\*|[a-z0-9._-]{1,253})$", RegexOptions.None, Timeout.Infinite)]
     private static partial Regex HostNameRegex();
 
     // IPAddress parses "5000" as 0.0.19.136 and "010" as octal 8.
-    [GeneratedRegex(@"^[1-9]\d*$|\b0\d", RegexOptions.None, InputParser.RegexTimeoutMs)]
+    [GeneratedRegex(@"^[1-9]\d*$|\b0\d", RegexOptions.None, Timeout.Infinite)]
     private static partial Regex AmbiguousV4Regex();
 }

@@ -1,0 +1,210 @@
+using JobNode.Api;
+
+namespace JobNode.Client.Http;
+
+/// <summary>
+/// Chooses the address of the next request: one that the user gave, or else one that the cluster has advertised.
+/// </summary>
+/// <remarks>
+/// An advertised address may be private to the cluster's network, or lead to another cluster from here, as 127.0.0.1 does at the
+/// end of a tunnel. So it is used only after its own status has shown a node ID of this cluster. A given address needs no such
+/// proof: whatever cluster it leads to is the user's, also after a restore.
+/// </remarks>
+/// <param name="settings">Has the given addresses.</param>
+/// <param name="probe">Returns the status at an address, or null if it gives none in time.</param>
+internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<StatusResponse?>> probe)
+{
+    private const int MaxDiscoveredProbes = 8;
+
+    /// <summary>How often a client that uses a discovered address checks whether a given one is back.</summary>
+    private static readonly TimeSpan ReturnInterval = TimeSpan.FromSeconds(30);
+
+    /// <summary>Guards the fields below. Nothing is called under it.</summary>
+    private readonly Lock _lock = new();
+    private readonly HashSet<Uri> _foreign = [];
+
+    /// <summary>The next to probe come first.</summary>
+    private Uri[] _discovered = [];
+    private HashSet<string> _nodeIds = [];
+    private Uri _current = settings.Nodes[0];
+
+    /// <summary>Completes when the search that a failure has begun is over.</summary>
+    private Task _search = Task.CompletedTask;
+    private long _checkedGivenAt;
+
+    /// <summary>The target of the next request, unless a search is under way.</summary>
+    public Uri Current => _current;
+
+    public int Count => settings.Nodes.Count + _discovered.Length;
+
+    public bool IsGiven(Uri node) => settings.Nodes.Contains(node);
+
+    /// <summary>Returns the target of the next request.</summary>
+    public async ValueTask<Uri> ChooseAsync(CancellationToken cancellation)
+    {
+        await _search.WaitAsync(cancellation).ConfigureAwait(false);
+        if (IsReturnDue())
+        {
+            // A dead address takes the whole timeout of a probe, for which no request should wait.
+            _ = ReturnToGivenAsync();
+        }
+
+        return _current;
+    }
+
+    /// <summary>Begins to search for another address, unless a concurrent request already has.</summary>
+    public void FailOver(Uri failed)
+    {
+        lock (_lock)
+        {
+            if (_current == failed && _search.IsCompleted && Count > 1)
+            {
+                _search = Task.Run(() => SearchAsync(failed));
+            }
+        }
+    }
+
+    /// <summary>Learns the nodes in a status.</summary>
+    /// <returns>False if the address is a discovered one, and belongs to another cluster.</returns>
+    public bool TryAdopt(Uri reporter, StatusResponse status)
+    {
+        string name = NodeAddress.NameOf(reporter);
+        HashSet<string> ids = [.. status.Nodes.Select(node => node.Id).Append(status.Node.Id).Where(id => id is { Length: > 0 })];
+        bool isOtherCluster = _nodeIds.Count > 0 && !_nodeIds.Overlaps(ids);
+        if (!IsGiven(reporter) && (isOtherCluster || _nodeIds.Count == 0))
+        {
+            // A node that has not joined a cluster yet may still be one of ours.
+            if (status.Leader is not null && MarkForeign(reporter))
+            {
+                settings.Warn($"the cluster advertises {name}, but from here that is a node of another cluster. It is not used.");
+            }
+
+            return false;
+        }
+
+        // Without a leader, a new node knows too little to tell which cluster it will belong to.
+        if (isOtherCluster && status.Leader is null)
+        {
+            return true;
+        }
+
+        if (isOtherCluster)
+        {
+            settings.Warn($"{name} leads to another cluster than before, as it does after a restore. Continuing with that one.");
+        }
+
+        Learn(reporter, status, ids, isOtherCluster);
+        return true;
+    }
+
+    private void Learn(Uri reporter, StatusResponse status, HashSet<string> ids, bool isOtherCluster)
+    {
+        Uri[] advertised =
+        [
+            .. status.Nodes.OrderBy(node => !node.Alive).Select(node => node.ApiAddress).OfType<string>()
+                .Select(address => NodeAddress.Parse(address, reporter.Scheme)).OfType<Uri>().Except(settings.Nodes),
+        ];
+
+        // A new leader may not know every address yet, so keep the old ones until it does.
+        bool isComplete =
+            status.Leader is not null && status.Nodes.Count > 0 && status.Nodes.All(node => node.ApiAddress is not null);
+        lock (_lock)
+        {
+            if (isComplete || isOtherCluster)
+            {
+                _discovered = [.. _discovered.Intersect(advertised).Union(advertised)];
+                _nodeIds = ids;
+            }
+            else
+            {
+                _discovered = [.. _discovered.Union(advertised)];
+                _nodeIds = [.. _nodeIds, .. ids];
+            }
+        }
+    }
+
+    /// <returns>Whether this is news.</returns>
+    private bool MarkForeign(Uri node)
+    {
+        lock (_lock)
+        {
+            return _foreign.Add(node);
+        }
+    }
+
+    private bool IsReturnDue()
+    {
+        lock (_lock)
+        {
+            if (IsGiven(_current) || settings.Time.GetElapsedTime(_checkedGivenAt) < ReturnInterval)
+            {
+                return false;
+            }
+
+            _checkedGivenAt = settings.Time.GetTimestamp();
+            return true;
+        }
+    }
+
+    private async Task ReturnToGivenAsync()
+    {
+        if (await FindAsync([.. settings.Nodes], needsLeader: true).ConfigureAwait(false) is { } given)
+        {
+            MoveTo(given);
+        }
+    }
+
+    private async Task SearchAsync(Uri failed)
+    {
+        // The given addresses take turns, beginning after the failed one.
+        IEnumerable<Uri> following = settings.Nodes.SkipWhile(node => node != failed);
+        Uri[] given = [.. following.Union(settings.Nodes).Where(node => node != failed)];
+        Uri[] candidates = [.. given, .. TakeDiscovered(failed)];
+        Uri? found = await FindAsync(candidates, needsLeader: false).ConfigureAwait(false);
+        MoveTo(found ?? given.FirstOrDefault(settings.Nodes[0]));
+    }
+
+    /// <summary>Returns the discovered addresses to probe now. They and the failed one go to the end of the list.</summary>
+    private Uri[] TakeDiscovered(Uri failed)
+    {
+        lock (_lock)
+        {
+            Uri[] others = [.. _discovered.Where(node => node != failed)];
+            Uri[] taken = [.. others.Take(MaxDiscoveredProbes)];
+            _discovered = [.. others.Skip(taken.Length), .. taken, .. _discovered.Where(node => node == failed)];
+            return taken;
+        }
+    }
+
+    /// <summary>Probes all candidates at once, and returns the first that has a leader, or else the first that answers.</summary>
+    private async Task<Uri?> FindAsync(Uri[] candidates, bool needsLeader)
+    {
+        Task<StatusResponse?>[] probes = [.. candidates.Select(probe)];
+        Uri? leaderless = null;
+        for (int i = 0; i < candidates.Length; i++)
+        {
+            if (await probes[i].ConfigureAwait(false) is not { } status || !TryAdopt(candidates[i], status))
+            {
+                continue;
+            }
+
+            if (status.Leader is not null)
+            {
+                return candidates[i];
+            }
+
+            leaderless ??= candidates[i];
+        }
+
+        return needsLeader ? null : leaderless;
+    }
+
+    private void MoveTo(Uri node)
+    {
+        lock (_lock)
+        {
+            _current = node;
+            _checkedGivenAt = settings.Time.GetTimestamp();
+        }
+    }
+}

@@ -1,0 +1,128 @@
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Protocol;
+using JobNode.Security;
+using JobNode.Settings;
+
+namespace JobNode.Client.Http;
+
+/// <summary>Gives a failed request its kind, and a message that says what to do.</summary>
+internal sealed class Failures(SettingNames settings, TimeProvider time)
+{
+    private const string ProblemPrefix = "/problems/";
+
+    /// <exception cref="JobNodeException">A running node is too old for this client.</exception>
+    public static void ThrowIfTooOld(StatusResponse status)
+    {
+        foreach ((string address, string version) in status.Nodes.Where(node => node.Alive)
+            .Select(node => (node.ApiAddress ?? node.Address, node.Version))
+            .Prepend((status.Node.ApiAddress, status.Node.Version)))
+        {
+            if (Upgrades.IsTooOld(version))
+            {
+                throw new JobNodeException(
+                    JobNodeException.NodeOutdated, $"{address} is too old: {Upgrades.DescribeOld(version)}");
+            }
+        }
+    }
+
+    public static JobNodeException Unreachable(Uri node, string message, Exception? cause = null) =>
+        new(JobNodeException.Unreachable, message, cause) { Node = NodeAddress.NameOf(node) };
+
+    public static JobNodeException OfUnexpectedJson(string reason) => new(
+        JobNodeException.UnexpectedResponse, $"the response is not what this version of jobnode expects: {reason}");
+
+    /// <summary>A problem is either a whole response, or a line in the response to a bulk request.</summary>
+    public static JobNodeException OfProblem(Uri node, ProblemView problem, int status, TimeSpan? retryAfter = null) =>
+        new(problem.Type[ProblemPrefix.Length..], $"{problem.Title}: {problem.Detail}")
+        {
+            Problem = problem,
+            Status = status,
+            Node = NodeAddress.NameOf(node),
+            RetryAfter = retryAfter,
+        };
+
+    /// <returns>Null if the text is not from jobnode, such as a proxy's error page.</returns>
+    public static ProblemView? ParseProblem(string json)
+    {
+        try
+        {
+            ProblemView? problem = JsonSerializer.Deserialize(json, ClientJson.Default.ProblemView);
+            bool isOurs = problem is { Detail: not null, Type: { } type }
+                && type.StartsWith(ProblemPrefix, StringComparison.Ordinal);
+            return isOurs ? problem : null;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
+    public JobNodeException OfNetwork(Uri node, HttpRequestException error)
+    {
+        string name = NodeAddress.NameOf(node);
+        string silence = $"no answer from {name}: {(error.InnerException ?? error).Message.TrimEnd('.')}.";
+        bool isHttps = node.Scheme == Uri.UriSchemeHttps;
+        string message = error.HttpRequestError switch
+        {
+            _ when error.InnerException is PeerRejectedException rejection => $"cannot trust {name}: {rejection.Message}",
+            HttpRequestError.SecureConnectionError =>
+                $"the TLS handshake with {name} failed. If the node has no --api-cert, use {settings.Address} "
+                + $"http://{node.Authority}. Otherwise, check that this is its API port ({HostPort.DefaultApiPort} by default).",
+            HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError when isHttps =>
+                $"{silence} Choose another node with {settings.Node}.",
+            _ when isHttps => $"{silence} Check that this is the node's API port, or choose another node with {settings.Node}.",
+            HttpRequestError.ResponseEnded or HttpRequestError.InvalidResponse =>
+                $"{name} closed the connection without an answer. If it has an --api-cert, use {settings.Address} "
+                + $"https://{node.Authority}, with {settings.Ca} for your own CA. Otherwise, try again, or choose another node.",
+            _ => $"{silence} Start a node with 'jobnode serve', or choose another with {settings.Node} (https://HOST:PORT for "
+                + "HTTPS).",
+        };
+        return Unreachable(node, message, error);
+    }
+
+    public JobNodeException OfResponse(Uri node, HttpResponseMessage response, string body)
+    {
+        string name = NodeAddress.NameOf(node);
+        int status = (int)response.StatusCode;
+        if (ParseProblem(body) is { } problem)
+        {
+            return OfProblem(node, problem, status, RetryAfterOf(response));
+        }
+
+        // A Mac's AirPlay Receiver has the default port.
+        if (response.Headers.Server.Any(server => server.Product?.Name == "AirTunes"))
+        {
+            return Unreachable(
+                node,
+                $"{name} is the AirPlay Receiver of macOS. Start a node with 'jobnode serve --listen 127.0.0.1:5100', and use "
+                + $"{settings.Address} 127.0.0.1:5100 here.");
+        }
+
+        bool hasNoNode = status is 408 or 502 or 503 or 504;
+        string message = status switch
+        {
+            _ when body.Contains("HTTP/2 only endpoint", StringComparison.Ordinal) =>
+                $"{name} is the port for the other nodes of the cluster. {settings.Node} needs the API port "
+                + $"({HostPort.DefaultApiPort} by default).",
+            _ when hasNoNode =>
+                $"{name} returned {status}: the proxy there got no answer from a node. Check that one is running.",
+            413 => $"{name} returned 413: the proxy there refuses a request of this size. Raise its limit.",
+            429 => $"{name} returned 429: the proxy there limits the rate of requests. Try again later.",
+            _ => $"{name} returned {status} without details. Is it running jobnode?",
+        };
+        return new JobNodeException(hasNoNode ? JobNodeException.Unreachable : JobNodeException.UnexpectedResponse, message)
+        {
+            Status = status,
+            Node = name,
+            RetryAfter = RetryAfterOf(response),
+        };
+    }
+
+    /// <summary>A proxy may name a date, or no delay at all, which must not make a wait spin.</summary>
+    private TimeSpan? RetryAfterOf(HttpResponseMessage response)
+    {
+        TimeSpan? delay = response.Headers.RetryAfter?.Delta ?? response.Headers.RetryAfter?.Date - time.GetUtcNow();
+        return delay is null ? null : TimeSpan.FromSeconds(Math.Clamp(delay.Value.TotalSeconds, 0.1, 3600));
+    }
+}

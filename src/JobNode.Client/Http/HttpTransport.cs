@@ -1,0 +1,176 @@
+using System.Net.Http.Headers;
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Api;
+using JobNode.Runtime;
+
+namespace JobNode.Client.Http;
+
+/// <summary>Reads a successful response.</summary>
+internal delegate Task<T> ResponseReader<T>(HttpResponseMessage response, CancellationToken cancellation);
+
+/// <summary>Sends one request to one address, once. It owns the connections and the token.</summary>
+internal sealed class HttpTransport : IDisposable
+{
+    /// <summary>Applies to everything but transfers. It is longer than any long poll that a client makes.</summary>
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
+
+    private readonly ConnectionSettings _settings;
+    private readonly Failures _failures;
+    private readonly HttpClient _http;
+    private volatile string? _token;
+
+    public HttpTransport(ConnectionSettings settings)
+    {
+        _settings = settings;
+        _failures = new Failures(settings.Names, settings.Time);
+        _http = settings.HttpClient ?? new HttpClient(CreateHandler(settings)) { Timeout = Timeout.InfiniteTimeSpan };
+        _token = settings.Token;
+    }
+
+    /// <summary>Reports a dropped connection as a network failure, distinct from the I/O errors of a destination.</summary>
+    public static async Task<int> ReadAsync(Stream source, Memory<byte> buffer, CancellationToken cancellation)
+    {
+        try
+        {
+            return await source.ReadAsync(buffer, cancellation).ConfigureAwait(false);
+        }
+        catch (IOException error)
+        {
+            throw new HttpRequestException(error.Message, error);
+        }
+    }
+
+    /// <summary>If the token is rejected and its file has a new one, this sends the request again.</summary>
+    /// <exception cref="JobNodeException">There was no answer, or it was an error.</exception>
+    public async Task<T> SendAsync<T>(Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation)
+    {
+        string? token = _token;
+        try
+        {
+            return await SendWithTimeoutAsync(node, request, read, cancellation).ConfigureAwait(false);
+        }
+        catch (JobNodeException failure) when (failure.Status == 401 && _settings.ReadToken is not null)
+        {
+            if (ReloadToken() == token)
+            {
+                throw;
+            }
+        }
+
+        return await SendWithTimeoutAsync(node, request, read, cancellation).ConfigureAwait(false);
+    }
+
+    public void Dispose()
+    {
+        if (_settings.HttpClient is null)
+        {
+            _http.Dispose();
+        }
+    }
+
+    private static SocketsHttpHandler CreateHandler(ConnectionSettings settings)
+    {
+        var handler = new SocketsHttpHandler
+        {
+            ConnectTimeout = TimeSpan.FromSeconds(5),
+            UseProxy = false,
+
+            // A long-lived client must notice when a name points to other machines.
+            PooledConnectionLifetime = TimeSpan.FromMinutes(5),
+        };
+        handler.SslOptions.RemoteCertificateValidationCallback = TlsErrors.CreateValidator(settings.Names, settings.Time);
+        if (settings.CaCertificates is not null)
+        {
+            handler.SslOptions.CertificateChainPolicy = new X509ChainPolicy
+            {
+                TrustMode = X509ChainTrustMode.CustomRootTrust,
+                RevocationMode = X509RevocationMode.NoCheck,
+            };
+            handler.SslOptions.CertificateChainPolicy.CustomTrustStore.AddRange(settings.CaCertificates);
+        }
+
+        return handler;
+    }
+
+    private string? ReloadToken()
+    {
+        try
+        {
+            _token = _settings.ReadToken!();
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            _settings.Warn($"the token was rejected, and its file cannot be read again: {error.Message}");
+        }
+
+        return _token;
+    }
+
+    private async Task<T> SendWithTimeoutAsync<T>(
+        Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation)
+    {
+        try
+        {
+            if (request.IsTransfer)
+            {
+                return await UploadWatchdog.RunAsync(
+                    stop => ExchangeAsync(node, request, read, stop), _http, new Uri(node, "livez"), _settings.Time, cancellation)
+                    .ConfigureAwait(false);
+            }
+
+            using var timeout = new TimeoutTokenSource(RequestTimeout, _settings.Time, cancellation);
+            return await ExchangeAsync(node, request, read, timeout.Token).ConfigureAwait(false);
+        }
+        catch (HttpRequestException error)
+        {
+            throw _failures.OfNetwork(node, error);
+        }
+        catch (TimeoutException)
+        {
+            throw Failures.Unreachable(node, $"{NodeAddress.NameOf(node)} stopped responding.");
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            throw Failures.Unreachable(node, $"no answer from {NodeAddress.NameOf(node)} within {RequestTimeout.Seconds} s.");
+        }
+    }
+
+    private async Task<T> ExchangeAsync<T>(Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation)
+    {
+        // The message is not disposed, because that would dispose its body, which may be sent again.
+        HttpRequestMessage message = CreateMessage(node, request);
+        using HttpResponseMessage response =
+            await _http.SendAsync(message, HttpCompletionOption.ResponseHeadersRead, cancellation).ConfigureAwait(false);
+        if (!response.IsSuccessStatusCode)
+        {
+            throw _failures.OfResponse(node, response, await response.ReadTextAsync(cancellation).ConfigureAwait(false));
+        }
+
+        return await read(response, cancellation).ConfigureAwait(false);
+    }
+
+    private HttpRequestMessage CreateMessage(Uri node, Request request)
+    {
+        var url = new Uri(node, request.Path.TrimStart('/'));
+        var message = new HttpRequestMessage(request.Method, url) { Content = request.Body };
+        HttpRequestHeaders headers = message.Headers;
+        headers.Accept.Add(new("application/json"));
+        headers.Accept.Add(new("*/*", 0.1));
+        headers.Authorization = _token is { } token ? new("Bearer", token) : null;
+        headers.ConnectionClose = request.ClosesConnection ? true : null;
+
+        // Let the node reject a large body before it is sent. For a list of jobs, that is not worth a round trip.
+        headers.ExpectContinue = request.Body is { Headers.ContentLength: >= 16 << 20 };
+        if (request.IdempotencyKey is not null)
+        {
+            headers.Add(ApiHeaders.IdempotencyKey, request.IdempotencyKey);
+        }
+
+        if (request.Preference is not null)
+        {
+            headers.Add(ApiHeaders.Prefer, request.Preference);
+        }
+
+        return message;
+    }
+}

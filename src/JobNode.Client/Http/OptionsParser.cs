@@ -1,0 +1,97 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Settings;
+
+namespace JobNode.Client.Http;
+
+/// <summary>Turns the library's options, and the variables that fill their gaps, into the settings of a connection.</summary>
+/// <param name="readVariable">Returns an environment variable, or null.</param>
+internal sealed class OptionsParser(Func<string, string?> readVariable)
+{
+    /// <exception cref="ArgumentException">An option or variable is invalid.</exception>
+    /// <exception cref="IOException">The file of the token or the CA is unusable.</exception>
+    public ConnectionSettings Parse(JobNodeClientOptions options)
+    {
+        if (options is { Token: not null, TokenFile: not null })
+        {
+            throw new ArgumentException("Set either Token or TokenFile, not both.", nameof(options));
+        }
+
+        if (options is { HttpClient: not null, CaFile: not null })
+        {
+            throw new ArgumentException(
+                "CaFile has no effect on your own HttpClient: trust the CA in its handler.", nameof(options));
+        }
+
+        string? caFile = options.CaFile ?? Find("JOBNODE_CA");
+        string? tokenFile = options.Token is null ? options.TokenFile ?? Find("JOBNODE_TOKEN_FILE") : null;
+        string nodes =
+            options.Nodes ?? options.HttpClient?.BaseAddress?.AbsoluteUri ?? Find("JOBNODE_NODE") ?? NodeAddress.Default;
+        return new ConnectionSettings
+        {
+            Nodes = ParseNodes(nodes, caFile is null ? "http" : "https"),
+            Token = tokenFile is null ? ParseToken(options.Token ?? Find("JOBNODE_TOKEN")) : ReadToken(tokenFile),
+            ReadToken = tokenFile is null ? null : () => ReadToken(tokenFile),
+            CaCertificates = caFile is null || options.HttpClient is not null ? null : ReadCertificates(caFile),
+            HttpClient = options.HttpClient,
+            Names = SettingNames.OfLibrary,
+            Warn = options.OnWarning,
+            Time = options.TimeProvider,
+        };
+    }
+
+    private static Uri[] ParseNodes(string nodes, string scheme)
+    {
+        // This comes first, because the other error would quote the password.
+        if (nodes.Contains('@', StringComparison.Ordinal))
+        {
+            throw new ArgumentException(
+                "A node's address cannot have a user or password: remove them, and set a token.", nameof(nodes));
+        }
+
+        return NodeAddress.ParseList(nodes, scheme) ?? throw new ArgumentException(
+            $"'{nodes}' is not a node's address. Write HOST:PORT or https://HOST:PORT, and separate several with commas.",
+            nameof(nodes));
+    }
+
+    private static string? ParseToken(string? token)
+    {
+        if (string.IsNullOrWhiteSpace(token))
+        {
+            return null;
+        }
+
+        return TokenText.Parse(token) ?? throw new ArgumentException(
+            "A token may contain only letters, digits and -._~+/=. Copy it again.", nameof(token));
+    }
+
+    /// <summary>Reads the first token of a file, which may be a node's token file with comments and anonymous scopes.</summary>
+    private static string ReadToken(string path)
+    {
+        string? line = File.ReadLines(path).Select(PastedText.Unwrap).FirstOrDefault(text => text is [not ('#' or '*'), ..]);
+        return TokenText.Parse(line ?? "") ?? throw new IOException(
+            $"{path} does not begin with a token, which has only letters, digits and -._~+/=.");
+    }
+
+    private static X509Certificate2Collection ReadCertificates(string path)
+    {
+        var certificates = new X509Certificate2Collection();
+        try
+        {
+            certificates.ImportFromPem(File.ReadAllText(path));
+        }
+        catch (CryptographicException error)
+        {
+            throw new IOException($"{path} has a corrupt certificate: copy the file again.", error);
+        }
+
+        return certificates.Count > 0 ? certificates : throw new IOException($"{path} has no certificate in PEM format.");
+    }
+
+    /// <summary>An empty variable counts as unset.</summary>
+    private string? Find(string name)
+    {
+        string value = PastedText.Unwrap(readVariable(name) ?? "");
+        return value.Length > 0 ? value : null;
+    }
+}

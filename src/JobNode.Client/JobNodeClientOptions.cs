@@ -1,0 +1,42 @@
+namespace JobNode.Client;
+
+/// <summary>How to reach a cluster. Whatever is not set comes from the environment variables that the CLI reads.</summary>
+public sealed class JobNodeClientOptions
+{
+    /// <summary>
+    /// One or more nodes or load balancers, as <c>host:port</c> or URLs, separated by commas. The default is the
+    /// <see cref="HttpClient.BaseAddress"/> of <see cref="HttpClient"/>, then <c>JOBNODE_NODE</c>, then <c>127.0.0.1:5000</c>.
+    /// </summary>
+    public string? Nodes { get; set; }
+
+    /// <summary>
+    /// The API token; an empty string sends none. Unless this or <see cref="TokenFile"/> is set, the token comes from
+    /// <c>JOBNODE_TOKEN_FILE</c>, or else from <c>JOBNODE_TOKEN</c>.
+    /// </summary>
+    public string? Token { get; set; }
+
+    /// <summary>A file with the API token. It is read again when a node rejects the token, so it can be rotated.</summary>
+    public string? TokenFile { get; set; }
+
+    /// <summary>
+    /// A PEM file with the only CA to trust, such as the cluster's <c>ca.pem</c>. Addresses then default to HTTPS. The default is
+    /// <c>JOBNODE_CA</c>.
+    /// </summary>
+    public string? CaFile { get; set; }
+
+    /// <summary>
+    /// Sends the requests, for example through a proxy. Its own handler decides which certificates to trust, and the client does
+    /// not dispose it.
+    /// </summary>
+    public HttpClient? HttpClient { get; set; }
+
+    /// <summary>How long a request is retried before it fails; a minute by default. It may be infinite.</summary>
+    public TimeSpan RetryTimeout { get; set; } = TimeSpan.FromMinutes(1);
+
+    /// <summary>Receives what a user should know although no call fails, such as a paused job. By default, standard error.
+    /// </summary>
+    public Action<string> OnWarning { get; set; } = warning => Console.Error.WriteLine($"jobnode: {warning}");
+
+    /// <summary>The clock for delays and timeouts.</summary>
+    public TimeProvider TimeProvider { get; set; } = TimeProvider.System;
+}

@@ -1,0 +1,239 @@
+using System.Buffers;
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Client.Http;
+
+namespace JobNode.Client.Sending;
+
+/// <summary>The jobs of one call: hashes them here, and sends their digests in bulk.</summary>
+/// <remarks>Every job has an idempotency key, so any request can be retried on any node.</remarks>
+internal sealed class Submission(RetryingConnection cluster, ulong iterations, EnqueueOptions options)
+{
+    private const int MaxJobsPerRequest = 1000;
+
+    /// <summary>Slow inputs are sent this often, so that the cluster works while the rest are read.</summary>
+    private static readonly TimeSpan FlushInterval = TimeSpan.FromSeconds(1);
+
+    private readonly TimeProvider _time = cluster.Connection.Time;
+    private readonly string _key = options.IdempotencyKey ?? RetryingConnection.NewKey();
+
+    /// <summary>An entry per job that has been read; null until the cluster has acknowledged it.</summary>
+    private readonly List<string?> _ids = [];
+    private readonly List<UnsentJob> _unsent = [];
+
+    /// <summary>Halved whenever a proxy refuses a request as too large.</summary>
+    private int _jobsPerRequest = MaxJobsPerRequest;
+
+    private HashAlgorithmName Algorithm => options.Hash switch
+    {
+        HashAlgorithmKind.Sha512 => HashAlgorithmName.SHA512,
+        HashAlgorithmKind.Sha256 => HashAlgorithmName.SHA256,
+    };
+
+    private string Query => string.Create(CultureInfo.InvariantCulture, $"iterations={iterations}&priority={options.Priority}")
+        + Request.Parameter("hash", Algorithm.Name!.ToLowerInvariant())
+        + Request.Parameter("batch", options.Batch)
+        + Request.Parameter("proof", options.WithProof ? "true" : null);
+
+    public async Task<string> SendOneAsync(JobInput input, CancellationToken cancellation)
+    {
+        Add(await input.HashAsync(Algorithm, cancellation).ConfigureAwait(false), options.Name ?? input.Name, _key);
+        try
+        {
+            await FlushAsync(cancellation).ConfigureAwait(false);
+        }
+        catch (JobNodeException failure)
+        {
+            throw WithKey(failure, failure.Message);
+        }
+
+        return _ids[0]!;
+    }
+
+    public async Task<IReadOnlyList<string>> SendManyAsync(IEnumerable<JobInput> inputs, CancellationToken cancellation)
+    {
+        try
+        {
+            if (options.Batch is null)
+            {
+                await SendAllAsync(inputs, cancellation).ConfigureAwait(false);
+            }
+            else
+            {
+                await SendToBatchAsync(options.Batch, inputs, cancellation).ConfigureAwait(false);
+            }
+        }
+        catch (JobNodeException failure)
+        {
+            string accepted = _ids.Count(id => id is not null).ToString(CultureInfo.InvariantCulture);
+            throw WithKey(
+                failure,
+                $"{failure.Message} The cluster has accepted {accepted} of the jobs. To create only the others, repeat the call "
+                + $"with the idempotency key {_key}.");
+        }
+
+        return _ids.ConvertAll(id => id!);
+    }
+
+    /// <summary>Announces a sender first, so that the batch is not taken for complete while jobs are missing.</summary>
+    private async Task SendToBatchAsync(string batch, IEnumerable<JobInput> inputs, CancellationToken cancellation)
+    {
+        // Other clients can read the source, and must not learn the key from it.
+        string keyHash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(_key)))[..12];
+        string path = SenderLease.PathOf(batch, $"EnqueueManyAsync with key {keyHash}");
+        bool hasCount = inputs.TryGetNonEnumeratedCount(out int count) && count > 0;
+        string? files = hasCount ? count.ToString(CultureInfo.InvariantCulture) : null;
+        var announce = new Request(HttpMethod.Post, $"{path}&lease={SenderLease.Duration}{Request.Parameter("files", files)}");
+        await cluster.SendAsync(announce, cancellation).ConfigureAwait(false);
+
+        var sender = new SenderLease(cluster.Connection, path);
+        await using (sender.ConfigureAwait(false))
+        {
+            try
+            {
+                await SendAllAsync(inputs, cancellation).ConfigureAwait(false);
+            }
+            catch (JobNodeException failure) when (LeftNoTrace(failure))
+            {
+                await RemoveSenderAsync().ConfigureAwait(false);
+                throw;
+            }
+
+            await RemoveSenderAsync().ConfigureAwait(false);
+        }
+
+        async Task RemoveSenderAsync()
+        {
+            await cluster.SendAsync(new Request(HttpMethod.Delete, path), cancellation).ConfigureAwait(false);
+            sender.HasFinished = true;
+        }
+    }
+
+    /// <summary>A new call that was wrong from its first job on should not leave its batch incomplete.</summary>
+    private bool LeftNoTrace(JobNodeException failure)
+    {
+        bool isCallersMistake = failure.Kind == JobNodeException.InputUnreadable || failure.Status == 400;
+        return isCallersMistake && options.IdempotencyKey is null && _ids.TrueForAll(id => id is null);
+    }
+
+    private async Task SendAllAsync(IEnumerable<JobInput> inputs, CancellationToken cancellation)
+    {
+        long flushedAt = _time.GetTimestamp();
+        foreach (JobInput input in inputs)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            byte[] digest;
+            try
+            {
+                digest = await input.HashAsync(Algorithm, cancellation).ConfigureAwait(false);
+            }
+            catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+            {
+                await FlushAsync(cancellation).ConfigureAwait(false);
+                throw new JobNodeException(JobNodeException.InputUnreadable, error.Message, error);
+            }
+
+            Add(digest, input.Name, string.Create(CultureInfo.InvariantCulture, $"{_key}-{_ids.Count}"));
+            if (_unsent.Count >= MaxJobsPerRequest || _time.GetElapsedTime(flushedAt) > FlushInterval)
+            {
+                await FlushAsync(cancellation).ConfigureAwait(false);
+                flushedAt = _time.GetTimestamp();
+            }
+        }
+
+        await FlushAsync(cancellation).ConfigureAwait(false);
+    }
+
+    private void Add(byte[] digest, string? name, string key)
+    {
+        _unsent.Add(new UnsentJob(_ids.Count, digest, name, key));
+        _ids.Add(null);
+    }
+
+    private async Task FlushAsync(CancellationToken cancellation)
+    {
+        // Whenever some jobs get through, as they do when a consumer makes room, the retry timeout starts again.
+        while (_unsent.Count > 0)
+        {
+            await cluster.RunAsync(() => SendSomeAsync(cancellation), cancellation).ConfigureAwait(false);
+        }
+    }
+
+    /// <returns>The number of jobs that the cluster has accepted.</returns>
+    private async Task<int> SendSomeAsync(CancellationToken cancellation)
+    {
+        UnsentJob[] jobs = [.. _unsent.Take(_jobsPerRequest)];
+        try
+        {
+            await BulkRequest.SendAsync(cluster.Connection, Query, ToLines(jobs), preference: null, ReadAccepted, cancellation)
+                .ConfigureAwait(false);
+        }
+        catch (JobNodeException failure) when (failure.Status == 413 && jobs.Length > 1)
+        {
+            _jobsPerRequest = jobs.Length / 2;
+        }
+        catch (JobNodeException) when (Array.Exists(jobs, IsAccepted))
+        {
+            // The next request has only the other jobs, and meets the failure again if it lasts.
+        }
+
+        return _unsent.RemoveAll(IsAccepted);
+
+        bool ReadAccepted(int index, ReadOnlySpan<byte> line)
+        {
+            string? id = ParseId(line);
+            if (id is not null && index < jobs.Length)
+            {
+                _ids[jobs[index].Index] = id;
+            }
+
+            return id is not null;
+        }
+    }
+
+    private bool IsAccepted(UnsentJob job) => _ids[job.Index] is not null;
+
+    /// <returns>Null if the line is a problem, or is not JSON.</returns>
+    private static string? ParseId(ReadOnlySpan<byte> line)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(line, ClientJson.Default.EnqueuedJob)?.Id;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
+    private static ReadOnlyMemory<byte> ToLines(UnsentJob[] jobs)
+    {
+        var lines = new ArrayBufferWriter<byte>();
+        using var json = new Utf8JsonWriter(lines);
+        foreach (UnsentJob job in jobs)
+        {
+            json.WriteStartObject();
+            json.WriteString("digest", Convert.ToHexStringLower(job.Digest));
+            json.WriteString("idempotencyKey", job.Key);
+            if (job.Name is not null)
+            {
+                json.WriteString("name", job.Name);
+            }
+
+            json.WriteEndObject();
+            json.Flush();
+            json.Reset();
+            lines.Write("\n"u8);
+        }
+
+        return lines.WrittenMemory;
+    }
+
+    private JobNodeException WithKey(JobNodeException failure, string message) =>
+        new(failure.Kind, message, failure.InnerException) { Status = failure.Status, IdempotencyKey = _key };
+
+    private sealed record UnsentJob(int Index, byte[] Digest, string? Name, string Key);
+}

@@ -1,0 +1,32 @@
+using System.Text.Json.Serialization;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Status;
+
+namespace JobNode.Api;
+
+/// <summary>Serializes the responses. Most of their types are in the client library, which reads them.</summary>
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
+[JsonSerializable(typeof(EnqueuedJob))]
+[JsonSerializable(typeof(List<PulledJob>))]
+[JsonSerializable(typeof(List<string>))]
+[JsonSerializable(typeof(BatchView))]
+[JsonSerializable(typeof(BatchPage))]
+[JsonSerializable(typeof(List<BatchView>))]
+[JsonSerializable(typeof(List<ClientView>))]
+[JsonSerializable(typeof(JobView))]
+[JsonSerializable(typeof(JobPage))]
+[JsonSerializable(typeof(ResultPage))]
+[JsonSerializable(typeof(List<JobHistoryEntry>))]
+[JsonSerializable(typeof(ClusterStatus))]
+[JsonSerializable(typeof(EventHistoryView))]
+[JsonSerializable(typeof(Done))]
+[JsonSerializable(typeof(RunView))]
+[JsonSerializable(typeof(CallerView))]
+[JsonSerializable(typeof(WorkEstimate))]
+[JsonSerializable(typeof(MemberList))]
+[JsonSerializable(typeof(CancelledJob))]
+[JsonSerializable(typeof(ChangedJobs))]
+[JsonSerializable(typeof(ProblemView))]
+[JsonSerializable(typeof(bool?))]
+[JsonSerializable(typeof(string))]
+internal sealed partial class ApiJson : JsonSerializerContext;

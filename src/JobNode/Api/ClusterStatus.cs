@@ -1,0 +1,42 @@
+using JobNode.Api.Status;
+
+namespace JobNode.Api;
+
+/// <summary>The response to <c>GET /status</c>: this node, and the cluster as the leader last reported it.</summary>
+/// <param name="Node">The responding node.</param>
+/// <param name="Leader">API address of the leader, or null while there is none.</param>
+/// <param name="Term">Raft term.</param>
+/// <param name="CommitIndex">Highest committed log index known here; 0 on a node without a log.</param>
+/// <param name="AppliedIndex">Highest log index applied here.</param>
+/// <param name="StateDigest">Hash of the state at <paramref name="AppliedIndex"/>, the same on every voter: 32 hex digits.
+/// Null on a node without a log.</param>
+/// <param name="Queue">Jobs by state.</param>
+/// <param name="Nodes">All nodes known to the leader.</param>
+/// <param name="IterationsPerSecond">Capacity with all lanes busy.</param>
+/// <param name="IterationsPerSecondNow">Throughput over the last few seconds.</param>
+/// <param name="IterationsRemaining">Iterations left, sampled at the same time as <paramref name="Queue"/>.</param>
+/// <param name="EtaSeconds">Estimated seconds until the queue is empty; null if unknown.</param>
+/// <param name="NodesWanted">Number of similar nodes needed to drain the queue within <c>--drain-target</c>. A job that takes
+/// longer than that counts as one lane, because more nodes cannot speed it up.</param>
+/// <param name="Refusals">The limits that are reached, each with a remedy; null if none is.</param>
+/// <param name="FedShare">If the leader is the limit, the fraction of the lanes that it keeps busy; otherwise 0.</param>
+internal sealed record ClusterStatus(
+    NodeStatus Node,
+    string? Leader,
+    long Term,
+    long CommitIndex,
+    long AppliedIndex,
+    string? StateDigest,
+    QueueStatus Queue,
+    IReadOnlyList<MemberStatus> Nodes,
+    double IterationsPerSecond,
+    double IterationsPerSecondNow,
+    double IterationsRemaining,
+    double? EtaSeconds,
+    int NodesWanted,
+    IReadOnlyList<string>? Refusals = null,
+    double FedShare = 0)
+{
+    /// <summary>A human-readable health summary.</summary>
+    public Verdict Verdict => Verdict.Of(this);
+}
