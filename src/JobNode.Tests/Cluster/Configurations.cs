@@ -29,10 +29,12 @@ internal static class Configurations
     /// <returns>Their IDs.</returns>
     public static async Task<List<string>> CompactAsync(this ClusterUnderTest cluster)
     {
-        RaftLog[] logs = [.. cluster.Running.Where(node => cluster.Get<VoterSet>(node).IsVoter).Select(cluster.Get<RaftLog>)];
-        long last = logs.Max(log => log.LastIndex);
+        int[] voters = [.. cluster.Running.Where(node => cluster.Get<VoterSet>(node).IsVoter)];
+        long last = voters.Max(node => cluster.Get<RaftLog>(node).LastIndex);
         List<string> ids = [];
-        while (logs.Any(log => log.LastIndex < last || log.FindTerm(last) is not null))
+
+        // A voter whose raft stops is restarted with a new log object, so the logs are looked up each time.
+        while (voters.Select(cluster.Get<RaftLog>).Any(log => log.LastIndex < last || log.FindTerm(last) is not null))
         {
             Assert.True(ids.Count < 100 * EntriesPerSnapshot, $"the logs are compacted\n{cluster.Describe()}");
             ids.Add(await cluster.EnqueueAsync(cluster.Running.First(), body: $"{last} {ids.Count}"));
