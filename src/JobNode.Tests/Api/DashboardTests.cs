@@ -214,7 +214,7 @@ public sealed class DashboardTests
 
         node.Lose(quorum: false);
         await Expect(open.Heading).ToContainTextAsync("One more failure stops the cluster.");
-        await Expect(open.Heading).ToHaveClassAsync("bad");
+        await Expect(open.Heading).ToHaveClassAsync("wait urgent");
         await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("10.0.0.2:5000 unreachable");
 
         // "My work" tells only of what stops the work.
