@@ -54,18 +54,19 @@ public abstract class NetworkScenarios(OneNode node) : SendingScenarios(node)
         await follower.FinishAsync();
     }
 
-    [Theory]
-    [InlineData(",")]
-    [InlineData(" ")]
-    public async Task The_next_given_address_is_used_if_the_first_is_down(string separator)
+    [Fact]
+    public async Task Given_addresses_are_separated_by_commas_or_white_space_and_one_that_is_down_is_skipped()
     {
         ScriptedProxy second = await StartProxyAsync();
+        ScriptedProxy third = await StartProxyAsync();
         Given.Script = _ => Faults.Reset;
+        second.Script = _ => Faults.ErrorPage(502);
 
-        ClientOutcome outcome = await RunAsync(new ClientOperation.Status(), nodes: Given.Address + separator + second.Address);
+        ClientOutcome outcome = await RunAsync(
+            new ClientOperation.Status(), nodes: $"{Given.Address},{second.Address} {third.Address}");
 
         Assert.True(outcome.Succeeded, outcome.Messages);
-        Assert.NotEmpty(second.Requests);
+        Assert.NotEmpty(third.Requests);
     }
 
     [Fact]

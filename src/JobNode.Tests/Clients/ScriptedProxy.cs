@@ -26,8 +26,10 @@ internal sealed record ProxiedRequest(string Method, string Path, string Body)
 
     public required bool NamesRun { get; init; }
 
-    /// <summary>Whether no earlier request to this proxy had the same method and path.</summary>
-    public required bool IsFirstOfItsKind { get; init; }
+    /// <summary>How many earlier requests to this proxy had the same method and path.</summary>
+    public required int EarlierOfItsKind { get; init; }
+
+    public bool IsFirstOfItsKind => EarlierOfItsKind == 0;
 
     public long Timestamp { get; } = Stopwatch.GetTimestamp();
 
@@ -47,7 +49,7 @@ internal sealed class ScriptedProxy : IAsyncDisposable
     private static readonly string[] RequestHeaders = ["Accept", "Prefer", "Idempotency-Key"];
 
     private readonly ConcurrentQueue<ProxiedRequest> _requests = new();
-    private readonly ConcurrentDictionary<string, bool> _kinds = new();
+    private readonly ConcurrentDictionary<string, int> _kinds = new();
     private readonly HttpClient _node;
     private WebApplication _server = null!;
 
@@ -87,7 +89,7 @@ internal sealed class ScriptedProxy : IAsyncDisposable
             Key = $"{http.Request.Headers["Idempotency-Key"]}",
             Authorization = $"{http.Request.Headers.Authorization}",
             NamesRun = http.Request.Query.ContainsKey("run"),
-            IsFirstOfItsKind = _kinds.TryAdd($"{http.Request.Method} {http.Request.Path}", value: true),
+            EarlierOfItsKind = _kinds.AddOrUpdate($"{http.Request.Method} {http.Request.Path}", 0, (_, count) => count + 1),
         };
         Fault? fault = Script(request);
         _requests.Enqueue(request);

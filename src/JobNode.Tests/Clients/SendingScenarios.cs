@@ -54,17 +54,12 @@ public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, I
     }
 
     [Theory]
-    [InlineData("reset")]
-    [InlineData("lost response")]
-    [InlineData("truncated response")]
-    [InlineData("408")]
-    [InlineData("429")]
-    [InlineData("502")]
-    [InlineData("503")]
-    [InlineData("504")]
-    public async Task Every_file_gets_one_job_although_each_request_fails_at_first(string fault)
+    [InlineData("reset", "lost response", "truncated response", "408")]
+    [InlineData("429", "502", "503", "504")]
+    public async Task Every_file_gets_one_job_although_each_request_meets_these_faults_in_turn(params string[] faults)
     {
-        Given.Script = request => request.IsChange && request.IsFirstOfItsKind ? Faults.Named(fault) : null;
+        Given.Script = request =>
+            request.IsChange && request.EarlierOfItsKind < faults.Length ? Faults.Named(faults[request.EarlierOfItsKind]) : null;
 
         await AssertFolderIsSentAsync();
     }

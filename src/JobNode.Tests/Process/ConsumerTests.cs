@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net.Http.Json;
 using JobNode.Api;
+using JobNode.Tests.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
@@ -142,6 +143,36 @@ public sealed class ConsumerTests
 
         await run;
         Assert.Equal(["1"], results.Acknowledged);
+    }
+
+    /// <summary>While the loop blocks its thread, a worker renews the lease, and so chooses an address by itself.</summary>
+    [Fact]
+    public async Task A_blocked_javascript_loop_renews_its_lease_at_a_discovered_address_only_in_its_own_cluster()
+    {
+        var results = new FakeResults(1);
+        string file = Path.GetTempFileName();
+        await using FakeNode foreign = await FakeNode.StartAsync(_ => "[]");
+        await using FakeNode peer = await FakeNode.StartAsync(results.Answer);
+        int pulls = 0;
+        await using FakeNode given = await FakeNode.StartAsync(
+            http => http.Request.Path == "/pullCompleted" && ++pulls > 1 && File.Exists(file) ? null : results.Answer(http));
+        given.Status = TestStatus.StatusOf([.. new[] { given, foreign, peer }.Select(node => TestStatus.Node(node.Address))]);
+        peer.Status = given.Status;
+        string body = $"while (existsSync(\"{file}\")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)";
+
+        Task run = Shell.RunAsync(Fill(JavaScript, given, "1, { lease: 1 }", body));
+        try
+        {
+            await ClusterUnderTest.UntilAsync(() => results.Renewals > 0 || run.IsCompleted, "the lease is renewed");
+        }
+        finally
+        {
+            File.Delete(file);
+        }
+
+        await run;
+        Assert.NotEmpty(peer.Calls);
+        Assert.Empty(foreign.Calls);
     }
 
     /// <summary>The first consumer dies while holding 1,000 results. <c>make chaos</c> kills many more.</summary>
