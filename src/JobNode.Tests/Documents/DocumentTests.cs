@@ -29,7 +29,7 @@ public sealed partial class DocumentTests
                 string[] parts = link.Split('#');
                 string target = parts[0].Length == 0 ? path : Path.GetFullPath(parts[0], Path.GetDirectoryName(path)!);
                 Assert.True(Path.Exists(target), $"{path}: {link}");
-                Assert.True(parts.Length == 1 || AnchorsOf(Pages[target]).Contains(parts[1]), $"{path}: {link}");
+                Assert.True(parts.Length == 1 || AnchorsOf(File.ReadAllText(target)).Contains(parts[1]), $"{path}: {link}");
             }
         }
     }
