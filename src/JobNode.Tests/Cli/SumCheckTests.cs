@@ -28,6 +28,8 @@ public sealed class SumCheckTests : IDisposable
     [InlineData("\uFEFFHEX  a\n\uFEFFHEX  b", "a|b")]
     [InlineData("SHA256 (a (1) = b) = HEX", "a (1) = b")]
     [InlineData("SHA256(a)= HEX", "a")]
+    [InlineData("SHA2-256(a)= HEX\nsha2-256 (b) = HEX\nSHA2-512(c)= HEXHEX", "a|b|c")]
+    [InlineData("SHA2-512/256(a)= HEX\nSHA3-256(a)= HEX\nSHA2-512(a)= HEX\nSHA2-384(a)= HEX", "", 1, 2, 3, 4)]
     [InlineData(@"HEX  a\nb", @"a\nb")]
     [InlineData(@"\HEX  a\nb\\c\r", "a\nb\\c\r")]
     [InlineData(@"\SHA256 (a\nb) = HEX", "a\nb")]
@@ -59,6 +61,76 @@ public sealed class SumCheckTests : IDisposable
     {
         await File.WriteAllTextAsync(List, $"{Sum("café", 5)}\r\n{Sum("b", 5)}\r\n", Encoding.GetEncoding(encoding));
         Assert.Equal((0, "café: OK\nb: OK\n", ""), await CheckAsync("-i 5"));
+    }
+
+    [Fact]
+    public void OpenSSL_may_put_colons_between_the_bytes()
+    {
+        byte[] line = Encoding.UTF8.GetBytes($"SHA2-256(a:b)= {string.Join(':', Enumerable.Repeat("0f", 32))}");
+        SumLine sum = Assert.Single(new SumList(line, function: null, isStandardInput: false).Lines);
+        Assert.Equal("a:b", Encoding.UTF8.GetString(sum.Path));
+        Assert.Equal(string.Concat(Enumerable.Repeat("0f", 32)), sum.Function.Format(sum.Digest));
+    }
+
+    [Theory]
+    [InlineData("utf-8", "", @"\")]
+    [InlineData("latin1", "", @"\")]
+    [InlineData("utf-8", @"\", @"\\")]
+    public async Task Backslashes_are_separators_unless_a_file_has_that_name(string encoding, string prefix, string separator)
+    {
+        Needs.Unix();
+        Directory.CreateDirectory($"{_directory}/d");
+        Sum("d/literal", 2);
+        string[] lines = [Sum("d/café", 2).Replace("/d/", @"/d\", StringComparison.Ordinal), Sum(@"d\literal", 2)];
+        await File.WriteAllLinesAsync(
+            List,
+            lines.Select(line => prefix + line.Replace(@"\", separator, StringComparison.Ordinal)),
+            Encoding.GetEncoding(encoding));
+
+        Assert.Equal(
+            (0, "d/café: OK\nd\\literal: OK\n",
+                "jobnode: sums: reading the backslashes in 1 name as the separators of Windows.\n"),
+            await CheckAsync("-i 2"));
+        Assert.Equal((0, "", ""), await CheckAsync("-i 2 --status"));
+    }
+
+    [Theory]
+    [InlineData(@"C:\photos\1.jpg", "")]
+    [InlineData("d:/photos/1.jpg", "")]
+    [InlineData(@"\\nas\photos\1.jpg", "--ignore-missing")]
+    public async Task Absolute_paths_of_Windows_are_named_as_the_cause(string path, string flags)
+    {
+        Needs.Unix();
+        await File.WriteAllTextAsync(List, $"{0:x128} *{path}\r\n");
+        (int code, _, string errors) = await CheckAsync($"-i 1 {flags}");
+        Assert.Equal(1, code);
+        Assert.Contains($"absolute Windows paths that were not found, such as {path}. ", errors);
+        Assert.DoesNotContain("Is this the directory", errors);
+    }
+
+    /// <summary>The file is missing, so any attempt to read it would be reported.</summary>
+    [Theory]
+    [InlineData("--check LIST")]
+    [InlineData("MISSING --result HEX")]
+    public async Task The_cluster_is_asked_before_any_file_is_read(string arguments)
+    {
+        // The caller of a fake node has no permissions.
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
+        await File.WriteAllTextAsync(List, $"{0:x128}  {_directory}/missing\n");
+        arguments = arguments.Replace("HEX", $"{0:x128}").Replace("LIST", List).Replace("MISSING", $"{_directory}/missing");
+
+        CliRun run = await node.RunAsync($"verify {arguments} -i 2 --cluster");
+
+        Assert.Equal((1, ""), (run.Code, run.Output));
+        Assert.StartsWith("jobnode: --cluster sends jobs, but ana may not.", run.Errors);
+    }
+
+    [Fact]
+    public async Task Sums_of_one_iteration_need_no_cluster()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
+        await File.WriteAllTextAsync(List, Sum("a", 1));
+        Assert.Equal(0, (await node.RunAsync($"verify --check {List} -i 1 --cluster")).Code);
     }
 
     [Theory]

@@ -279,6 +279,55 @@ public sealed class VerifyVerbTests : IDisposable
         Assert.Contains(hint, run.Errors, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("6120736565642e\n", "utf-8", "hex text", "echo 6120736565642e | xxd -r -p")]
+    [InlineData("0x6120736565642E\r\n", "utf-16", "hex text", "echo 6120736565642E | xxd -r -p")]
+    [InlineData("61 20 73 65\n65:64:2e", "ascii", "hex text", "echo 6120736565642e | xxd -r -p")]
+    [InlineData("YSBzZWVkLg==\n", "ascii", "base64 text", "echo YSBzZWVkLg== | base64 -d")]
+    [InlineData("a seed.\n", "ascii", "a line of text", "printf %s 'a seed.'")]
+    [InlineData("a seed.", "utf-8", "a line of text", "printf %s 'a seed.'")]
+    public async Task A_seed_that_was_saved_in_another_form_gets_no_verdict(
+        string text, string encoding, string form, string command)
+    {
+        await File.WriteAllTextAsync(_file, text, Encoding.GetEncoding(encoding));
+        string proof = Path.GetTempFileName();
+        await File.WriteAllTextAsync(proof, $"jobnode-proof 1 sha256\n1 {After(1)}\n9 {After(9)}\n");
+
+        string[] claims = [$"-i 1 --result {After(1)}", $"-i 9 --result {After(9)}", $"-i 9 --proof-file {proof}"];
+        foreach (string flags in claims)
+        {
+            CliRun run = await CliRun.OfAsync($"verify {_file} {flags}");
+            AssertNoVerdict($"the input is {form}, but the chain starts from", run);
+            Assert.EndsWith(command, run.Errors.TrimEnd(), StringComparison.Ordinal);
+        }
+
+        File.Delete(proof);
+
+        static string After(int count) => Convert.ToHexStringLower(TestChain.Iterate("sha256", [.. "a seed."u8], count));
+    }
+
+    [Fact]
+    public async Task A_hex_seed_does_not_excuse_a_wrong_result()
+    {
+        await File.WriteAllTextAsync(_file, "6120736565642e\n");
+        CliRun run = await CliRun.OfAsync($"verify {_file} -i 3 --result {Result}");
+        Assert.Equal(1, run.Code);
+        Assert.Contains(VerifyReport.OtherData, run.Output, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_data_of_a_job_in_hex_is_wrong_and_no_machine_is_blamed(bool hasProof)
+    {
+        await File.WriteAllTextAsync(_file, Convert.ToHexString(Encoding.UTF8.GetBytes(Data)));
+        await using FakeNode node = await StartAsync(_ => hasProof ? Vectors.Read("proofs/good.txt") : "");
+        CliRun run = await node.RunAsync($"verify {_file} {Id}");
+        Assert.Equal(1, run.Code);
+        Assert.Contains("\nThe file is hex text, but the chain starts from the bytes", run.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("machine", run.Output, StringComparison.Ordinal);
+    }
+
     private static void AssertNoVerdict(string reason, CliRun run)
     {
         Assert.Equal((2, ""), (run.Code, run.Output));

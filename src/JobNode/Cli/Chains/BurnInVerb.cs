@@ -40,9 +40,12 @@ internal static class BurnInVerb
         });
         var report = new BurnInReport(parsed.Time.GetElapsedTime(startedAt).TotalSeconds, await test);
         await parsed.WriteAsync(Describe(report), report, CliJson.Default.BurnInReport);
-        return report.Cores.Any(core => core.Wrong > 0) ? ExitCode.Failed
-            : cancellation.IsCancellationRequested ? ExitCode.Interrupted
-            : 0;
+        if (report.Cores.Any(core => core.Wrong > 0))
+        {
+            return ExitCode.Failed;
+        }
+
+        return cancellation.IsCancellationRequested ? ExitCode.Interrupted : 0;
     }
 
     private static string Describe(BurnInReport report)

@@ -45,10 +45,25 @@ internal sealed class ClusterHasher
 
     private ClusterHasher(ParseResult parsed, ApiClient client, ChainPiece[] pieces, ChainCheck? check, string caller)
     {
-        (_parsed, _client, _check, _pieces, _function) = (parsed, client, check, [.. pieces], HashFunction.Of(pieces[0].Hash));
+        _parsed = parsed;
+        _client = client;
+        _check = check;
+        _pieces = [.. pieces];
+        _function = HashFunction.Of(pieces[0].Hash);
         _retries = Retries.ForWait(parsed);
         string chain = string.Join(' ', _pieces.Select(piece => $"{_function.Format(piece.Digest)} {piece.Left}"));
         _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{chain}"):x16}";
+    }
+
+    /// <summary>Fails unless the cluster is reachable and lets this client enqueue. Call it before long local work.</summary>
+    public static async Task RequireAccessAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        CallerView caller = await ConnectAsync(parsed, client, cancellation);
+        if (!caller.May.Contains("enqueue"))
+        {
+            throw new CliException(
+                $"--cluster sends jobs, but {caller.Name} may not. Use a token with the scope enqueue, or omit --cluster.");
+        }
     }
 
     /// <summary>
@@ -65,10 +80,15 @@ internal sealed class ClusterHasher
         ProgressTask bar,
         CancellationToken cancellation)
     {
-        await client.ConnectAsync(cancellation);
-        CallerView caller = await Retries.ForWait(parsed).RunAsync(
-            () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
+        CallerView caller = await ConnectAsync(parsed, client, cancellation);
         return await new ClusterHasher(parsed, client, pieces, check, caller.Name).RunAsync(pieces, report, bar, cancellation);
+    }
+
+    private static async Task<CallerView> ConnectAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        await client.ConnectAsync(cancellation);
+        return await Retries.ForWait(parsed).RunAsync(
+            () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
     }
 
     private async Task<int?> RunAsync(ChainPiece[] pieces, Action? report, ProgressTask bar, CancellationToken cancellation)
@@ -84,7 +104,7 @@ internal sealed class ClusterHasher
             {
                 Digest512 end = await WaitAsync(waiter, finished, cancellation);
                 pieces[finished] = _pieces[finished] with { Digest = end, Done = _pieces[finished].Iterations };
-                isRight = _check?.IsRightEnd(finished, end) != false;
+                isRight = _check is null || _check.IsRightEnd(finished, end);
                 report?.Invoke();
             }
         }
@@ -154,7 +174,7 @@ internal sealed class ClusterHasher
             Problem.Status: StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage,
         })
         {
-            // These pass, and pulling finished pieces frees quota for the next.
+            // These refusals are temporary, because pulling finished pieces frees quota for the next.
             _client.FailOver();
             throw new CliException(ExitCode.NoLeader, failure.Message);
         }
@@ -185,9 +205,12 @@ internal sealed class ClusterHasher
         }
 
         ChainPiece piece = _pieces[index];
-        return job.Iterations == piece.Left && _function.TryParse(job.Result, out Digest512 end)
-            ? end
-            : throw new CliException($"piece {index + 1} was not checked: job {job.Id} has another function or length.");
+        if (job.Iterations != piece.Left || !_function.TryParse(job.Result, out Digest512 end))
+        {
+            throw new CliException($"piece {index + 1} was not checked: job {job.Id} has another function or length.");
+        }
+
+        return end;
     }
 
     private void AnnounceWrongPiece(ChainCheck check, JobPoller waiter, int after)
@@ -202,12 +225,12 @@ internal sealed class ClusterHasher
         }
     }
 
-    /// <summary>Ends when cancelled, or at once if the token may not pull.</summary>
+    /// <summary>The loop ends when it is cancelled, or at once if the token may not pull.</summary>
     private async Task PullContinuouslyAsync(CancellationToken cancellation)
     {
         while (true)
         {
-            // Silently, since the wait for the pieces reports an outage.
+            // These retries are silent, since the wait for the pieces reports an outage.
             await Retries.ForRequest(_parsed, int.MaxValue).RunAsync(() => PullAsync("&wait=10s", cancellation), cancellation);
         }
     }

@@ -74,7 +74,8 @@ internal sealed class DigestList
     /// <summary>Returns why the two ends of a piece may not be consecutive points, or null if they plainly are.</summary>
     public ProofException? FindDoubt(int piece)
     {
-        (ListLine from, ListLine to) = (_used[piece], _used[piece + 1]);
+        ListLine from = _used[piece];
+        ListLine to = _used[piece + 1];
         string mismatch = $"line {from.Number} does not lead to line {to.Number}"
             + (piece > 0 ? $" (the chain is right up to line {from.Number})" : "");
         bool areNumbered = from.LabelNumbers > 0 && to.LabelNumbers > 0;
@@ -89,10 +90,18 @@ internal sealed class DigestList
         }
 
         // A label such as "beacon" may mean either end.
-        ListLine? odd = from.Words != _row.Words && (!from.NamesInput || from.NamesResult) ? from
-            : to.Words != _row.Words && !to.NamesResult ? to
-            : null;
-        return odd is null ? null : Reject(odd, $"labelled unlike the others, and {mismatch}", SkipAdvice);
+        bool isPlainlyInput = from.NamesInput && !from.NamesResult;
+        if (from.Words != _row.Words && !isPlainlyInput)
+        {
+            return Reject(from, $"labelled unlike the others, and {mismatch}", SkipAdvice);
+        }
+
+        if (to.Words != _row.Words && !to.NamesResult)
+        {
+            return Reject(to, $"labelled unlike the others, and {mismatch}", SkipAdvice);
+        }
+
+        return null;
     }
 
     public static ProofException Reject(ListLine? line, string reason, string advice) =>
@@ -155,24 +164,49 @@ internal sealed class DigestList
     private ListLine[] AddLabelledLines(ListLine[] rows)
     {
         ListLine[] others = [.. FindOtherDigests(rows)];
-        ListLine[] before = _row.Numbers is [var number, ..] && number == 0
-            ? []
-            : Array.FindAll(others, line => line.Index < _row.Index);
-        ListLine? first = _isPlain
-            ? before.FirstOrDefault()
-            : before.LastOrDefault(line => line.NamesInput || (line.Index + 1 == _row.Index && line.Words.Length == 0));
-
-        // Skipping a false result would pass the list, so a digest that may be the result counts until another is named as such.
-        bool IsResult(ListLine line) => line.Index > rows[^1].Index && line.Function == _row.Function && line.NamesResult;
-        ListLine[] after = Array.FindAll(others, line => line.Index > rows[^1].Index);
-        ListLine? last = _isPlain ? after.LastOrDefault()
-            : _lines.Any(IsResult) ? after.FirstOrDefault(IsResult)
-            : after.FirstOrDefault(line => line.MayBeResult || line.Number == rows[^1].Number + 1);
-
-        (first, last) = (first ?? _row, last ?? rows[^1]);
+        ListLine first = FindInput(others) ?? _row;
+        ListLine last = FindResult(others, lastRow: rows[^1]) ?? rows[^1];
         IEnumerable<ListLine> between = others.Where(line => line.Index > first.Index && line.Index < last.Index
             && (_isPlain || line.Layout.IsNumbered == _row.Layout.IsNumbered));
         return [.. rows.Concat(between).Append(first).Append(last).Distinct().OrderBy(line => line.Index)];
+    }
+
+    /// <summary>Returns the line before the rows that holds the chain's input, if any.</summary>
+    private ListLine? FindInput(ListLine[] others)
+    {
+        bool rowsStartAtZero = _row.Numbers.Length > 0 && _row.Numbers[0] == 0;
+        if (rowsStartAtZero)
+        {
+            return null;
+        }
+
+        ListLine[] before = Array.FindAll(others, line => line.Index < _row.Index);
+        if (_isPlain)
+        {
+            return before.FirstOrDefault();
+        }
+
+        return before.LastOrDefault(line => line.NamesInput || (line.Index + 1 == _row.Index && line.Words.Length == 0));
+    }
+
+    /// <summary>Returns the line after the rows that holds the chain's result, if any.</summary>
+    private ListLine? FindResult(ListLine[] others, ListLine lastRow)
+    {
+        ListLine[] after = Array.FindAll(others, line => line.Index > lastRow.Index);
+        if (_isPlain)
+        {
+            return after.LastOrDefault();
+        }
+
+        if (_lines.Any(IsNamedResult))
+        {
+            return after.FirstOrDefault(IsNamedResult);
+        }
+
+        // Skipping a false result would pass the list, so a digest that may be the result counts until another is named as such.
+        return after.FirstOrDefault(line => line.MayBeResult || line.Number == lastRow.Number + 1);
+
+        bool IsNamedResult(ListLine line) => line.Index > lastRow.Index && line.Function == _row.Function && line.NamesResult;
     }
 
     private void RejectDamage()
@@ -208,9 +242,12 @@ internal sealed class DigestList
             }
         }
 
-        if (_used.Zip(_used.Skip(1)).FirstOrDefault(pair => pair.First.Digest == pair.Second.Digest) is ({ } one, { } copy))
+        foreach ((ListLine previous, ListLine line) in _used.Zip(_used.Skip(1)))
         {
-            throw Reject(copy, $"the same digest as in line {one.Number}", "Remove one of them.");
+            if (line.Digest == previous.Digest)
+            {
+                throw Reject(line, $"the same digest as in line {previous.Number}", "Remove one of them.");
+            }
         }
 
         if (_lines.Except(_used).FirstOrDefault(line => line.Function == _row.Function && line.Digest != last.Digest

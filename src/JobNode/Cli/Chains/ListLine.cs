@@ -31,7 +31,9 @@ internal sealed partial class ListLine
 
     private ListLine(int index, int number, string text)
     {
-        (Index, Number, _text) = (index, number, text);
+        Index = index;
+        Number = number;
+        _text = text;
         _hexWords = FindHexWords(text);
         Group[] digests = Array.FindAll(_hexWords, word => HashFunction.OfDigest(word.Value) is not null);
         Group? hex = digests.Concat(_hexWords).FirstOrDefault();
@@ -43,10 +45,18 @@ internal sealed partial class ListLine
         }
 
         // A download can stop within the first digits of a digest, too few to count as a hex word.
-        hex ??= LastHexDigitsRegex().Match(text).Groups["hex"] is { Success: true } start ? start : null;
+        if (hex is null && LastHexDigitsRegex().Match(text).Groups["hex"] is { Success: true } start)
+        {
+            hex = start;
+        }
+
         IsProse = hex is null || text.StartsWith('#');
         _label = hex is null ? "" : text[..hex.Index];
-        _label = _label.EndsWith("0x", StringComparison.OrdinalIgnoreCase) ? _label[..^2] : _label;
+        if (_label.EndsWith("0x", StringComparison.OrdinalIgnoreCase))
+        {
+            _label = _label[..^2];
+        }
+
         Words = string.Join(' ', WordRegex().Matches(_label).Select(word => word.Value)).ToLowerInvariant();
         LabelNumbers = FindNumbers(_label).Count();
         Numbers = Function is null ? [] : [.. FindNumbers($"{_label} {text[(hex!.Index + hex.Length)..].Split('#')[0]}")];
@@ -103,7 +113,7 @@ internal sealed partial class ListLine
     /// <summary>Whether this is a comment, or a digest after nothing but a number, or a name and a colon.</summary>
     public bool IsPlain => PlainRegex().IsMatch(_text);
 
-    /// <summary>Whether this is a digest and a file name, as sha256sum prints them.</summary>
+    /// <summary>Whether this is a digest and a file name, as sha256sum or OpenSSL prints them.</summary>
     public bool IsFileChecksum => FileChecksumRegex().IsMatch(_text);
 
     /// <summary>Omits blank lines and comments, but not a comment with a digest, which may hide a point.</summary>
@@ -123,8 +133,11 @@ internal sealed partial class ListLine
         _ => "several hex values, where one digest is expected",
     };
 
-    private bool Names(string[] meaning) =>
-        Words.Split(' ').Except(NeutralWords).ToArray() is { Length: > 0 } words && !words.Except(meaning).Any();
+    private bool Names(string[] meaning)
+    {
+        string[] words = [.. Words.Split(' ').Except(NeutralWords)];
+        return words.Length > 0 && words.All(meaning.Contains);
+    }
 
     /// <summary>Tolerates a few other letters, so that a mistyped digest is not taken for prose.</summary>
     private static Group[] FindHexWords(string text) =>
@@ -162,6 +175,6 @@ internal sealed partial class ListLine
     [GeneratedRegex(@"[0-9]+([-/:.][0-9]+)+|\b(?<whole>[0-9]{1,20})\b|[0-9]+", Options, InputParser.RegexTimeoutMs)]
     private static partial Regex NumberRegex();
 
-    [GeneratedRegex(@"^([0-9A-Fa-f]{64,} [ *][^#\p{L}]*\p{L}|SHA[0-9]+ ?\()", Options, InputParser.RegexTimeoutMs)]
+    [GeneratedRegex(@"^([0-9A-Fa-f]{64,} [ *][^#\p{L}]*\p{L}|SHA[0-9-]+ ?\()", Options, InputParser.RegexTimeoutMs)]
     private static partial Regex FileChecksumRegex();
 }

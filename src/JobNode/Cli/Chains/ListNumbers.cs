@@ -47,7 +47,8 @@ internal static class ListNumbers
 
         bool IsExpected(Int128 rise) => rise == 1 || rise == step;
         bool isCounter = first.Numbers[0] == 0 || columns[0].Any(IsExpected);
-        if (isCounter && Array.FindIndex(columns[0], rise => !IsExpected(rise)) is >= 0 and int gap)
+        int gap = Array.FindIndex(columns[0], rise => !IsExpected(rise));
+        if (isCounter && gap >= 0)
         {
             (ListLine from, ListLine to) = pairs[gap];
             throw DigestList.Reject(

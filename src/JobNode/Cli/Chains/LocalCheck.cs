@@ -28,12 +28,13 @@ internal static class LocalCheck
         }
         catch (Exception error) when (error is IOException or CliException)
         {
-            // Not the exit code of a wrong result.
+            // This failure must not have the exit code of a wrong result.
             throw new CliException(ExitCode.Usage, error.Message);
         }
 
         var hasher = new LocalHasher(kernel, parsed.Time, check.Proof.Function);
-        if (hasher.EstimateSeconds(check.Pieces) is > EstimateSeconds and var seconds)
+        double seconds = hasher.EstimateSeconds(check.Pieces);
+        if (seconds > EstimateSeconds)
         {
             parsed.WriteNotice(
                 $"this check takes {HumanFormat.Estimate(seconds)} on this machine. If interrupted, run it again to resume.");
@@ -67,7 +68,7 @@ internal static class LocalCheck
 
     private static ProgressFile Resume(ParseResult parsed, string? path, ChainCheck check)
     {
-        // Not beside the list, where its publisher could supply one that says that all pieces are right.
+        // The default is not beside the list, where its publisher could supply a file that says that all pieces are right.
         ProgressFile progressFile = path is null ? ProgressFile.OfUser($"verify-{check.Id}", parsed) : new(path, parsed);
         if (progressFile.Read() is { } saved)
         {

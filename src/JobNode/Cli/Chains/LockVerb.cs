@@ -65,11 +65,18 @@ internal static class LockVerb
         byte[] secret = await ReadSecretAsync(file, cancellation);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         ProgressFile? progressFile = progressPath is null ? null : new ProgressFile(progressPath, parsed);
-        LockBuilder state = progressFile?.Read() is { } saved
-            ? TryResume(saved, duration, copies) ?? throw new CliException(
+        LockBuilder state;
+        if (progressFile?.Read() is { } saved)
+        {
+            state = TryResume(saved, duration, copies) ?? throw new CliException(
                 $"{progressPath} is corrupt, or belongs to a lock with a different --for or --twice. Move it away to start "
-                + "over.")
-            : CreateState(duration, copies, hasher.TotalLanes);
+                + "over.");
+        }
+        else
+        {
+            state = CreateState(duration, copies, hasher.TotalLanes);
+        }
+
         progressFile?.SaveInitial($"{state}", "Choose another --progress-file.");
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
@@ -107,28 +114,29 @@ internal static class LockVerb
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
         try
         {
-            return await parsed.WithProgressAsync(
-                Label,
-                totalIterations,
-                async progress =>
-                {
-                    Task<Digest512[]> RunAsync(ChainPiece[] pieces) => hasher.ComputeAsync(
-                        pieces,
-                        () =>
-                        {
-                            hasher.UpdateProgress(progress, Label, state.Done);
-                            progressFile?.SaveIfDue(() => $"{state}");
-                        },
-                        cancellation);
-                    Digest512[] ends = await RunAsync(state.Pieces);
-                    return copies == 1 ? ends : await ReconcileAsync(
-                        state.Starts, ends, starts => RunAsync([.. starts.Select(state.CreatePiece)]));
-                },
-                showEta: false);
+            return await parsed.WithProgressAsync(Label, totalIterations, ComputeAllAsync, showEta: false);
         }
         catch (OperationCanceledException) when (progressFile is not null)
         {
             throw progressFile.SaveOnInterrupt($"{state}", state.Done / totalIterations);
+        }
+
+        async Task<Digest512[]> ComputeAllAsync(ProgressTask progress)
+        {
+            Digest512[] ends = await hasher.ComputeAsync(state.Pieces, Report, cancellation);
+            if (copies == 1)
+            {
+                return ends;
+            }
+
+            return await ReconcileAsync(
+                state.Starts, ends, starts => hasher.ComputeAsync([.. starts.Select(state.CreatePiece)], Report, cancellation));
+
+            void Report()
+            {
+                hasher.UpdateProgress(progress, Label, state.Done);
+                progressFile?.SaveIfDue(() => $"{state}");
+            }
         }
     }
 
@@ -161,10 +169,17 @@ internal static class LockVerb
     }
 
     /// <summary>Returns null if the progress is corrupt or was saved with different parameters.</summary>
-    private static LockBuilder? TryResume(string saved, TimeSpan duration, int copies) =>
-        LockBuilder.Parse(saved) is { } state
-        && state.Pieces.Length == copies * state.Starts.Length
-        && state.Iterations == IterationsPerChain(duration, state.Starts.Length) ? state : null;
+    private static LockBuilder? TryResume(string saved, TimeSpan duration, int copies)
+    {
+        if (LockBuilder.Parse(saved) is not { } state)
+        {
+            return null;
+        }
+
+        bool hasSameCopies = state.Pieces.Length == copies * state.Starts.Length;
+        bool hasSameDuration = state.Iterations == IterationsPerChain(duration, state.Starts.Length);
+        return hasSameCopies && hasSameDuration ? state : null;
+    }
 
     private static ulong IterationsPerChain(TimeSpan duration, int chains) =>
         (ulong)Math.Ceiling(duration.TotalSeconds * IterationsPerSecond / chains);
@@ -181,8 +196,12 @@ internal static class LockVerb
             // Pipe reads ignore cancellation.
             byte[] secret = await Task.Run(() => TextFile.ReadBytes(file, FileLimit.Secret), cancellation)
                 .WaitAsync(cancellation);
-            return secret.Length > 0 ? secret
-                : throw new CliException(ExitCode.Usage, "there is no secret: the file or standard input is empty.");
+            if (secret.Length == 0)
+            {
+                throw new CliException(ExitCode.Usage, "there is no secret: the file or standard input is empty.");
+            }
+
+            return secret;
         }
         catch (FileTooLargeException error)
         {

@@ -11,12 +11,15 @@ namespace JobNode.Cli.Chains;
 
 /// <summary>
 /// Looks for an innocent cause when a chain differs from its very start. A correct chain does that too if its length is mistyped,
-/// if its list is misread, or if it hashes each digest as hex text. Only computing can tell.
+/// if its input or its list is misread, or if it hashes each digest as hex text. Only computing can tell.
 /// </summary>
 internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
 {
     /// <summary>The longest piece that is tried as hex text, which has no kernel: all forms take about a second.</summary>
     public const ulong MaxTextLength = 1 << 17;
+
+    /// <summary>A chain of this length takes a few seconds on one core.</summary>
+    public const ulong MaxQuickLength = 20_000_000;
 
     /// <summary>Hex text is tried at least this far, in case the length is mistyped too.</summary>
     private const ulong MinTextLength = 1000;
@@ -24,7 +27,7 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
     /// <summary>Every length up to this is tried. Comparing is slower than hashing, so only round ones follow.</summary>
     private const ulong DenseLengths = 1 << 20;
 
-    /// <summary>Iterations between two looks at the cancellation token.</summary>
+    /// <summary>The number of iterations between two looks at the cancellation token.</summary>
     private const ulong Slice = 1 << 18;
 
     /// <summary>A longer search is announced, with the mismatch that caused it.</summary>
@@ -56,6 +59,27 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
         }
     }
 
+    /// <summary>Returns the reading of an input from which a chain reaches its expected end, or null.</summary>
+    /// <remarks>It tries none if the chain is longer than <see cref="MaxQuickLength"/>.</remarks>
+    public async Task<InputReading?> FindReadingAsync(
+        VerifyInput input, ChainPiece chain, Digest512 end, CancellationToken cancellation)
+    {
+        if (chain.Iterations > MaxQuickLength)
+        {
+            return null;
+        }
+
+        foreach (InputReading reading in input.OtherReadings)
+        {
+            if (await FindAsync(chain with { Digest = reading.Digest }, end, [chain.Iterations], cancellation) is not null)
+            {
+                return reading;
+            }
+        }
+
+        return null;
+    }
+
     /// <summary>Tries other readings of a list whose first piece differs: as text, reversed, unwrapped, other steps.</summary>
     /// <param name="digests">The list as it was read.</param>
     /// <param name="isStepCertain">Whether anything but --step confirms the step, which shortens the search.</param>
@@ -70,8 +94,15 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
         await RejectTextAsync(first, points[1].Digest, points[1].Number, DigestList.Noun, cancellation);
         await RejectTextAsync(
             first with { Digest = points[1].Digest }, points[0].Digest, points[0].Number, DigestList.Noun, cancellation);
-        ulong reach = Math.Max(QuickReach(step), isStepCertain ? 0 : (ulong)UInt128.Min(2 * (UInt128)step, ulong.MaxValue));
-        if (Math.Max(reach, step) / kernel.CreateLanes(list.Function).ChainIterationsPerSecond is > NoticeSeconds and var seconds)
+        ulong reach = QuickReach(step);
+        if (!isStepCertain)
+        {
+            ulong twiceTheStep = (ulong)UInt128.Min(2 * (UInt128)step, ulong.MaxValue);
+            reach = Math.Max(reach, twiceTheStep);
+        }
+
+        double seconds = Math.Max(reach, step) / kernel.CreateLanes(list.Function).ChainIterationsPerSecond;
+        if (seconds > NoticeSeconds)
         {
             parsed.WriteNotice($"line {points[0].Number} does not lead to line {points[1].Number}. Trying other readings of the "
                 + $"list before the verdict, which takes {HumanFormat.Estimate(seconds)}.");
@@ -99,7 +130,8 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
         ];
 
         string Join(int i) => list.Function.Format(points[i].Digest) + list.Function.Format(points[i + 1].Digest);
-        if (list.Points.Count is >= 4 and var count && count % 2 == 0 && HashFunction.OfDigest(Join(0)) is { } wide
+        bool mayBeWrapped = list.Points.Count >= 4 && list.Points.Count % 2 == 0;
+        if (mayBeWrapped && HashFunction.OfDigest(Join(0)) is { } wide
             && wide.TryParse(Join(0), out Digest512 start) && wide.TryParse(Join(2), out Digest512 next))
         {
             readings.Add(TryAsync(new ChainPiece(start, 0, step, wide.Kind), next, [step], _ =>
@@ -117,8 +149,9 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
             var function = HashFunction.Of(piece.Hash);
             Digest512 digest = piece.Digest;
 
-            // One more, since some do not count the hash of the input.
-            for (ulong left = Math.Max(MinTextLength, piece.Left <= MaxTextLength ? piece.Left + 1 : 0); left > 0; left--)
+            // This tries one iteration more, since some scripts do not count the hash of the input.
+            ulong length = piece.Left <= MaxTextLength ? Math.Max(MinTextLength, piece.Left + 1) : MinTextLength;
+            for (ulong done = 0; done < length; done++)
             {
                 stop.ThrowIfCancellationRequested();
                 string hex = function.Format(digest);
@@ -133,10 +166,11 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
             return ValueTask.CompletedTask;
         });
 
-    /// <summary>Covers a missing zero, within a few seconds of one core.</summary>
-    private static ulong QuickReach(ulong length) => (ulong)Math.Clamp(10.0 * length, 1 << 22, 2e7);
+    /// <summary>How far to search in order to find a count that lacks a zero, within a few seconds of one core.</summary>
+    private static ulong QuickReach(ulong length) => (ulong)Math.Clamp(10.0 * length, 1 << 22, MaxQuickLength);
 
-    /// <summary>In rising order. Round lengths are powers of two, or have two significant digits.</summary>
+    /// <summary>Returns the lengths to try, in rising order. Round ones are powers of two, or have two significant digits.
+    /// </summary>
     private static IEnumerable<ulong> LengthsUpTo(ulong reach, ulong tried)
     {
         IEnumerable<UInt128> decimals =
@@ -160,10 +194,12 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
                 lanes.Load(0, digest.Bytes);
                 foreach (ulong position in positions)
                 {
-                    for (ulong steps; (steps = Math.Min(position - done, Slice)) > 0; done += steps)
+                    while (done < position)
                     {
                         cancellation.ThrowIfCancellationRequested();
+                        ulong steps = Math.Min(position - done, Slice);
                         lanes.Advance(1, steps);
+                        done += steps;
                     }
 
                     lanes.Store(0, digest.Bytes);

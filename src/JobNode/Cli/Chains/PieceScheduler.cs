@@ -32,7 +32,11 @@ internal sealed class PieceScheduler
     /// <param name="isRightEnd">Whether the piece at an index may end in a digest.</param>
     public PieceScheduler(ChainPiece[] pieces, int window, Func<int, Digest512, bool> isRightEnd)
     {
-        (_published, _pieces, _window, _isRightEnd, _end) = (pieces, [.. pieces], window, isRightEnd, pieces.Length);
+        _published = pieces;
+        _pieces = [.. pieces];
+        _window = window;
+        _isRightEnd = isRightEnd;
+        _end = pieces.Length;
         StartPieces();
         Threads = Math.Min(_active, Environment.ProcessorCount);
     }
@@ -80,7 +84,8 @@ internal sealed class PieceScheduler
     {
         while (_next < _end && (_active < _window || _end - _next < _window))
         {
-            Enqueue(_next++);
+            Enqueue(_next);
+            _next++;
         }
     }
 

@@ -42,7 +42,13 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
     public void SaveIfDue(Func<string> getState)
     {
         double interval = Math.Clamp(parsed.Time.GetElapsedTime(_startedAt).TotalSeconds / 20, 1, 60);
-        if (parsed.Time.GetElapsedTime(_savedAt).TotalSeconds >= interval && TrySave(getState()) is { } reason && !_hasWarned)
+        if (parsed.Time.GetElapsedTime(_savedAt).TotalSeconds < interval)
+        {
+            return;
+        }
+
+        string? reason = TrySave(getState());
+        if (reason is not null && !_hasWarned)
         {
             parsed.WriteNotice($"cannot save progress to {path}: {reason}. Will keep trying.");
             _hasWarned = true;
@@ -50,10 +56,12 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
     }
 
     /// <summary>Saves once more, and returns the error to report for the interruption.</summary>
-    public CliException SaveOnInterrupt(string state, double progress) => new(
-        ExitCode.Interrupted,
-        $"stopped at {HumanFormat.Percent(progress)}. "
-        + (TrySave(state) is { } reason ? $"Progress could not be saved: {reason}." : "Run it again to resume."));
+    public CliException SaveOnInterrupt(string state, double progress)
+    {
+        string? reason = TrySave(state);
+        string advice = reason is null ? "Run it again to resume." : $"Progress could not be saved: {reason}.";
+        return new CliException(ExitCode.Interrupted, $"stopped at {HumanFormat.Percent(progress)}. {advice}");
+    }
 
     public void Delete()
     {

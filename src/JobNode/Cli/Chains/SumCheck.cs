@@ -1,15 +1,10 @@
-using System.Buffers;
 using System.CommandLine;
-using System.Text;
-using System.Text.Json;
 using System.Threading.Channels;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
-using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
-using JobNode.Jobs;
 using JobNode.Platform;
 using JobNode.Settings;
 using Microsoft.Win32.SafeHandles;
@@ -20,53 +15,49 @@ namespace JobNode.Cli.Chains;
 /// <summary>The flags of <c>jobnode verify --check</c> that sha512sum has too.</summary>
 internal sealed record SumFlags(bool IsQuiet, bool IsStatusOnly, bool IsStrict, bool Warns, bool IgnoresMissing);
 
-/// <summary><c>jobnode verify --check</c>, with the output and the exit codes of GNU <c>sha512sum --check</c>.</summary>
+/// <summary>
+/// <c>jobnode verify --check</c>: reads the files of a <see cref="SumList"/> a chunk at a time, and computes their chains.
+/// <see cref="SumReport"/> prints the verdicts.
+/// </summary>
 internal sealed class SumCheck(ParseResult parsed, ApiClient client, VerifyOptions options, SumFlags flags, ulong iterations)
 {
     /// <summary>The files that are read before their chains are computed. On the cluster, each chunk is a batch.</summary>
     private const int ChunkLines = 1 << 16;
 
-    /// <summary>The error of a file that --ignore-missing skips.</summary>
-    private const string Ignored = "ignored";
-
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
 
-    private readonly ArrayBufferWriter<byte> _output = new();
-    private readonly bool _isTerminal = Terminal.IsTerminal(parsed.Out);
-    private readonly bool _asJson = parsed.AsJson;
+    private readonly SumReport _report = new(parsed, flags, options.File, iterations);
 
     /// <summary>The first line that names standard input.</summary>
     private SumLine? _piped;
-    private (SumLine Line, Digest512 FileDigest)? _firstMismatch;
+
+    /// <summary>The number of lines in the list, and in the chunks that are finished.</summary>
     private int _total;
     private int _done;
-    private int _matched;
-    private int _mismatched;
-    private int _unreadable;
 
     private KernelCatalog Kernel => field ??= LocalHasher.CreateKernel(options.Isa);
 
-    private string ListName => Shell.Quote(options.File == "-" ? "standard input" : options.File);
-
     public async Task<int> RunAsync(CancellationToken cancellation)
     {
-        SumList list = await Task.Run(
-            () => new SumList(TextFile.ReadUtf8(options.File, FileLimit.Sums), options.Function, options.File == "-"),
-            cancellation).WaitAsync(cancellation);
-        if (flags.Warns)
+        // Pipe reads ignore cancellation.
+        SumList list = await Task.Run(ReadList, cancellation).WaitAsync(cancellation);
+        _report.Begin(list);
+        _total = list.Lines.Count;
+        _piped = list.Lines.Find(line => line.IsStandardInput);
+
+        // Reading may take hours. A sum of one iteration is complete once its file is read, and needs no cluster.
+        if (options.UsesCluster && iterations > 1)
         {
-            parsed.WriteNotices(list.Malformed.ConvertAll(line => $"{ListName}: {line}: improperly formatted checksum line"));
+            await ClusterHasher.RequireAccessAsync(parsed, client, cancellation);
         }
 
-        _total = list.Lines.Count > 0 ? list.Lines.Count
-            : throw new CliException($"{ListName}: no properly formatted checksum lines found");
-        _piped = list.Lines.Find(line => line.IsStandardInput);
         try
         {
             foreach (SumLine[] lines in list.Lines.GroupBy(line => line.Function).SelectMany(group => group.Chunk(ChunkLines)))
             {
+                var chunk = new SumChunk(lines, iterations);
                 _done += await parsed.WithProgressAsync(
-                    "Reading", _total * (double)iterations, bar => CheckAsync(lines, bar, cancellation), showEta: false);
+                    "Reading", _total * (double)iterations, bar => CheckAsync(chunk, bar, cancellation), showEta: false);
             }
         }
         catch (IOException error) when (StandardOutput.IsBrokenPipe(error))
@@ -77,165 +68,109 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient client, VerifyOptio
 
         if (!flags.IsStatusOnly)
         {
-            await SummarizeAsync(list.Malformed.Count, cancellation);
+            _report.Summarize(list);
+            await QuestionCountAsync(cancellation);
         }
 
-        return _matched > 0 && _mismatched + _unreadable + (flags.IsStrict ? list.Malformed.Count : 0) == 0 ? 0 : ExitCode.Failed;
+        return _report.HasPassed(list) ? 0 : ExitCode.Failed;
     }
 
-    /// <summary>Prints each line as soon as it and all earlier ones are decided. All have the same function.</summary>
+    private SumList ReadList() =>
+        new(TextFile.ReadUtf8(options.File, FileLimit.Sums), options.Function, isStandardInput: options.File == "-");
+
+    /// <summary>Prints each line as soon as it and all earlier ones are decided.</summary>
     /// <returns>The number of lines.</returns>
-    private async Task<int> CheckAsync(SumLine[] lines, ProgressTask bar, CancellationToken cancellation)
+    private async Task<int> CheckAsync(SumChunk chunk, ProgressTask bar, CancellationToken cancellation)
     {
-        HashFunction function = lines[0].Function;
-        var files = new HashedFile?[lines.Length];
-
-        // One for each readable file, once all are read.
-        ChainPiece[] pieces = [];
-        (int printed, int computed, int read) = (0, 0, 0);
-        void PrintDecided()
+        await ReadFilesAsync(chunk, bar, cancellation);
+        ChainPiece[] pieces = chunk.CreatePieces();
+        if (pieces.Length > 0 && options.UsesCluster)
         {
-            for (; printed < lines.Length && files[printed] is { } file; printed++)
-            {
-                bool hasPiece = file.Error is null && iterations > 1;
-                if (hasPiece && (pieces.Length == 0 || pieces[computed].Left > 0))
-                {
-                    break;
-                }
-
-                Print(lines[printed], file, hasPiece ? pieces[computed++].Digest : file.Digest);
-            }
-
-            Flush();
+            await ClusterHasher.ComputeAsync(parsed, client, pieces, check: null, () => PrintDecided(chunk), bar, cancellation);
+        }
+        else if (pieces.Length > 0)
+        {
+            await ComputeLocallyAsync(chunk, pieces, bar, cancellation);
         }
 
-        var reader = new FileHasher(function, lines.Length, i => Open(lines[i]), mayBlock: i => lines[i].IsStandardInput);
+        return chunk.Lines.Length;
+    }
+
+    private async Task ReadFilesAsync(SumChunk chunk, ProgressTask bar, CancellationToken cancellation)
+    {
+        SumLine[] lines = chunk.Lines;
+        var reader = new FileHasher(chunk.Function, lines.Length, i => Open(lines[i]), mayBlock: i => lines[i].IsStandardInput);
         ChannelReader<HashedFile> hashed = reader.Start(cancellation);
-        for (Task next = Task.CompletedTask; read < lines.Length; PrintDecided())
+        Task nextFile = Task.CompletedTask;
+        int read = 0;
+        while (read < lines.Length)
         {
-            next = next.IsCompletedSuccessfully ? hashed.WaitToReadAsync(cancellation).AsTask() : next;
-            await await Task.WhenAny(next, Task.Delay(ReportInterval, parsed.Time, cancellation));
-            for (; hashed.TryRead(out HashedFile file); read++)
+            if (nextFile.IsCompletedSuccessfully)
             {
-                files[file.Index] = file;
+                nextFile = hashed.WaitToReadAsync(cancellation).AsTask();
+            }
+
+            // The timer keeps the bar moving during a large file. Awaiting the first task throws if it was cancelled.
+            Task first = await Task.WhenAny(nextFile, Task.Delay(ReportInterval, parsed.Time, cancellation));
+            await first;
+            while (hashed.TryRead(out HashedFile file))
+            {
+                chunk.Add(file);
+                read++;
             }
 
             double fraction = (_done + read) / (double)_total;
             bar.Show($"Read {_done + read} of {_total} files, {reader.BytesRead >> 20} MiB", fraction, etaSeconds: null);
+            PrintDecided(chunk);
         }
+    }
 
-        pieces = [.. files.Where(file => iterations > 1 && file!.Value.Error is null)
-            .Select(file => new ChainPiece(file!.Value.Digest, 1, iterations, function.Kind))];
-        if (pieces.Length > 0 && options.UsesCluster)
+    private Task ComputeLocallyAsync(SumChunk chunk, ChainPiece[] pieces, ProgressTask bar, CancellationToken cancellation)
+    {
+        var hasher = new LocalHasher(Kernel, parsed.Time, chunk.Function);
+
+        // The bar counts the lines of earlier chunks and the unreadable files as computed.
+        double skipped = (_done + chunk.Lines.Length - pieces.Length) * (double)iterations;
+        return hasher.RunAsync(new PieceScheduler(pieces, hasher.TotalLanes, (_, _) => true), Report, cancellation);
+
+        void Report()
         {
-            await ClusterHasher.ComputeAsync(parsed, client, pieces, check: null, PrintDecided, bar, cancellation);
+            PrintDecided(chunk);
+            hasher.UpdateProgress(bar, $"Checked {_done + chunk.Taken} of {_total} files", skipped + hasher.Iterations);
         }
-        else if (pieces.Length > 0)
+    }
+
+    private void PrintDecided(SumChunk chunk)
+    {
+        while (chunk.TryTakeDecided(out CheckedSum sum))
         {
-            var hasher = new LocalHasher(Kernel, parsed.Time, function);
-            void Report()
-            {
-                PrintDecided();
-                double skipped = (_done + lines.Length - pieces.Length) * (double)iterations;
-                hasher.UpdateProgress(bar, $"Checked {_done + printed} of {_total} files", skipped + hasher.Iterations);
-            }
-
-            await hasher.RunAsync(new PieceScheduler(pieces, hasher.TotalLanes, (_, _) => true), Report, cancellation);
+            _report.Add(sum);
         }
 
-        return lines.Length;
+        _report.Flush();
     }
 
     private SafeFileHandle Open(SumLine line)
     {
+        if (line.IsStandardInput && !ReferenceEquals(line, _piped))
+        {
+            throw new IOException("standard input can be read only once");
+        }
+
         try
         {
-            return !line.IsStandardInput ? FileSystem.Current.OpenRead(line.Path)
-                : ReferenceEquals(line, _piped) ? FileSystem.Current.Open(StandardStream.Input)
-                : throw new IOException("standard input can be read only once");
+            return line.IsStandardInput ? FileSystem.Current.Open(StandardStream.Input) : FileSystem.Current.OpenRead(line.Path);
         }
         catch (FileNotFoundException missing) when (flags.IgnoresMissing)
         {
-            throw new IOException(Ignored, missing);
+            throw new IOException(SumReport.Ignored, missing);
         }
     }
 
-    private void Print(SumLine line, HashedFile file, Digest512 end)
+    /// <summary>If files were read but none matches, the count is probably wrong. This searches for the right one.</summary>
+    private async Task QuestionCountAsync(CancellationToken cancellation)
     {
-        bool isEqual = file.Error is null && end == line.Digest;
-        if (file.Error == Ignored)
-        {
-            return;
-        }
-
-        if (file.Error is not null)
-        {
-            _unreadable++;
-            Flush();
-            parsed.WriteNotice($"{Shell.Quote(StoredName.Escape(line.Path))}: {file.Error}");
-        }
-        else if (isEqual)
-        {
-            _matched++;
-        }
-        else if (_mismatched++ == 0)
-        {
-            _firstMismatch = (line, file.Digest);
-        }
-
-        if (flags.IsStatusOnly || (flags.IsQuiet && isEqual))
-        {
-            return;
-        }
-
-        if (_asJson)
-        {
-            (HashFunction function, string name) = (line.Function, StoredName.Escape(line.Path));
-            string? computed = file.Error is null ? function.Format(end) : null;
-            VerifiedFile verified =
-                new(name, null, iterations, function.Format(line.Digest), computed, isEqual, function.Name, file.Error);
-            _output.Write([.. JsonSerializer.SerializeToUtf8Bytes(verified, CliJson.Default.VerifiedFile), (byte)'\n']);
-            return;
-        }
-
-        _output.Write(_isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(StoredName.Escape(line.Path))) : Escape(line.Path));
-        _output.Write(isEqual ? ": OK\n"u8 : file.Error is null ? ": FAILED\n"u8 : ": FAILED open or read\n"u8);
-    }
-
-    /// <summary>Unlike in a list, sha512sum escapes only the names that would span lines. Latin-1 preserves every byte.</summary>
-    private static byte[] Escape(byte[] path) => !path.Contains((byte)'\n') ? path : Encoding.Latin1.GetBytes(
-        @"\" + new StringBuilder(Encoding.Latin1.GetString(path)).Replace(@"\", @"\\").Replace("\n", @"\n").Replace("\r", @"\r"));
-
-    private void Flush()
-    {
-        if (_output.WrittenCount > 0)
-        {
-            parsed.EraseBar();
-            parsed.WriteOrThrow(_output.WrittenSpan);
-            _output.ResetWrittenCount();
-        }
-    }
-
-    private async Task SummarizeAsync(int malformed, CancellationToken cancellation)
-    {
-        (int Count, string One, string Many, string Fault)[] warnings =
-        [
-            (malformed, "line is", "lines are", "improperly formatted"),
-            (_unreadable, "listed file", "listed files", "could not be read"),
-            (_mismatched, "computed checksum", "computed checksums", "did NOT match"),
-        ];
-        parsed.WriteNotices([.. warnings.Where(each => each.Count > 0)
-            .Select(each => $"WARNING: {each.Count} {(each.Count == 1 ? each.One : each.Many)} {each.Fault}")]);
-        if (_matched == 0 && flags.IgnoresMissing)
-        {
-            parsed.WriteNotice($"{ListName}: no file was verified");
-        }
-        else if (_unreadable == _total)
-        {
-            parsed.WriteNotice("no file could be read. Is this the directory in which the list was made?");
-        }
-
-        if (_matched > 0 || _firstMismatch is not var (line, digest))
+        if (_report.HasMatch || _report.FirstMismatch is not { } sum)
         {
             return;
         }
@@ -243,9 +178,9 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient client, VerifyOptio
         parsed.WriteNotice($"no file matches. Is --iterations {iterations} the count that the list was made with?");
         try
         {
-            var piece = new ChainPiece(digest, 1, iterations, line.Function.Kind);
+            var piece = new ChainPiece(sum.File.Digest, 1, iterations, sum.Line.Function.Kind);
             await new MismatchSearch(parsed, Kernel).RejectOtherChainsAsync(
-                piece, line.Digest, 0, $"sum of {StoredName.Escape(line.Path)}", cancellation);
+                piece, sum.Line.Digest, 0, $"sum of {StoredName.Escape(sum.Line.Path)}", cancellation);
         }
         catch (ProofException cause)
         {

@@ -1,8 +1,6 @@
 using System.Text;
-using System.Text.Unicode;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Platform;
 
 namespace JobNode.Cli.Chains;
 
@@ -12,7 +10,10 @@ internal sealed record SumLine(HashFunction Function, Digest512 Digest, byte[] P
     public bool IsStandardInput => Path is [(byte)'-'];
 }
 
-/// <summary>Parses a list of sums as GNU <c>sha512sum --check</c> does: <c>HEX  NAME</c> or <c>SHA512 (NAME) = HEX</c>.</summary>
+/// <summary>
+/// Parses a list of sums as GNU <c>sha512sum --check</c> does: <c>HEX  NAME</c> or <c>SHA512 (NAME) = HEX</c>. It also reads
+/// what OpenSSL and Windows programs write.
+/// </summary>
 internal sealed class SumList
 {
     /// <summary>
@@ -32,8 +33,17 @@ internal sealed class SumList
             number++;
 
             // Concatenated lists have a byte order mark each.
-            ReadOnlySpan<byte> line = text[range] is [0xef, 0xbb, 0xbf, .. var unmarked] ? unmarked : text[range];
-            line = line.EndsWith((byte)'\r') ? line[..^1] : line;
+            ReadOnlySpan<byte> line = text[range];
+            if (line.StartsWith(Encoding.UTF8.Preamble))
+            {
+                line = line[Encoding.UTF8.Preamble.Length..];
+            }
+
+            if (line.EndsWith((byte)'\r'))
+            {
+                line = line[..^1];
+            }
+
             if (line is [] or [(byte)'#', ..])
             {
                 continue;
@@ -55,64 +65,135 @@ internal sealed class SumList
     /// <summary>The numbers of the improperly formatted lines.</summary>
     public List<int> Malformed { get; } = [];
 
+    /// <summary>The number of names whose file was found by reading their backslashes as separators.</summary>
+    public int NamesWithSeparators { get; private set; }
+
     private static ReadOnlySpan<byte> Blanks => " \t"u8;
 
-    private SumLine? Parse(ReadOnlySpan<byte> line, HashFunction? expected)
+    /// <summary>OpenSSL 3 writes SHA2-256 where its earlier versions and the GNU tools write SHA256.</summary>
+    private static HashFunction? FindTag(string word) =>
+        HashFunction.Find(word.Replace("SHA2-", "SHA", StringComparison.OrdinalIgnoreCase));
+
+    /// <summary>Splits what follows a tag: <c> (NAME) = HEX</c>. The name may have parentheses itself.</summary>
+    private static bool TrySplitTagged(ReadOnlySpan<byte> rest, out ReadOnlySpan<byte> name, out string hex)
     {
-        bool isEscaped = line.StartsWith((byte)'\\');
-        line = line[(isEscaped ? 1 : 0)..];
-        int end = Math.Max(0, line.IndexOfAny(" \t("u8));
-        string word = Encoding.Latin1.GetString(line[..end]);
-        ReadOnlySpan<byte> name = line[end..];
-        HashFunction? tagged = name is [(byte)'(', ..] or [(byte)' ', (byte)'(', ..] ? HashFunction.Find(word) : null;
-        if (tagged is not null && name.LastIndexOf((byte)')') is > 0 and int close
-            && name[(close + 1)..].TrimStart(Blanks) is [(byte)'=', .. var hex])
+        name = default;
+        hex = "";
+        int close = rest.LastIndexOf((byte)')');
+        if (close < 0 || rest[(close + 1)..].TrimStart(Blanks) is not [(byte)'=', .. var digits])
         {
-            word = Encoding.Latin1.GetString(hex.TrimStart(Blanks));
-            name = name[(name.IndexOf((byte)'(') + 1)..close];
+            return false;
         }
 
-        HashFunction? function = tagged ?? HashFunction.OfDigest(word);
-        if (function is null || function != (expected ?? function) || !function.TryParse(word, out Digest512 digest))
-        {
-            return null;
-        }
+        name = rest[(rest.IndexOf((byte)'(') + 1)..close];
 
-        if (tagged is null)
-        {
-            bool hasMode = name is [_, (byte)' ' or (byte)'*', _, ..];
-            if (name is [_] or [(byte)'(', ..] || ((_hasModes ??= hasMode) && !hasMode))
-            {
-                return null;
-            }
-
-            name = name[(_hasModes == true ? 2 : 1)..];
-        }
-
-        // The system would end the path at a NUL, and so check only the first file of a list from 'sha512sum --zero'.
-        byte[]? path = name.Contains((byte)0) ? null : isEscaped ? Unescape(name) : name.ToArray();
-        return path is null ? null : new SumLine(function, digest, Utf8.IsValid(path) ? path : FindLatin1(path) ?? path);
+        // With -c, OpenSSL puts colons between the bytes.
+        hex = Encoding.Latin1.GetString(digits.TrimStart(Blanks)).Replace(":", "", StringComparison.Ordinal);
+        return true;
     }
-
-    /// <summary>Windows may have saved the list in its code page. The name's own bytes take precedence.</summary>
-    private static byte[]? FindLatin1(byte[] path) =>
-        FileSystem.Current.Stat(path) == default && Encoding.Convert(Encoding.Latin1, Encoding.UTF8, path) is var converted
-        && FileSystem.Current.Stat(converted) != default ? converted : null;
 
     /// <returns>Null if an escape is unknown.</returns>
     private static byte[]? Unescape(ReadOnlySpan<byte> name)
     {
         List<byte> path = [];
-        for (int slash; (slash = name.IndexOf((byte)'\\')) >= 0; name = name[(slash + 2)..])
+        for (int i = 0; i < name.Length; i++)
         {
-            if (slash + 1 == name.Length || @"\nr"u8.IndexOf(name[slash + 1]) is not (>= 0 and int escape))
+            if (name[i] != '\\')
+            {
+                path.Add(name[i]);
+                continue;
+            }
+
+            i++;
+            int escape = i < name.Length ? @"\nr"u8.IndexOf(name[i]) : -1;
+            if (escape < 0)
             {
                 return null;
             }
 
-            path.AddRange([.. name[..slash], "\\\n\r"u8[escape]]);
+            path.Add("\\\n\r"u8[escape]);
         }
 
-        return [.. path, .. name];
+        return [.. path];
+    }
+
+    /// <returns>Null if the line is improperly formatted.</returns>
+    private SumLine? Parse(ReadOnlySpan<byte> line, HashFunction? expected)
+    {
+        bool isEscaped = line.StartsWith((byte)'\\');
+        if (isEscaped)
+        {
+            line = line[1..];
+        }
+
+        // The first word is either a tag or the digest.
+        int end = Math.Max(0, line.IndexOfAny(" \t("u8));
+        string word = Encoding.Latin1.GetString(line[..end]);
+        ReadOnlySpan<byte> rest = line[end..];
+        HashFunction? tagged = rest.StartsWith("("u8) || rest.StartsWith(" ("u8) ? FindTag(word) : null;
+        ReadOnlySpan<byte> name = default;
+        string hex = word;
+        if (tagged is not null && !TrySplitTagged(rest, out name, out hex))
+        {
+            return null;
+        }
+
+        HashFunction? function = tagged ?? HashFunction.OfDigest(hex);
+        bool isOtherFunction = expected is not null && function != expected;
+        if (function is null || isOtherFunction || !function.TryParse(hex, out Digest512 digest))
+        {
+            return null;
+        }
+
+        if (tagged is null && !TrySkipMode(rest, out name))
+        {
+            return null;
+        }
+
+        return ToPath(name, isEscaped) is { } path ? new SumLine(function, digest, path) : null;
+    }
+
+    /// <summary>Finds the name in what follows a digest: a blank, perhaps a mode character, and the name.</summary>
+    private bool TrySkipMode(ReadOnlySpan<byte> rest, out ReadOnlySpan<byte> name)
+    {
+        name = default;
+        if (rest.Length == 1 || rest.StartsWith("("u8))
+        {
+            return false;
+        }
+
+        bool hasMode = rest is [_, (byte)' ' or (byte)'*', _, ..];
+        _hasModes ??= hasMode;
+        if (_hasModes.Value && !hasMode)
+        {
+            return false;
+        }
+
+        name = _hasModes.Value ? rest[2..] : rest[1..];
+        return true;
+    }
+
+    /// <returns>Null if the name is improperly formatted.</returns>
+    private byte[]? ToPath(ReadOnlySpan<byte> name, bool isEscaped)
+    {
+        // The system would end the path at a NUL, and so check only the first file of a list from 'sha512sum --zero'.
+        if (name.Contains((byte)0))
+        {
+            return null;
+        }
+
+        byte[]? listed = isEscaped ? Unescape(name) : name.ToArray();
+        if (listed is null)
+        {
+            return null;
+        }
+
+        byte[] found = WindowsPaths.Find(listed);
+        if (listed.Contains((byte)'\\') && !found.Contains((byte)'\\'))
+        {
+            NamesWithSeparators++;
+        }
+
+        return found;
     }
 }

@@ -30,10 +30,13 @@ internal static class UnlockVerb
         var progressFile = new ProgressFile($"{path}.place", parsed);
         var timeLock = TimeLock.Parse(
             await Task.Run(() => TextFile.Read(path, FileLimit.Lock), cancellation).WaitAsync(cancellation));
-        UnlockState state = progressFile.Read() is not { } saved
-            ? new UnlockState(timeLock)
-            : UnlockState.Parse(saved, timeLock) ?? throw new CliException(
+        var state = new UnlockState(timeLock);
+        if (progressFile.Read() is { } saved)
+        {
+            state = UnlockState.Parse(saved, timeLock) ?? throw new CliException(
                 $"{path}.place is corrupt, or belongs to another lock. Move it away to open {path} from the beginning.");
+        }
+
         progressFile.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
 
         parsed.WarnIfShellCorrupts(StandardStream.Output);

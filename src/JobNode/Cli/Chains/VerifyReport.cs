@@ -9,42 +9,55 @@ namespace JobNode.Cli.Chains;
 /// <summary>The sentences of <c>jobnode verify</c>. Those that add to a verdict begin with a line feed.</summary>
 internal static class VerifyReport
 {
+    /// <summary>The cause of a mismatch, if no other is known.</summary>
+    public const string OtherData = "Either the job was created from different data, or a machine computes wrong results.";
+
     /// <summary>Ranges or numbers of lines that a sentence names, before it counts the rest.</summary>
     private const int MaxListed = 8;
 
     /// <summary>The verdict on a chain whose end was computed from <paramref name="input"/>, a file or a hex value.</summary>
-    public static string OfResult(VerifiedFile verified, HashFunction function, string input)
+    public static string OfResult(VerifiedFile verified, HashFunction function, string input, string cause = OtherData)
     {
         string summary = $"{function.Title} applied {verified.Iterations} times to {input}";
         string result = verified.Id is { } id ? $"the result of job {id}" : $"{verified.Result}";
         return verified.Equal
             ? $"Right: {summary} gives {result}."
-            : $"WRONG: {summary} does not give {result}.{OfOtherData(verified.Result, verified.Computed)}";
+            : $"WRONG: {summary} does not give {result}.{OfDigests(cause, verified.Result, verified.Computed)}";
     }
 
-    public static string OfOtherData(string? expected, string? computed) => $"""
+    public static string OfDigests(string cause, string? expected, string? computed) => $"""
 
-        Either the job was created from different data, or a machine computes wrong results.
+        {cause}
         expected  {expected}
         computed  {computed}
         """;
 
-    /// <summary>For a first piece that differs. Empty if it is short enough to have been tried as hex text.</summary>
+    /// <summary>The cause of a mismatch, if the chain starts from another reading of the input.</summary>
+    public static string OfReading(InputReading reading) => $"The file is {reading.Reason}.\n{reading.Advice}";
+
+    /// <summary>A possible cause of a mismatch, if the chain is too long to try it.</summary>
+    public static string OfUntriedHex(InputReading hex) =>
+        $"The file is hex text, and is hashed as text. The chain may start from the bytes that it encodes.\n{hex.Advice}";
+
+    /// <summary>Qualifies the verdict on a first piece that differs. Empty if the piece was tried as hex text.</summary>
     public static string OfUntriedText(ChainPiece piece) => piece.Left <= MismatchSearch.MaxTextLength ? ""
         : "\nThis assumes that each iteration hashes the bytes of the previous digest, and not its hex text.";
 
     /// <summary>Describes the wrong piece at this index. If the cluster found it, says how to get a second opinion.</summary>
     public static string OfPiece(ChainProof proof, int index, Digest512 computed, bool isFromCluster)
     {
-        (ProofLine from, ProofLine to) = (proof.Points[index], proof.Points[index + 1]);
-        (string start, string end) = (proof.Function.Format(from.Digest), proof.Function.Format(to.Digest));
+        ProofLine from = proof.Points[index];
+        ProofLine to = proof.Points[index + 1];
+        string start = proof.Function.Format(from.Digest);
+        string end = proof.Function.Format(to.Digest);
         string text = $"""
 
             The first wrong piece is {index + 1} of {proof.Points.Count - 1}, from iteration {from.Position} to {to.Position}.
             expected  {end}
             computed  {proof.Function.Format(computed)}
             """;
-        if (proof.Points.FirstOrDefault(point => point.Digest == computed) is { Number: > 0 and int line })
+        int line = proof.Points.FirstOrDefault(point => point.Digest == computed).Number;
+        if (line > 0)
         {
             text += $"\nThe computed digest is in line {line}, so the lines may be out of order.";
         }
@@ -61,20 +74,27 @@ internal static class VerifyReport
         $"piece {index + 1} of {proof.Points.Count - 1}, which ends in line {proof.Points[index + 1].Number}, is wrong. "
         + "Finishing the earlier pieces, to name the first wrong one.";
 
-    /// <summary>For a list whose first piece differs, if nothing confirms its step.</summary>
+    /// <summary>Qualifies the verdict on a list whose first piece differs, if nothing confirms its step.</summary>
     public static string OfUnconfirmedStep(ChainProof list) =>
         $"\nThis assumes {list.Function.Title} and --step {list.Points[1].Position}, which no earlier piece confirms. "
         + "Compare both with what was announced.";
 
     /// <summary>Says which lines were used. Null if none but blank ones and comments were skipped.</summary>
-    public static string? OfLines(DigestList list) => !list.HasSkippedLines ? null
-        : $"Used {NameLines(list.UsedRanges)} as {list.Proof.Points.Count} points, and skipped the other lines."
-        + list.UnusedDigests switch
+    public static string? OfLines(DigestList list)
+    {
+        if (!list.HasSkippedLines)
         {
-            [] => "",
-            [var line] => $" The digest in line {line} was not checked.",
-            var lines => $" The digests in {NameLines([.. lines.Select(line => $"{line}")])} were not checked.",
+            return null;
+        }
+
+        string used = $"Used {NameLines(list.UsedRanges)} as {list.Proof.Points.Count} points, and skipped the other lines.";
+        return list.UnusedDigests switch
+        {
+            [] => used,
+            [var line] => $"{used} The digest in line {line} was not checked.",
+            var lines => $"{used} The digests in {NameLines([.. lines.Select(line => $"{line}")])} were not checked.",
         };
+    }
 
     /// <summary>A wrong or unreadable proof does not make the result wrong. Empty if no result was claimed.</summary>
     public static string AdviceFor(VerifiedFile verified) => verified.Result is null ? "" : $"""

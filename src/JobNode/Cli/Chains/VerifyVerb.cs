@@ -7,7 +7,6 @@ using JobNode.Cli.Queues;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
-using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Settings;
 
@@ -98,26 +97,67 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
                 UsesCluster: parsed.GetValue(cluster),
                 ProgressFile: parsed.GetValue(progressFile),
                 Isa: parsed.GetValue(isa));
-            bool checks = parsed.GetValue(check);
-            Option[] others = checks ? [proofFile, step, result, progressFile] : [quiet, status, strict, warn, ignoreMissing];
-            if (Array.Find(others, flag => parsed.GetResult(flag) is { Implicit: false } && !parsed.IsFromVariable(flag))
-                is { } other)
+            if (!parsed.GetValue(check))
             {
-                throw new CliException(ExitCode.Usage, $"{other.Name} {(checks ? "cannot be used with" : "needs")} --check.");
+                RejectFlags(parsed, [quiet, status, strict, warn, ignoreMissing], "needs --check");
+                return new VerifyVerb(parsed, client, options).RunAsync(cancellation);
             }
 
-            SumFlags flags = new(
-                parsed.GetValue(quiet), parsed.GetValue(status), parsed.GetValue(strict), parsed.GetValue(warn),
-                parsed.GetValue(ignoreMissing));
-            return !checks ? new VerifyVerb(parsed, client, options).RunAsync(cancellation)
-                : options is { Id: null, Iterations: { } count }
-                    ? new SumCheck(parsed, client, options, flags, count).RunAsync(cancellation)
-                : throw new CliException(
+            RejectFlags(parsed, [proofFile, step, result, progressFile], "cannot be used with --check");
+            if (options is not { Id: null, Iterations: { } count })
+            {
+                throw new CliException(
                     ExitCode.Usage, "--check takes one list, and the --iterations that it was made with: 1 for plain checksums.");
+            }
+
+            var flags = new SumFlags(
+                IsQuiet: parsed.GetValue(quiet),
+                IsStatusOnly: parsed.GetValue(status),
+                IsStrict: parsed.GetValue(strict),
+                Warns: parsed.GetValue(warn),
+                IgnoresMissing: parsed.GetValue(ignoreMissing));
+            return new SumCheck(parsed, client, options, flags, count).RunAsync(cancellation);
         });
     }
 
+    /// <summary>A flag that a variable sets is no error, since the variable may be meant for other commands.</summary>
+    private static void RejectFlags(ParseResult parsed, Option[] flags, string reason)
+    {
+        foreach (Option flag in flags)
+        {
+            if (parsed.GetResult(flag) is { Implicit: false } && !parsed.IsFromVariable(flag))
+            {
+                throw new CliException(ExitCode.Usage, $"{flag.Name} {reason}.");
+            }
+        }
+    }
+
     private async Task<int> RunAsync(CancellationToken cancellation)
+    {
+        RejectConflictingOptions();
+        string? text = await ReadPointsAsync(cancellation);
+        VerifiedFile claim = options.Id is { } id ? await ReadJobAsync(id, cancellation) : ReadClaim(hasProof: text is not null);
+        HashFunction? function = FunctionOf(claim);
+        if (text is null && claim.Id is not null)
+        {
+            text = await ReadProofAsync(claim.Id, function!, cancellation);
+        }
+
+        try
+        {
+            (VerifiedFile verified, string report) = await CheckAsync(claim, function, text, cancellation);
+            await parsed.WriteAsync(report, verified, CliJson.Default.VerifiedFile);
+            return verified.Equal ? 0 : ExitCode.Failed;
+        }
+        catch (ProofException unreadable)
+        {
+            bool hasProof = options.Step is null && text is not null;
+            string advice = hasProof ? unreadable.Advice + VerifyReport.AdviceFor(claim) : unreadable.Advice;
+            throw await WithholdVerdictAsync(claim, unreadable.Message, advice);
+        }
+    }
+
+    private void RejectConflictingOptions()
     {
         if (options.Step is not null && (options.Id ?? options.ProofFile) is not null)
         {
@@ -133,42 +173,69 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         {
             throw new CliException(ExitCode.Usage, "FILE and --proof-file cannot both be standard input. Save one to a file.");
         }
+    }
 
-        FileLimit limit = options.Step is null ? FileLimit.Proof : FileLimit.DigestList;
-        string? text = (options.Step is null ? options.ProofFile : options.File) is { } path
-            ? await ReadInputAsync(() => Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation))
-            : null;
-        VerifiedFile claim = options.Id is { } id ? await ReadJobAsync(id, cancellation) : ReadClaim(hasProof: text is not null);
-        HashFunction? function = claim.Hash is null ? null : HashFunction.Find(claim.Hash)
+    /// <returns>The text of the list of digests or of the saved proof; null if there is neither.</returns>
+    private async Task<string?> ReadPointsAsync(CancellationToken cancellation)
+    {
+        bool isList = options.Step is not null;
+        string? path = isList ? options.File : options.ProofFile;
+        if (path is null)
+        {
+            return null;
+        }
+
+        FileLimit limit = isList ? FileLimit.DigestList : FileLimit.Proof;
+        return await ReadFileAsync(() => Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation));
+    }
+
+    /// <returns>Null if the claim leaves the function to a proof or a list.</returns>
+    private static HashFunction? FunctionOf(VerifiedFile claim)
+    {
+        if (claim.Hash is null)
+        {
+            return null;
+        }
+
+        HashFunction function = HashFunction.Find(claim.Hash)
             ?? throw new CliException($"job {claim.Id} uses {claim.Hash}, which this version of jobnode lacks: upgrade it.");
-        if (claim.Id is not null && !function!.TryParse(claim.Result, out _))
+        if (claim.Id is not null && !function.TryParse(claim.Result, out _))
         {
             throw new CliException($"the node's result for job {claim.Id} is not a digest of {function.Title}. Check --node.");
         }
 
-        text ??= claim.Id is null ? null : await ReadProofAsync(claim.Id, function!, cancellation);
-        try
-        {
-            (VerifiedFile verified, string report) = text is null ? await RecomputeAsync(claim, function!, cancellation)
-                : options.Step is { } step ? await CheckListAsync(claim, new DigestList(text, step, function), cancellation)
-                : await CheckProofAsync(claim, ChainProof.Parse(text, function), cancellation);
-            await parsed.WriteAsync(report, verified, CliJson.Default.VerifiedFile);
-            return verified.Equal ? 0 : ExitCode.Failed;
-        }
-        catch (ProofException unreadable)
-        {
-            if (parsed.AsJson)
-            {
-                await parsed.WriteAsync("", claim with { Error = unreadable.Message }, CliJson.Default.VerifiedFile);
-            }
+        return function;
+    }
 
-            string advice = options.Step is null && text is not null ? VerifyReport.AdviceFor(claim) : "";
-            throw new CliException(ExitCode.Usage, $"cannot verify: {unreadable.Message}. {unreadable.Advice}{advice}");
+    private Task<(VerifiedFile, string Report)> CheckAsync(
+        VerifiedFile claim, HashFunction? function, string? points, CancellationToken cancellation)
+    {
+        if (points is null)
+        {
+            return RecomputeAsync(claim, function!, cancellation);
         }
+
+        if (options.Step is { } step)
+        {
+            return CheckListAsync(claim, new DigestList(points, step, function), cancellation);
+        }
+
+        return CheckProofAsync(claim, ChainProof.Parse(points, function), cancellation);
+    }
+
+    /// <summary>Prints the JSON of a claim that cannot be checked, and returns the error that ends the command.</summary>
+    private async Task<CliException> WithholdVerdictAsync(VerifiedFile claim, string error, string advice)
+    {
+        if (parsed.AsJson)
+        {
+            await parsed.WriteAsync("", claim with { Error = error }, CliJson.Default.VerifiedFile);
+        }
+
+        return new CliException(ExitCode.Usage, $"cannot verify: {error}. {advice}");
     }
 
     /// <summary>A file that cannot be read must not have the exit code of a wrong result.</summary>
-    private static async Task<T> ReadInputAsync<T>(Func<Task<T>> read)
+    private static async Task<T> ReadFileAsync<T>(Func<Task<T>> read)
     {
         try
         {
@@ -184,10 +251,13 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
     {
         id = await ShortIds.ExpandAsync(client, id, cancellation);
         JobView job = await client.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
-        return job.Result is not null
-            ? new VerifiedFile(options.File, job.Id, job.Iterations, job.Result, null, false, job.Hash)
-            : throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run: "
+        if (job.Result is null)
+        {
+            throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run: "
                 + $"jobnode wait {id}{ConnectionFlags.Repeat(parsed)}");
+        }
+
+        return new VerifiedFile(options.File, job.Id, job.Iterations, job.Result, null, false, job.Hash);
     }
 
     /// <returns>A claim of 0 iterations if a list is to tell their number.</returns>
@@ -235,8 +305,16 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
     private async Task<(VerifiedFile, string Report)> RecomputeAsync(
         VerifiedFile claim, HashFunction function, CancellationToken cancellation)
     {
-        Digest512 end = await HashFileAsync(function, cancellation);
-        var whole = new ChainPiece(end, 1, claim.Iterations, function.Kind);
+        VerifyInput input = await ReadInputAsync(claim, function, cancellation);
+        InputReading? untriedHex = claim.Iterations > MismatchSearch.MaxQuickLength ? input.AsHex : null;
+        if (untriedHex is not null && claim.Id is null)
+        {
+            // The user should learn of this before the chain has taken days.
+            parsed.WriteNotice($"{options.File} is hex text, and is hashed as text. If the chain starts from the bytes that it "
+                + $"encodes, press Ctrl-C. {untriedHex.Advice}");
+        }
+
+        Digest512 end = input.Digest;
         if (function.TryParse(claim.Result, out Digest512 expected) && claim.Iterations > 1)
         {
             var check = new ChainCheck(new ChainProof(function, [new(1, end, 0), new(claim.Iterations, expected, 0)]));
@@ -245,14 +323,45 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         }
 
         VerifiedFile verified = claim with { Computed = function.Format(end), Equal = function.Format(end) == claim.Result };
-        string report = VerifyReport.OfResult(verified, function, options.File);
-        if (verified is { Equal: false, Id: null })
+        if (verified.Equal)
         {
-            await new MismatchSearch(parsed, Kernel).RejectOtherChainsAsync(whole, expected, 0, "expected result", cancellation);
+            return (verified, VerifyReport.OfResult(verified, function, options.File));
+        }
+
+        var search = new MismatchSearch(parsed, Kernel);
+        var whole = new ChainPiece(input.Digest, 1, claim.Iterations, function.Kind);
+        string cause = untriedHex is null
+            ? await ExplainInputAsync(claim, await search.FindReadingAsync(input, whole, expected, cancellation))
+            : VerifyReport.OfUntriedHex(untriedHex);
+        string report = VerifyReport.OfResult(verified, function, options.File, cause);
+        if (claim.Id is null)
+        {
+            await search.RejectOtherChainsAsync(whole, expected, 0, "expected result", cancellation);
             report += VerifyReport.OfUntriedText(whole);
         }
 
         return (verified, report);
+    }
+
+    /// <summary>Returns the cause to name in the verdict on an input that does not start the chain.</summary>
+    /// <param name="claim">What was to be verified.</param>
+    /// <param name="reading">The other reading of the input that does start it, if any.</param>
+    /// <exception cref="CliException">
+    /// The chain was misread, and gets no verdict. That of a job does, because the file is not the one that was sent.
+    /// </exception>
+    private async Task<string> ExplainInputAsync(VerifiedFile claim, InputReading? reading)
+    {
+        if (reading is null)
+        {
+            return VerifyReport.OtherData;
+        }
+
+        if (claim.Id is null)
+        {
+            throw await WithholdVerdictAsync(claim, $"the input is {reading.Reason}", reading.Advice);
+        }
+
+        return VerifyReport.OfReading(reading);
     }
 
     private async Task<(VerifiedFile, string Report)> CheckProofAsync(
@@ -260,16 +369,21 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
     {
         claim = Complete(claim, proof);
         HashFunction function = proof.Function;
-        Digest512 first = await HashFileAsync(function, cancellation);
-        if (first != proof.Points[0].Digest)
+        Digest512 first = proof.Points[0].Digest;
+        VerifyInput input = await ReadInputAsync(claim, function, cancellation);
+        if (input.Digest != first)
         {
+            InputReading? reading = Array.Find(input.OtherReadings, other => other.Digest == first);
+            string cause = await ExplainInputAsync(claim, reading);
+            string digests = VerifyReport.OfDigests(cause, function.Format(first), function.Format(input.Digest));
+            string advice = reading is null ? VerifyReport.AdviceFor(claim) : "";
             claim = claim with { Error = proof.DescribeMismatch(0) };
-            string digests = VerifyReport.OfOtherData(function.Format(proof.Points[0].Digest), function.Format(first));
-            return (claim, $"WRONG: {claim.Error}.{digests}{VerifyReport.AdviceFor(claim)}");
+            return (claim, $"WRONG: {claim.Error}.{digests}{advice}");
         }
 
         var check = new ChainCheck(proof);
-        (claim, string report) = Judge(claim, check, await ComputeAsync(check, cancellation), options.File);
+        int? wrong = await ComputeAsync(check, cancellation);
+        (claim, string report) = Judge(claim, check, wrong, options.File);
         if (claim is { Piece: 1, Id: null })
         {
             await new MismatchSearch(parsed, Kernel).RejectOtherChainsAsync(
@@ -307,8 +421,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         }
 
         (claim, string report) = Judge(claim, check, wrong, proof.Function.Format(proof.Points[0].Digest));
-        report += wrong == 0 && !isStepCertain ? VerifyReport.OfUnconfirmedStep(proof) : "";
-        report += wrong == 0 ? VerifyReport.OfUntriedText(proof.GetPiece(0)) : "";
+        if (wrong == 0)
+        {
+            string stepDoubt = isStepCertain ? "" : VerifyReport.OfUnconfirmedStep(proof);
+            report += stepDoubt + VerifyReport.OfUntriedText(proof.GetPiece(0));
+        }
+
         return (claim, lines is null ? report : $"{report}\n{lines}");
     }
 
@@ -335,28 +453,34 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         return (claim, VerifyReport.OfResult(claim, proof.Function, input));
     }
 
-    private Task<Digest512> HashFileAsync(HashFunction function, CancellationToken cancellation) => ReadInputAsync(async () =>
+    private async Task<VerifyInput> ReadInputAsync(VerifiedFile claim, HashFunction function, CancellationToken cancellation)
     {
-        await using Stream content = UserFile.OpenRead(options.File);
-        var hasher = new BodyHasher(function);
-        byte[] buffer = new byte[64 << 10];
-
-        // Pipe reads ignore cancellation.
-        while (await content.ReadAsync(buffer, cancellation).AsTask().WaitAsync(cancellation) is > 0 and int length)
+        // Reading may take hours. A chain of one iteration is complete once its file is read, and needs no cluster.
+        if (options.UsesCluster && claim.Iterations > 1)
         {
-            hasher.Append(buffer.AsSpan(0, length));
+            await ClusterHasher.RequireAccessAsync(parsed, client, cancellation);
         }
 
-        return hasher.Finish();
-    });
+        return await ReadFileAsync(() => VerifyInput.ReadAsync(options.File, function, cancellation));
+    }
 
     /// <returns>The index of the first wrong piece, if any.</returns>
-    private async Task<int?> ComputeAsync(ChainCheck check, CancellationToken cancellation) =>
-        check.Pieces.Length == 0 ? null
-        : !options.UsesCluster ? await LocalCheck.RunAsync(parsed, options, Kernel, check, cancellation)
-        : await parsed.WithProgressAsync(
+    private async Task<int?> ComputeAsync(ChainCheck check, CancellationToken cancellation)
+    {
+        if (check.Pieces.Length == 0)
+        {
+            return null;
+        }
+
+        if (!options.UsesCluster)
+        {
+            return await LocalCheck.RunAsync(parsed, options, Kernel, check, cancellation);
+        }
+
+        return await parsed.WithProgressAsync(
             options.File,
             check.Total,
             bar => ClusterHasher.ComputeAsync(parsed, client, check.Pieces, check, report: null, bar, cancellation),
             showEta: false);
+    }
 }

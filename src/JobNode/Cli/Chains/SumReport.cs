@@ -1,0 +1,189 @@
+using System.Buffers;
+using System.CommandLine;
+using System.Text;
+using System.Text.Json;
+using JobNode.Cli.Output;
+using JobNode.Hashing;
+using JobNode.Platform;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>Counts and prints the verdicts of <c>jobnode verify --check</c>, as GNU <c>sha512sum --check</c> does.</summary>
+internal sealed class SumReport(ParseResult parsed, SumFlags flags, string listPath, ulong iterations)
+{
+    /// <summary>The error of a file that --ignore-missing skips.</summary>
+    public const string Ignored = "ignored";
+
+    private readonly ArrayBufferWriter<byte> _output = new();
+    private readonly bool _isTerminal = Terminal.IsTerminal(parsed.Out);
+    private readonly bool _asJson = parsed.AsJson;
+
+    private int _matched;
+    private int _mismatched;
+    private int _unreadable;
+
+    /// <summary>The first name that could not be opened, and is an absolute path of Windows.</summary>
+    private byte[]? _firstWindowsPath;
+
+    public bool HasMatch => _matched > 0;
+
+    public CheckedSum? FirstMismatch { get; private set; }
+
+    private string ListName => Shell.Quote(listPath == "-" ? "standard input" : listPath);
+
+    /// <summary>Reports how the list was read.</summary>
+    /// <exception cref="CliException">It has no line to check.</exception>
+    public void Begin(SumList list)
+    {
+        if (flags.Warns)
+        {
+            parsed.WriteNotices(list.Malformed.ConvertAll(line => $"{ListName}: {line}: improperly formatted checksum line"));
+        }
+
+        if (list.Lines.Count == 0)
+        {
+            throw new CliException($"{ListName}: no properly formatted checksum lines found");
+        }
+
+        if (list.NamesWithSeparators > 0 && !flags.IsStatusOnly && !flags.IsQuiet)
+        {
+            string names = HumanFormat.Count(list.NamesWithSeparators, "name");
+            parsed.WriteNotice($"{ListName}: reading the backslashes in {names} as the separators of Windows.");
+        }
+    }
+
+    /// <summary>Counts a verdict, and buffers its line until <see cref="Flush"/>.</summary>
+    public void Add(in CheckedSum sum)
+    {
+        if (sum.File.Error is not null && _firstWindowsPath is null && WindowsPaths.IsAbsolute(sum.Line.Path))
+        {
+            _firstWindowsPath = sum.Line.Path;
+        }
+
+        if (sum.File.Error == Ignored)
+        {
+            return;
+        }
+
+        if (sum.File.Error is { } error)
+        {
+            _unreadable++;
+            Flush();
+            parsed.WriteNotice($"{Shell.Quote(StoredName.Escape(sum.Line.Path))}: {error}");
+        }
+        else if (sum.IsEqual)
+        {
+            _matched++;
+        }
+        else
+        {
+            _mismatched++;
+            FirstMismatch ??= sum;
+        }
+
+        if (flags.IsStatusOnly || (flags.IsQuiet && sum.IsEqual))
+        {
+            return;
+        }
+
+        if (_asJson)
+        {
+            WriteJson(sum);
+        }
+        else
+        {
+            WriteText(sum);
+        }
+    }
+
+    public void Flush()
+    {
+        if (_output.WrittenCount > 0)
+        {
+            parsed.EraseBar();
+            parsed.WriteOrThrow(_output.WrittenSpan);
+            _output.ResetWrittenCount();
+        }
+    }
+
+    public void Summarize(SumList list)
+    {
+        Warn(list.Malformed.Count, "line is", "lines are", "improperly formatted");
+        Warn(_unreadable, "listed file", "listed files", "could not be read");
+        Warn(_mismatched, "computed checksum", "computed checksums", "did NOT match");
+        if (_matched == 0 && flags.IgnoresMissing)
+        {
+            parsed.WriteNotice($"{ListName}: no file was verified");
+        }
+        else if (_unreadable == list.Lines.Count && _firstWindowsPath is null)
+        {
+            parsed.WriteNotice("no file could be read. Is this the directory in which the list was made?");
+        }
+
+        if (_firstWindowsPath is not null)
+        {
+            parsed.WriteNotice(
+                $"the list has absolute Windows paths that were not found, such as {StoredName.Escape(_firstWindowsPath)}. "
+                + "If the files have moved, remove the start of each path, so that the rest leads to the file from here.");
+        }
+    }
+
+    public bool HasPassed(SumList list)
+    {
+        bool failsOnFormat = flags.IsStrict && list.Malformed.Count > 0;
+        return _matched > 0 && _mismatched == 0 && _unreadable == 0 && !failsOnFormat;
+    }
+
+    /// <summary>Unlike in a list, sha512sum escapes only the names that would span lines.</summary>
+    private static byte[] Escape(byte[] path)
+    {
+        if (!path.Contains((byte)'\n'))
+        {
+            return path;
+        }
+
+        // Latin-1 preserves every byte.
+        var name = new StringBuilder(Encoding.Latin1.GetString(path));
+        name.Replace(@"\", @"\\").Replace("\n", @"\n").Replace("\r", @"\r");
+        return Encoding.Latin1.GetBytes($@"\{name}");
+    }
+
+    private void WriteText(in CheckedSum sum)
+    {
+        byte[] path = sum.Line.Path;
+        _output.Write(_isTerminal ? Encoding.UTF8.GetBytes(Printable.Of(StoredName.Escape(path))) : Escape(path));
+        if (sum.File.Error is not null)
+        {
+            _output.Write(": FAILED open or read\n"u8);
+        }
+        else
+        {
+            _output.Write(sum.IsEqual ? ": OK\n"u8 : ": FAILED\n"u8);
+        }
+    }
+
+    private void WriteJson(in CheckedSum sum)
+    {
+        HashFunction function = sum.Line.Function;
+        var verified = new VerifiedFile(
+            StoredName.Escape(sum.Line.Path),
+            Id: null,
+            iterations,
+            function.Format(sum.Line.Digest),
+            Computed: sum.File.Error is null ? function.Format(sum.Computed) : null,
+            sum.IsEqual,
+            function.Name,
+            sum.File.Error);
+        _output.Write(JsonSerializer.SerializeToUtf8Bytes(verified, CliJson.Default.VerifiedFile));
+        _output.Write("\n"u8);
+    }
+
+    private void Warn(int count, string singular, string plural, string fault)
+    {
+        if (count > 0)
+        {
+            parsed.WriteNotice($"WARNING: {HumanFormat.Count(count, singular, plural)} {fault}");
+        }
+    }
+}
