@@ -73,32 +73,58 @@ internal sealed class Proposer(
         await CatchUpAsync(raft.Term).AsTask().WaitAsync(token);
         Outcome?[] idle = FindIdle(commands);
         int count = idle.Count(outcome => outcome is not null);
-        if (count == 0 || count == commands.Count)
+        if (count == 0)
         {
-            return await (count == 0 ? WriteAsync(commands, token) : ReadIdlePullsAsync(commands, token));
+            return await WriteAsync(commands, token);
+        }
+
+        if (count == commands.Count)
+        {
+            return await ReadIdlePullsAsync(commands, token);
         }
 
         Command[] pulls = [.. commands.Where((_, i) => idle[i] is not null)];
         IReadOnlyList<Outcome>[] both = await Task.WhenAll(
             WriteRestAsync(commands, idle, token), ReadIdlePullsAsync(pulls, token));
         var pullOutcomes = new Queue<Outcome>(both[1]);
-        return [.. both[0].Select((outcome, i) => idle[i] is null ? outcome : pullOutcomes.Dequeue())];
+        Outcome[] outcomes = [.. both[0]];
+        for (int i = 0; i < outcomes.Length; i++)
+        {
+            if (idle[i] is not null)
+            {
+                outcomes[i] = pullOutcomes.Dequeue();
+            }
+        }
+
+        return outcomes;
     }
 
     private async Task<IReadOnlyList<Outcome>> ReadIdlePullsAsync(IReadOnlyList<Command> pulls, CancellationToken token)
     {
         // Only the check after the read barrier is linearizable: it sees every write acknowledged before the request.
-        Outcome?[] idle = await raft.ReadBarrierAsync(token) ? FindIdle(pulls) : new Outcome?[pulls.Count];
-        return idle.Contains(null) ? await WriteRestAsync(pulls, idle, token) : idle!;
+        bool isLeader = await raft.ReadBarrierAsync(token);
+        Outcome?[] idle = isLeader ? FindIdle(pulls) : new Outcome?[pulls.Count];
+        if (idle.Contains(null))
+        {
+            return await WriteRestAsync(pulls, idle, token);
+        }
+
+        return idle!;
     }
 
-    /// <summary>Writes the commands that have no outcome yet, and returns the outcomes of all.</summary>
+    /// <summary>Writes the commands that have no outcome yet, and returns the outcomes of all. It needs at least one.</summary>
     private async Task<IReadOnlyList<Outcome>> WriteRestAsync(
         IReadOnlyList<Command> commands, Outcome?[] known, CancellationToken token)
     {
         Command[] rest = [.. commands.Where((_, i) => known[i] is null)];
-        var written = new Queue<Outcome>(rest.Length == 0 ? [] : await WriteAsync(rest, token));
-        return [.. known.Select(outcome => outcome ?? written.Dequeue())];
+        var written = new Queue<Outcome>(await WriteAsync(rest, token));
+        var outcomes = new Outcome[known.Length];
+        for (int i = 0; i < outcomes.Length; i++)
+        {
+            outcomes[i] = known[i] ?? written.Dequeue();
+        }
+
+        return outcomes;
     }
 
     /// <summary>Returns the outcome of each idle pull, and null for every other command.</summary>
@@ -195,7 +221,8 @@ internal sealed class Proposer(
             long term = raft.Term;
             CancellationToken leading = raft.LeadershipToken;
             await CatchUpAsync(term);
-            Entry entry = jobs.Read(_createEntry ??= CreateEntry);
+            _createEntry ??= CreateEntry;
+            Entry entry = jobs.Read(_createEntry);
             byte[] content = entry.ToByteArray();
             leading.ThrowIfCancellationRequested();
             var proposed = new ProposedEntry { Commands = CanApplyUnparsed(entry) ? entry : null };
@@ -215,24 +242,28 @@ internal sealed class Proposer(
 
             Outcome[] outcomes = await proposed.Task;
             LogMetrics.Commit.Record(time.GetElapsedTime(startedAt).TotalSeconds);
-
-            // The leader's own commands come first.
-            int next = outcomes.Length;
-            foreach (Proposal proposal in _inFlight)
-            {
-                next -= proposal.Commands.Count;
-            }
-
-            foreach (Proposal proposal in _inFlight)
-            {
-                proposal.TrySetResult(new ArraySegment<Outcome>(outcomes, next, proposal.Commands.Count));
-                next += proposal.Commands.Count;
-            }
+            CompleteInFlight(outcomes);
         }
         catch (Exception error)
         {
             var lost = error as LeaderLostException ?? new LeaderLostException(mayBeLogged, error);
             _inFlight.ForEach(proposal => proposal.TrySetException(lost));
+        }
+    }
+
+    /// <summary>Gives each proposal its part of the entry's outcomes. Those of the leader's own commands come first.</summary>
+    private void CompleteInFlight(Outcome[] outcomes)
+    {
+        int next = outcomes.Length;
+        foreach (Proposal proposal in _inFlight)
+        {
+            next -= proposal.Commands.Count;
+        }
+
+        foreach (Proposal proposal in _inFlight)
+        {
+            proposal.TrySetResult(new ArraySegment<Outcome>(outcomes, next, proposal.Commands.Count));
+            next += proposal.Commands.Count;
         }
     }
 

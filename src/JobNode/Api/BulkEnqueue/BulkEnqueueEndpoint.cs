@@ -13,7 +13,7 @@ namespace JobNode.Api.BulkEnqueue;
 /// </summary>
 internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, JobFields fields, BulkResponseWriter response)
 {
-    /// <summary>Enough to fill a log entry. Larger chunks would delay other clients.</summary>
+    /// <summary>This many jobs fill a log entry. Larger chunks would delay other clients.</summary>
     public const int MaxChunkJobs = 128;
 
     /// <summary>While this node has no single enqueues to delay, fewer syncs make a bulk enqueue faster.</summary>
@@ -110,7 +110,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         try
         {
             // The first chunk is small, in case the body is not a list of jobs at all.
-            for (int max = MaxChunkJobs; await lines.ReadChunkAsync(max) is [_, ..] chunk;)
+            int max = MaxChunkJobs;
+            while (await lines.ReadChunkAsync(max) is { Length: > 0 } chunk)
             {
                 Command[] commands = await ToCommandsAsync(chunk);
                 if (!await sending)
@@ -144,18 +145,26 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             return false;
         }
 
-        // Back off so that single enqueues do not starve. Those arriving at other nodes are invisible here, so in a cluster, high
-        // latency also counts as contention.
-        TimeSpan excess = backpressure.HasSingleJobs ? time.GetElapsedTime(startedAt)
-            : backpressure.IsOnlyNode ? TimeSpan.Zero
-            : time.GetElapsedTime(startedAt) - LatencyAllowance;
-        if (excess > TimeSpan.Zero)
+        TimeSpan contention = MeasureContention(backpressure, latency: time.GetElapsedTime(startedAt));
+        if (contention > TimeSpan.Zero)
         {
-            await Task.Delay(BackoffFactor * excess, time, http.RequestAborted);
+            await Task.Delay(BackoffFactor * contention, time, http.RequestAborted);
         }
 
         return !problems.Exists(
             problem => problem.Status is StatusCodes.Status429TooManyRequests or >= StatusCodes.Status500InternalServerError);
+    }
+
+    /// <summary>Returns the part of a chunk's latency for which single enqueues may have had to wait.</summary>
+    private static TimeSpan MeasureContention(Backpressure backpressure, TimeSpan latency)
+    {
+        if (backpressure.HasSingleJobs)
+        {
+            return latency;
+        }
+
+        // Single enqueues at other nodes are invisible here, so in a cluster, high latency also counts as contention.
+        return backpressure.IsOnlyNode ? TimeSpan.Zero : latency - LatencyAllowance;
     }
 
     private ValueTask<Command[]> ToCommandsAsync(JobLine[] chunk) =>
@@ -178,7 +187,13 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         int next = 0;
         foreach (JobLine line in chunk)
         {
-            Enqueued result = line.Problem is null ? results[next++] : new Enqueued(line.Problem);
+            var result = new Enqueued(line.Problem);
+            if (line.Problem is null)
+            {
+                result = results[next];
+                next++;
+            }
+
             if (result.Problem is null)
             {
                 // Without a source, the response to a retry is the same as the first.

@@ -31,7 +31,9 @@ internal sealed class BulkResponseWriter
 
     public BulkResponseWriter(HttpContext http, NodeOptions options, TimeProvider time)
     {
-        (_http, _idleTimeout, _time) = (http, options.IdleTimeout, time);
+        _http = http;
+        _idleTimeout = options.IdleTimeout;
+        _time = time;
         _isArray = http.Request.Headers.Accept == "application/json";
         _wantsResults = Ownership.Prefers(http.Request, WithResults);
         http.Response.ContentType = _isArray ? "application/json" : "application/x-ndjson";
@@ -81,11 +83,14 @@ internal sealed class BulkResponseWriter
     public async Task CloseAsync()
     {
         await _buffer.Writer.CompleteAsync();
-        for (long last = -1; !_sending.IsCompleted && last != _bytesSent;)
+
+        // The client has finished sending, so it must now keep reading or time out.
+        bool isReading = true;
+        while (isReading && !_sending.IsCompleted)
         {
-            // The client has finished sending, so it must now keep reading or time out.
-            last = _bytesSent;
+            long sentBefore = _bytesSent;
             await Task.WhenAny(_sending, Task.Delay(_idleTimeout, _time, _http.RequestAborted));
+            isReading = _bytesSent != sentBefore;
         }
 
         if (!_sending.IsCompleted)
@@ -98,9 +103,17 @@ internal sealed class BulkResponseWriter
 
     private void WriteLine(ReadOnlySpan<byte> line)
     {
-        _buffer.Writer.Write(!_isArray ? default : HasLines ? ",\n"u8 : "["u8);
-        _buffer.Writer.Write(line);
-        _buffer.Writer.Write(_isArray ? default : "\n"u8);
+        if (_isArray)
+        {
+            _buffer.Writer.Write(HasLines ? ",\n"u8 : "["u8);
+            _buffer.Writer.Write(line);
+        }
+        else
+        {
+            _buffer.Writer.Write(line);
+            _buffer.Writer.Write("\n"u8);
+        }
+
         HasLines = true;
     }
 

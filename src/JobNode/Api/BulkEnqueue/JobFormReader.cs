@@ -15,7 +15,7 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
 
     public async IAsyncEnumerable<NewJob[]> ReadChunksAsync()
     {
-        // Rejects an invalid query before the body is read.
+        // An invalid query is refused before the body is read.
         if (fields.Iterations is not null)
         {
             fields.ToJob(options.MaxIterations);
@@ -23,13 +23,15 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
 
         var hashes = new FormFileHasher(lanes, options.MaxBodyBytes);
         MultipartPipeReader form = http.Request.OpenForm(options);
-        for (bool hasMore = true; hasMore; _files.Clear())
+        bool hasMore = true;
+        while (hasMore)
         {
+            _files.Clear();
             hasMore = await BufferFilesAsync(form, hashes);
             foreach ((Task<UploadDigest> Digest, string Name)[] chunk in _files.Chunk(BulkEnqueueEndpoint.MaxChunkJobs))
             {
                 UploadDigest[] digests = await Task.WhenAll(chunk.Select(file => file.Digest));
-                yield return [.. chunk.Zip(digests, (file, digest) => ToJob(file.Name, digest))];
+                yield return [.. chunk.Zip(digests, (file, digest) => NextJob(file.Name, digest))];
             }
         }
 
@@ -45,14 +47,17 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
     {
         while (_files.Count < MaxBufferedFiles && await FormPart.ReadNextAsync(form) is { } part)
         {
-            if (await part.TryReadSettingAsync(_jobCount == 0 ? fields : null))
+            // Once a job is enqueued, no setting can follow.
+            bool maySettingsFollow = _jobCount == 0;
+            if (await part.TryReadSettingAsync(maySettingsFollow ? fields : null))
             {
                 continue;
             }
 
-            // Once a job is enqueued, no setting can follow.
-            (long length, Task<UploadDigest> digest) = await hashes.ReadAsync(
-                part.Body, _jobCount == 0 ? UploadHasher.ForForm(fields, http.Request) : new(Query.ParseHash(fields.Hash)));
+            UploadHasher hasher = maySettingsFollow
+                ? UploadHasher.ForForm(fields, http.Request)
+                : new UploadHasher(Query.ParseHash(fields.Hash));
+            (long length, Task<UploadDigest> digest) = await hashes.ReadAsync(part.Body, hasher);
             if (length > 0 || !part.MayBePlaceholder)
             {
                 _files.Add((digest, Names.SanitizeFileName(part.FileName ?? "")));
@@ -62,6 +67,9 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
         return _files.Count == MaxBufferedFiles;
     }
 
-    private NewJob ToJob(string fileName, UploadDigest digest) =>
-        fields.ToUpload(fields.ToJob(options.MaxIterations, ++_jobCount), digest, fileName);
+    private NewJob NextJob(string fileName, UploadDigest digest)
+    {
+        _jobCount++;
+        return fields.ToUpload(fields.ToJob(options.MaxIterations, part: _jobCount), digest, fileName);
+    }
 }

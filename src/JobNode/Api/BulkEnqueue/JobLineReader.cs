@@ -64,7 +64,11 @@ internal sealed class JobLineReader(
                 : await ReadWithTimeoutAsync(ReadAheadTimeout - time.GetElapsedTime(firstAt));
             ReadOnlySequence<byte> rest = read.Buffer;
             isEnd = read.IsCompleted;
-            firstAt = lines.Count == 0 ? time.GetTimestamp() : firstAt;
+            if (lines.Count == 0)
+            {
+                firstAt = time.GetTimestamp();
+            }
+
             while (lines.Count < maxJobs && _parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
             {
                 lines.Add((job, line));
@@ -81,12 +85,13 @@ internal sealed class JobLineReader(
             body.AdvanceTo(rest.Start, lines.Count == maxJobs ? rest.Start : rest.End);
         }
 
-        // All are started first, so that their data shares the lanes.
+        // All lines are started before any is awaited, so that their data shares the lanes.
         var chunk = new JobLine[lines.Count];
         List<Task> hashing = [];
         for (int i = 0; i < chunk.Length; i++)
         {
-            if (ParseAsync(lines[i].Text, lines[i].Number, chunk, i) is { IsCompletedSuccessfully: false } task)
+            Task task = ParseAsync(lines[i].Text, lines[i].Number, chunk, i);
+            if (!task.IsCompletedSuccessfully)
             {
                 hashing.Add(task);
             }
@@ -111,8 +116,9 @@ internal sealed class JobLineReader(
     {
         try
         {
+            _jobCount++;
             (NewJob job, ReadOnlyMemory<byte>? data) =
-                JsonJobParser.Parse(text, line, fields, ++_jobCount, options.MaxIterations);
+                JsonJobParser.Parse(text, line, fields, part: _jobCount, options.MaxIterations);
             await enqueuer.RequireSupportAsync(job.Settings, http);
             if (data is not null)
             {

@@ -154,15 +154,25 @@ internal static class JobEndpoints
         }
 
         IResult result = await bulk.RunAsync(http, selection, new BulkOptions { AllClients = "true" }, cancel);
-        return result is not JsonResponse ? result
-            : new JsonResponse(new Done($"{HumanFormat.Count(WriteProgress.Of(http).Count, "job")} of batch {name} cancelled."));
+        if (result is not JsonResponse)
+        {
+            return result;
+        }
+
+        return new JsonResponse(new Done($"{HumanFormat.Count(WriteProgress.Of(http).Count, "job")} of batch {name} cancelled."));
     }
 
     private static Task<IResult> ListBatchesAsync(
-        HttpContext http, string? client, string? limit, string? cursor, string? search, string? unfinished, BatchViews views) =>
-        (limit ?? cursor ?? search ?? unfinished) is null
-            ? views.ListAsync(http, client)
-            : views.ListPageAsync(http, client, BatchScan.Parse(limit, cursor, search, unfinished));
+        HttpContext http, string? client, string? limit, string? cursor, string? search, string? unfinished, BatchViews views)
+    {
+        bool wantsPage = limit is not null || cursor is not null || search is not null || unfinished is not null;
+        if (!wantsPage)
+        {
+            return views.ListAsync(http, client);
+        }
+
+        return views.ListPageAsync(http, client, BatchScan.Parse(limit, cursor, search, unfinished));
+    }
 
     private static async Task<JsonResponse> ListAsync(
         HttpContext http,
@@ -184,7 +194,11 @@ internal static class JobEndpoints
         Selection selection = new Selection { State = state, Batch = batch, Search = search, Client = client, Id = id }
             .WithOwner(http, jobs);
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order, http.RequestAborted);
-        reader = id is null ? reader.OfList() : reader;
+        if (id is null)
+        {
+            reader = reader.OfList();
+        }
+
         var found = new List<LabeledJob>();
         PageCursor? next = from ?? reader.Start;
         for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)
@@ -217,9 +231,7 @@ internal static class JobEndpoints
         if (id.StartsWith(KeyPrefix, StringComparison.OrdinalIgnoreCase))
         {
             string text = Query.LastPathSegment(http)[KeyPrefix.Length..];
-            job = new JobId(jobs.Read(tables => LegacySpellings.EnqueueKeys(tables, text)
-                .Select(key => caller.IsConfined ? ConfinedKeys.KeyOf(tables, key, caller.Name) : key)
-                .Select(tables.Jobs.FindByKey).FirstOrDefault(known => known is not null))?.Id ?? 0);
+            job = jobs.Read(tables => FindByKey(tables, text, caller));
         }
         else
         {
@@ -232,9 +244,28 @@ internal static class JobEndpoints
         }
 
         LabeledJob? found = jobs.Read(tables => caller.Find(tables, job) is { } record ? WithLabels(tables, record) : null);
-        return found is not null
-            ? new JsonResponse((await ToViewsAsync([found], scheduler, eta, http.RequestAborted))[0])
-            : Problems.JobUnknown(id);
+        if (found is null)
+        {
+            return Problems.JobUnknown(id);
+        }
+
+        List<JobView> views = await ToViewsAsync([found], scheduler, eta, http.RequestAborted);
+        return new JsonResponse(views[0]);
+    }
+
+    /// <summary>Returns the ID of the job with an Idempotency-Key, or else the default ID, which no job has.</summary>
+    private static JobId FindByKey(JobTables tables, string text, Caller caller)
+    {
+        foreach (UInt128 key in LegacySpellings.EnqueueKeys(tables, text))
+        {
+            UInt128 stored = caller.IsConfined ? ConfinedKeys.KeyOf(tables, key, caller.Name) : key;
+            if (tables.Jobs.FindByKey(stored) is { } job)
+            {
+                return new JobId(job.Id);
+            }
+        }
+
+        return default;
     }
 
     private static IResult GetProof(HttpContext http, string id, ReplicatedJobs jobs)
@@ -260,12 +291,19 @@ internal static class JobEndpoints
         List<LabeledJob> jobs, SchedulerService scheduler, EtaService eta, CancellationToken token)
     {
         JobId[] pending = [.. jobs.Where(job => job.Job.State == JobState.Pending).Select(job => new JobId(job.Job.Id))];
-        Dictionary<JobId, JobProgress> progress = pending.Length == 0 ? []
-            : await scheduler.QueryAsync(dispatcher => dispatcher.FindProgress(pending), token) ?? [];
-        return jobs.ConvertAll(job => View(
-            job,
-            progress.TryGetValue(new JobId(job.Job.Id), out JobProgress running) ? running : null,
-            job.Job is { State: JobState.Pending, IsPaused: false } ? eta.OfJob(job.Job) : JobEta.Unknown));
+        Dictionary<JobId, JobProgress> progress = [];
+        if (pending.Length > 0)
+        {
+            progress = await scheduler.QueryAsync(dispatcher => dispatcher.FindProgress(pending), token) ?? [];
+        }
+
+        return jobs.ConvertAll(labeled =>
+        {
+            JobRecord job = labeled.Job;
+            JobProgress? running = progress.TryGetValue(new JobId(job.Id), out JobProgress reported) ? reported : null;
+            bool isScheduled = job is { State: JobState.Pending, IsPaused: false };
+            return View(labeled, running, isScheduled ? eta.OfJob(job) : JobEta.Unknown);
+        });
     }
 
     private static JobView View(LabeledJob labeled, JobProgress? running, JobEta estimate)

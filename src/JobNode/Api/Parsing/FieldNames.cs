@@ -3,6 +3,7 @@ using JobNode.Settings;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http.Metadata;
 using Microsoft.AspNetCore.Mvc;
+using Microsoft.Extensions.Primitives;
 
 namespace JobNode.Api.Parsing;
 
@@ -24,22 +25,7 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
             && http.GetEndpoint()?.Metadata.GetMetadata<FieldNames>() is { } known
             && !known.MatchesExactly(http.Request.Query))
         {
-            foreach ((string name, Microsoft.Extensions.Primitives.StringValues values) in http.Request.Query)
-            {
-                if (name is not CacheBuster)
-                {
-                    if (!known.Find(name, "parameter").Equals(name, StringComparison.OrdinalIgnoreCase))
-                    {
-                        throw known.UnknownName(name, "parameter");
-                    }
-
-                    if (values.Count > 1)
-                    {
-                        throw new ProblemException(Problems.ParameterInvalid(
-                            $"The parameter \"{name}\" appears {values.Count} times: send it once."));
-                    }
-                }
-            }
+            known.Validate(http.Request.Query);
         }
 
         return next(http);
@@ -51,15 +37,24 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
     /// </summary>
     public static void AddTo(EndpointBuilder endpoint)
     {
-        if (!endpoint.Metadata.Any(metadata => metadata is IAllowAnonymous or FieldNames))
+        if (endpoint.Metadata.Any(metadata => metadata is IAllowAnonymous or FieldNames))
         {
-            var path = (endpoint as RouteEndpointBuilder)?.RoutePattern;
-            endpoint.Metadata.Add(new FieldNames([.. endpoint.Metadata.OfType<IParameterBindingMetadata>()
-                .Where(parameter => parameter.ParameterInfo.ParameterType == typeof(string)
-                    && path?.GetParameter(parameter.Name) is null
-                    && !parameter.ParameterInfo.IsDefined(typeof(FromHeaderAttribute), inherit: false))
-                .Select(parameter => JsonNamingPolicy.CamelCase.ConvertName(parameter.Name))]));
+            return;
         }
+
+        var path = (endpoint as RouteEndpointBuilder)?.RoutePattern;
+        string[] parameters =
+        [
+            .. endpoint.Metadata.OfType<IParameterBindingMetadata>()
+                .Where(IsFromQuery)
+                .Select(parameter => JsonNamingPolicy.CamelCase.ConvertName(parameter.Name)),
+        ];
+        endpoint.Metadata.Add(new FieldNames(parameters));
+
+        bool IsFromQuery(IParameterBindingMetadata parameter) =>
+            parameter.ParameterInfo.ParameterType == typeof(string)
+            && path?.GetParameter(parameter.Name) is null
+            && !parameter.ParameterInfo.IsDefined(typeof(FromHeaderAttribute), inherit: false);
     }
 
     /// <summary>
@@ -72,8 +67,16 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
     /// Like <see cref="Find"/>, but returns null for a name that is not a likely typo. HTML forms carry unrelated fields, such as
     /// buttons.
     /// </summary>
-    public string? FindInForm(string input) => TryFind(input)
-        ?? (Spelling.FindNearest(input, names) is null ? null : throw UnknownName(input, "field"));
+    public string? FindInForm(string input)
+    {
+        string? name = TryFind(input);
+        if (name is null && Spelling.FindNearest(input, names) is not null)
+        {
+            throw UnknownName(input, "field");
+        }
+
+        return name;
+    }
 
     public string? TryFind(string input) => _byNormalizedName.GetValueOrDefault(Spelling.Canonical(input));
 
@@ -89,9 +92,39 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
         return found == query.Count;
     }
 
-    private ProblemException UnknownName(string input, string kind) => new(Problems.ParameterInvalid(
-        $"Unknown {kind} \"{Query.Excerpt(input)}\": "
-        + (Spelling.FindNearest(input, names) is { } nearest ? $"did you mean \"{nearest}\"?"
-            : names.Count == 0 ? "omit it."
-            : $"omit it, or use one of {string.Join(", ", names)}.")));
+    private void Validate(IQueryCollection query)
+    {
+        foreach ((string name, StringValues values) in query)
+        {
+            if (name == CacheBuster)
+            {
+                continue;
+            }
+
+            // ASP.NET Core ignores the case of a parameter, but not its hyphens and underscores.
+            if (!Find(name, "parameter").Equals(name, StringComparison.OrdinalIgnoreCase))
+            {
+                throw UnknownName(name, "parameter");
+            }
+
+            if (values.Count > 1)
+            {
+                throw new ProblemException(Problems.ParameterInvalid(
+                    $"The parameter \"{name}\" appears {values.Count} times: send it once."));
+            }
+        }
+    }
+
+    private ProblemException UnknownName(string input, string kind) =>
+        new(Problems.ParameterInvalid($"Unknown {kind} \"{Query.Excerpt(input)}\": {AdviceFor(input)}"));
+
+    private string AdviceFor(string unknown)
+    {
+        if (Spelling.FindNearest(unknown, names) is { } nearest)
+        {
+            return $"did you mean \"{nearest}\"?";
+        }
+
+        return names.Count == 0 ? "omit it." : $"omit it, or use one of {string.Join(", ", names)}.";
+    }
 }

@@ -27,7 +27,8 @@ internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
     public async ValueTask<(long Length, Task<UploadDigest> Digest)> ReadAsync(PipeReader file, UploadHasher initial)
     {
         Task<UploadHasher> hasher = Task.FromResult(initial);
-        for (long length = 0; ;)
+        long length = 0;
+        while (true)
         {
             ReadResult read = await file.ReadAsync();
             (ReadOnlySequence<byte> chunk, bool isLast) = Uploads.TakeChunk(read);

@@ -30,15 +30,15 @@ internal sealed record FormPart(string Name, string? FileName, bool IsPlainText,
             return null;
         }
 
-        if (GetHeader("Content-Transfer-Encoding") is { } encoding
+        if (FindHeader(headers, "Content-Transfer-Encoding") is { } encoding
             && encoding.Trim('"').ToLowerInvariant() is "base64" or "quoted-printable" or "uuencode" or "x-uuencode")
         {
             throw new ProblemException(Problems.MultipartMalformed(
                 $"A file in the form is encoded as {encoding}: configure your HTTP client to send the raw bytes."));
         }
 
-        (string name, string? file, bool isPlain) = PartDisposition.Parse(GetHeader(HeaderNames.ContentDisposition));
-        string type = GetHeader(HeaderNames.ContentType) is { Length: > 0 } given ? given : PlainText;
+        (string name, string? file, bool isPlain) = PartDisposition.Parse(FindHeader(headers, HeaderNames.ContentDisposition));
+        string type = FindHeader(headers, HeaderNames.ContentType) is { Length: > 0 } given ? given : PlainText;
         if (file is null && type.StartsWith("multipart/", StringComparison.OrdinalIgnoreCase))
         {
             throw new ProblemException(Problems.MultipartMalformed(
@@ -47,22 +47,6 @@ internal sealed record FormPart(string Name, string? FileName, bool IsPlainText,
         }
 
         return new FormPart(name, file, isPlain && type.StartsWith(PlainText, StringComparison.OrdinalIgnoreCase), form);
-
-        string? GetHeader(string name)
-        {
-            string? found = null;
-            foreach ((string key, string value) in headers)
-            {
-                if (key.Equals(name, StringComparison.OrdinalIgnoreCase))
-                {
-                    // Two dispositions are two parts that lack a boundary between them.
-                    found = found is null || found == value || name != HeaderNames.ContentDisposition ? found ?? value
-                        : throw new InvalidDataException($"A part has two {name} headers");
-                }
-            }
-
-            return found;
-        }
     }
 
     /// <summary>
@@ -71,8 +55,13 @@ internal sealed record FormPart(string Name, string? FileName, bool IsPlainText,
     /// <param name="fields">Receives the setting; null if jobs were already enqueued and it is too late.</param>
     public async Task<bool> TryReadSettingAsync(JobFields? fields)
     {
-        if (FileName is not null
-            || (JobField.FormNames.FindInForm(Name) is var name && name is not null && JobField.Named(name).IsData))
+        if (FileName is not null)
+        {
+            return false;
+        }
+
+        string? name = JobField.FormNames.FindInForm(Name);
+        if (name is not null && JobField.Named(name).IsData)
         {
             return false;
         }
@@ -85,30 +74,64 @@ internal sealed record FormPart(string Name, string? FileName, bool IsPlainText,
                 + $"name, {Problems.EnqueueExample}."));
         }
 
-        // HTML forms submit blank inputs as empty fields. Treat those as unset.
-        if (name is not null && value.Length > 0)
+        // HTML forms submit blank inputs as empty fields, which count as unset.
+        if (name is null || value.Length == 0)
         {
-            (fields ?? throw new ProblemException(Problems.MultipartMalformed(
-                $"The field \"{name}\" comes too late: put it before the files."))).Set(name, value);
+            return true;
         }
 
+        if (fields is null)
+        {
+            throw new ProblemException(Problems.MultipartMalformed(
+                $"The field \"{name}\" comes too late: put it before the files."));
+        }
+
+        fields.Set(name, value);
         return true;
+    }
+
+    /// <summary>Returns the first value of a header, or null.</summary>
+    private static string? FindHeader(List<(string Name, string Value)> headers, string name)
+    {
+        string? found = null;
+        foreach ((string key, string value) in headers)
+        {
+            if (!key.Equals(name, StringComparison.OrdinalIgnoreCase))
+            {
+                continue;
+            }
+
+            // Two dispositions are two parts that lack a boundary between them.
+            found ??= value;
+            if (found != value && name == HeaderNames.ContentDisposition)
+            {
+                throw new InvalidDataException($"A part has two {name} headers");
+            }
+        }
+
+        return found;
     }
 
     private async Task<string> ReadTextAsync()
     {
         var text = new ArrayBufferWriter<byte>();
-        for (bool isEnd = false; !isEnd;)
+        while (true)
         {
             ReadResult read = await Body.ReadAsync();
-            bool isTooLong = text.WrittenCount + read.Buffer.Length >= MaxTextBytes;
-            text.Write(isTooLong ? [] : read.Buffer.ToArray());
-            Body.AdvanceTo(read.Buffer.End);
-            isEnd = !isTooLong ? read.IsCompleted : throw new ProblemException(Problems.MultipartMalformed(
-                $"The field \"{Query.Excerpt(Name)}\" is too long. If it is a file, send it with a file name, "
-                + $"{Problems.EnqueueExample}."));
-        }
+            if (text.WrittenCount + read.Buffer.Length >= MaxTextBytes)
+            {
+                Body.AdvanceTo(read.Buffer.End);
+                throw new ProblemException(Problems.MultipartMalformed(
+                    $"The field \"{Query.Excerpt(Name)}\" is too long. If it is a file, send it with a file name, "
+                    + $"{Problems.EnqueueExample}."));
+            }
 
-        return Encoding.UTF8.GetString(text.WrittenSpan);
+            text.Write(read.Buffer.ToArray());
+            Body.AdvanceTo(read.Buffer.End);
+            if (read.IsCompleted)
+            {
+                return Encoding.UTF8.GetString(text.WrittenSpan);
+            }
+        }
     }
 }

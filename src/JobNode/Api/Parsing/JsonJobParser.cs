@@ -34,7 +34,8 @@ internal sealed class JsonJobParser
             SkipSeparators(ref body);
         }
 
-        (json, line) = ([], Line);
+        json = [];
+        line = Line;
         if (FindEnd(body) is not { } length)
         {
             if (!isEnd || body.IsEmpty)
@@ -48,7 +49,10 @@ internal sealed class JsonJobParser
         json = body.Slice(0, length).ToArray();
         body = body.Slice(length);
         Line += json.AsSpan().Count((byte)'\n');
-        (_scanned, _depth, _isInString, _isAtLineStart) = (0, 0, false, false);
+        _scanned = 0;
+        _depth = 0;
+        _isInString = false;
+        _isAtLineStart = false;
         return true;
     }
 
@@ -124,21 +128,32 @@ internal sealed class JsonJobParser
 
             ReadOnlyMemory<byte> value = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!)
                 : json.AsMemory((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
-            data = data is not null
-                ? throw new ProblemException(Problems.LineInvalid(
-                    $"A job has either \"data\" (base64), \"text\" or \"digest\", and only once, {Example}."))
-                : field.Type == FieldType.Base64 ? FromBase64(value.Span) : value;
+            if (data is not null)
+            {
+                throw new ProblemException(Problems.LineInvalid(
+                    $"A job has either \"data\" (base64), \"text\" or \"digest\", and only once, {Example}."));
+            }
+
+            data = field.Type == FieldType.Base64 ? FromBase64(value.Span) : value;
             isDigest = field.Name == "digest";
         }
 
-        // Throws if anything follows the object.
+        // This read throws if anything follows the object.
         reader.Read();
 
         NewJob job = defaults.ToJob(fields, maxIterations, part);
-        ReadOnlyMemory<byte> content = data ?? throw new ProblemException(Problems.LineInvalid(
-            $"The job has no data: put it in \"text\", in \"data\" as base64, or its hash in \"digest\", {Example}."));
-        return isDigest ? (job with { Digest = ParseDigest(content.Span, HashFunction.Of(job.Settings.Hash)) }, null)
-            : (job, (ReadOnlyMemory<byte>?)content);
+        if (data is not { } content)
+        {
+            throw new ProblemException(Problems.LineInvalid(
+                $"The job has no data: put it in \"text\", in \"data\" as base64, or its hash in \"digest\", {Example}."));
+        }
+
+        if (isDigest)
+        {
+            return (job with { Digest = ParseDigest(content.Span, HashFunction.Of(job.Settings.Hash)) }, null);
+        }
+
+        return (job, content);
     }
 
     /// <returns>The field, and its name as the line spells it.</returns>
@@ -156,17 +171,31 @@ internal sealed class JsonJobParser
         return (JobField.Named(JobField.JsonNames.Find(property, "field")), property);
     }
 
-    private static Digest512 ParseDigest(ReadOnlySpan<byte> hex, HashFunction function) =>
-        function.TryParse(hex, out Digest512 digest) ? digest : ParseDigest(Encoding.UTF8.GetString(hex).Trim(), function);
+    private static Digest512 ParseDigest(ReadOnlySpan<byte> utf8, HashFunction function)
+    {
+        if (function.TryParse(utf8, out Digest512 digest))
+        {
+            return digest;
+        }
 
-    private static Digest512 ParseDigest(string hex, HashFunction function) => function.TryParse(hex, out Digest512 digest)
-        ? digest
-        : throw new ProblemException(Problems.DigestInvalid(HashFunction.OfDigest(hex) is { } other
-            ? $"\"digest\" has the length of {other.Title}, but the job's function is {function.Title}: set \"hash\" to "
-                + $"{other.Name}, or send the data's {function.Title}."
-            : $"\"digest\" must be the {function.Title} of the data, as {2 * function.DigestBytes} hex digits."));
+        string hex = Encoding.UTF8.GetString(utf8).Trim();
+        if (function.TryParse(hex, out digest))
+        {
+            return digest;
+        }
 
-    /// <summary>Also accepts base64url and missing padding.</summary>
+        if (HashFunction.OfDigest(hex) is { } other)
+        {
+            throw new ProblemException(Problems.DigestInvalid(
+                $"\"digest\" has the length of {other.Title}, but the job's function is {function.Title}: set \"hash\" to "
+                + $"{other.Name}, or send the data's {function.Title}."));
+        }
+
+        throw new ProblemException(Problems.DigestInvalid(
+            $"\"digest\" must be the {function.Title} of the data, as {2 * function.DigestBytes} hex digits."));
+    }
+
+    /// <summary>Decodes base64 or base64url, with or without padding.</summary>
     private static ReadOnlyMemory<byte> FromBase64(ReadOnlySpan<byte> text)
     {
         byte[] data = GC.AllocateUninitializedArray<byte>(Base64.GetMaxDecodedFromUtf8Length(text.Length + 3));
@@ -176,10 +205,14 @@ internal sealed class JsonJobParser
         }
 
         string standard = Encoding.UTF8.GetString(text).Replace('-', '+').Replace('_', '/').TrimEnd('=');
-        return Convert.TryFromBase64String(standard.PadRight((standard.Length + 3) / 4 * 4, '='), data, out length)
-            ? data.AsMemory(0, length)
-            : throw new ProblemException(Problems.LineInvalid(
+        string padded = standard.PadRight((standard.Length + 3) / 4 * 4, '=');
+        if (!Convert.TryFromBase64String(padded, data, out length))
+        {
+            throw new ProblemException(Problems.LineInvalid(
                 "\"data\" is not base64: correct it, or put plain text in \"text\"."));
+        }
+
+        return data.AsMemory(0, length);
     }
 
     /// <summary>Skips whitespace, commas, array brackets and byte order marks between jobs.</summary>
@@ -208,13 +241,23 @@ internal sealed class JsonJobParser
         reader.Advance(_scanned);
         if (body.FirstSpan[0] != '{')
         {
-            bool isLine = reader.TryAdvanceTo((byte)'\n', advancePastDelimiter: false);
-            _scanned = isLine ? 0 : body.Length;
-            return isLine ? reader.Consumed : null;
+            if (reader.TryAdvanceTo((byte)'\n', advancePastDelimiter: false))
+            {
+                return reader.Consumed;
+            }
+
+            _scanned = body.Length;
+            return null;
         }
 
-        while (_isInString ? reader.TryAdvanceToAny("\"\\\n"u8, advancePastDelimiter: false) : !reader.End)
+        while (!reader.End)
         {
+            // Within a string, only these three characters matter.
+            if (_isInString && !reader.TryAdvanceToAny("\"\\\n"u8, advancePastDelimiter: false))
+            {
+                break;
+            }
+
             reader.TryRead(out byte next);
             switch ((char)next)
             {
@@ -241,8 +284,11 @@ internal sealed class JsonJobParser
                 case '{':
                     _depth++;
                     break;
-                case '}' when --_depth == 0:
+                case '}' when _depth == 1:
                     return reader.Consumed;
+                case '}':
+                    _depth--;
+                    break;
             }
 
             _isAtLineStart &= next <= ' ';

@@ -52,23 +52,32 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             AdvanceTo((await ReadAsync(http.RequestAborted)).Buffer.End);
         }
 
-        (_isInPreamble, _isPartConsumed) = (false, false);
-        switch ((await ReadLineAsync(MaxBoundaryLineBytes)).Trim())
+        _isInPreamble = false;
+        _isPartConsumed = false;
+        string afterBoundary = (await ReadLineAsync(MaxBoundaryLineBytes)).Trim();
+        if (afterBoundary == "--")
         {
-            case "--":
-                // Only at its end is a compressed or chunked body known to be intact. A repeated closing boundary is harmless.
-                string[] epilogue = (await ReadMarginAsync(isPreamble: false)).Split($"--{boundary}");
-                return epilogue.Length > 1 && epilogue.Any(text => text.AsSpan().ContainsAnyExcept("- \t\r\n"))
-                    ? throw new InvalidDataException("A part follows its closing boundary, or a file contains that boundary")
-                    : null;
-            case not "":
-                throw new IOException("There is data on a boundary line");
+            // Only at its end is a compressed or chunked body known to be intact. A repeated closing boundary is harmless.
+            string[] epilogue = (await ReadMarginAsync(isPreamble: false)).Split($"--{boundary}");
+            if (epilogue.Length > 1 && epilogue.Any(text => text.AsSpan().ContainsAnyExcept("- \t\r\n")))
+            {
+                throw new InvalidDataException("A part follows its closing boundary, or a file contains that boundary");
+            }
+
+            return null;
+        }
+
+        if (afterBoundary.Length > 0)
+        {
+            throw new IOException("There is data on a boundary line");
         }
 
         var headers = new List<(string Name, string Value)>();
-        for (int remaining = MaxHeaderBytes; await ReadLineAsync(remaining) is { Length: > 0 } line; remaining -= line.Length)
+        int remaining = MaxHeaderBytes;
+        while (await ReadLineAsync(remaining) is { Length: > 0 } line)
         {
             AddHeader(headers, line);
+            remaining -= line.Length;
         }
 
         // If a part has no content, the line break after its headers may be the one that begins the delimiter.
@@ -77,7 +86,12 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         bool isTruncated = next.Buffer.Length < DashBoundary.Length;
         _isPartConsumed = new SequenceReader<byte>(next.Buffer).IsNext(DashBoundary);
         _body.AdvanceTo(next.Buffer.GetPosition(_isPartConsumed ? DashBoundary.Length : 0));
-        return isTruncated ? throw new IOException(NoClosingBoundary) : headers;
+        if (isTruncated)
+        {
+            throw new IOException(NoClosingBoundary);
+        }
+
+        return headers;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -95,7 +109,8 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             long length = FindDelimiter(_buffer, Delimiter, out bool isFullMatch);
             if (isFullMatch || (length > 0 && !read.IsCompleted))
             {
-                return _content = new ReadResult(_buffer.Slice(0, length), isCanceled: false, isCompleted: isFullMatch);
+                _content = new ReadResult(_buffer.Slice(0, length), isCanceled: false, isCompleted: isFullMatch);
+                return _content;
             }
 
             _body.AdvanceTo(_buffer.Start, _buffer.End);
@@ -137,7 +152,8 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         foreach (ReadOnlyMemory<byte> segment in buffer)
         {
             ReadOnlySpan<byte> bytes = segment.Span;
-            if (bytes.IndexOf(delimiter) is >= 0 and int found)
+            int found = bytes.IndexOf(delimiter);
+            if (found >= 0)
             {
                 isFullMatch = true;
                 return offset + found;
@@ -177,17 +193,23 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         if (line[0] is ' ' or '\t' && headers.Count > 0
             && !line.TrimStart().StartsWith("Content-", StringComparison.OrdinalIgnoreCase))
         {
-            // A folded header (RFC 5322, section 2.2.3), as mail libraries write it.
-            headers[^1] = string.IsNullOrWhiteSpace(line)
-                ? throw new InvalidDataException("The line after the headers of a part is not empty")
-                : (headers[^1].Name, headers[^1].Value + line.TrimEnd());
+            // This continues a folded header (RFC 5322, section 2.2.3), as mail libraries write it.
+            if (string.IsNullOrWhiteSpace(line))
+            {
+                throw new InvalidDataException("The line after the headers of a part is not empty");
+            }
+
+            headers[^1] = (headers[^1].Name, headers[^1].Value + line.TrimEnd());
             return;
         }
 
         int colon = line.IndexOf(':', StringComparison.Ordinal);
-        headers.Add(colon > 0
-            ? (line[..colon].Trim(), line[(colon + 1)..].Trim())
-            : throw new InvalidDataException($"Invalid header line: {Query.Excerpt(line)}"));
+        if (colon <= 0)
+        {
+            throw new InvalidDataException($"Invalid header line: {Query.Excerpt(line)}");
+        }
+
+        headers.Add((line[..colon].Trim(), line[(colon + 1)..].Trim()));
     }
 
     private ValueTask<ReadResult> ReadBodyAsync() => _body.ReadAsync(http.RequestAborted).WithIdleTimeout(http, idleTimeout);
@@ -220,16 +242,19 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     private async ValueTask<string> ReadMarginAsync(bool isPreamble)
     {
         StringBuilder? text = null;
-        for (long length = 0; ;)
+        long length = 0;
+        PipeReader source = isPreamble ? this : _body;
+        while (true)
         {
-            ReadResult read = await (isPreamble ? ReadAsync(http.RequestAborted) : ReadBodyAsync());
+            ReadResult read = isPreamble ? await ReadAsync(http.RequestAborted) : await ReadBodyAsync();
             length += read.Buffer.Length;
             if (length is > 0 and <= MaxHeaderBytes)
             {
-                (text ??= new()).Append(Encoding.UTF8.GetString(read.Buffer));
+                text ??= new StringBuilder();
+                text.Append(Encoding.UTF8.GetString(read.Buffer));
             }
 
-            (isPreamble ? this : _body).AdvanceTo(read.Buffer.End);
+            source.AdvanceTo(read.Buffer.End);
             if (length > MaxHeaderBytes)
             {
                 throw new InvalidDataException(isPreamble

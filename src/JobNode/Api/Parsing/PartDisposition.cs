@@ -30,10 +30,13 @@ internal readonly partial record struct PartDisposition(string Name, string? Fil
             return new(name, file.Replace("\\\"", "\"", StringComparison.Ordinal).Replace("%22", "\"", StringComparison.Ordinal));
         }
 
+        if (header is not { Name.HasValue: true })
+        {
+            throw new InvalidDataException($"A part has no valid name in its Content-Disposition: {Query.Excerpt(text)}");
+        }
+
         bool isFormData = text.StartsWith("form-data", StringComparison.OrdinalIgnoreCase);
-        return header is { Name.HasValue: true }
-            ? new(name, FileName: null, IsPlain: isFormData && header.Parameters.Count == 1)
-            : throw new InvalidDataException($"A part has no valid name in its Content-Disposition: {Query.Excerpt(text)}");
+        return new(name, FileName: null, IsPlain: isFormData && header.Parameters.Count == 1);
     }
 
     private static string? DecodeFileName(ContentDispositionHeaderValue? header)

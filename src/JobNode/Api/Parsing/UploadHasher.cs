@@ -20,20 +20,29 @@ internal struct UploadHasher
     public UploadHasher(HashFunction function, bool mayChange = false)
     {
         Main = new BodyHasher(function);
-        for (int i = 0; mayChange && i < HashFunction.All.Count; i++)
+        if (!mayChange)
+        {
+            return;
+        }
+
+        for (int i = 0; i < HashFunction.All.Count; i++)
         {
             if (i != function.Index)
             {
-                _others[_otherCount++] = new BodyHasher(HashFunction.All[i]);
+                _others[_otherCount] = new BodyHasher(HashFunction.All[i]);
+                _otherCount++;
             }
         }
     }
 
     /// <summary>Starts the hash of a form's data, given the settings that came before it.</summary>
     /// <remarks>If "iterations" came first, the other settings mostly do too, so a large file is hashed only once.</remarks>
-    public static UploadHasher ForForm(JobFields fields, HttpRequest request) => new(
-        Query.ParseHash(fields.Hash),
-        fields.Hash is null && (fields.Iterations is null || request.ContentLength < MessageLanes.MinBytes));
+    public static UploadHasher ForForm(JobFields fields, HttpRequest request)
+    {
+        bool isSmall = request.ContentLength < MessageLanes.MinBytes;
+        bool mayChange = fields.Hash is null && (fields.Iterations is null || isSmall);
+        return new UploadHasher(Query.ParseHash(fields.Hash), mayChange);
+    }
 
     /// <summary>Appends bytes that the caller also appends to <see cref="Main"/>.</summary>
     public void AppendToOthers(in ReadOnlySequence<byte> bytes)
@@ -74,8 +83,14 @@ internal readonly struct UploadDigest(
             }
         }
 
-        return wanted == function ? main : throw new ProblemException(Problems.HashInvalid(
-            $"The field \"hash\" comes after the data, which was hashed with {function.Title}: put it first, or in the URL."));
+        if (wanted != function)
+        {
+            throw new ProblemException(Problems.HashInvalid(
+                $"The field \"hash\" comes after the data, which was hashed with {function.Title}: put it first, or in the "
+                + "URL."));
+        }
+
+        return main;
     }
 }
 

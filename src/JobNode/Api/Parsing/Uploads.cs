@@ -14,7 +14,7 @@ namespace JobNode.Api.Parsing;
 /// Hashes request bodies as they stream in. An upload of any size needs one buffer, and the cluster stores only its
 /// digest.
 /// </summary>
-/// <remarks>Every enqueue takes this path, so it avoids allocations. <c>AllocationTests</c> checks that.</remarks>
+/// <remarks>Every enqueue takes this path, so it avoids allocations.</remarks>
 internal static class Uploads
 {
     private const int MaxBoundaryLength = 200;
@@ -37,8 +37,7 @@ internal static class Uploads
     public static void Decompress(this HttpRequest request)
     {
         string range = request.Headers.ContentRange.ToString();
-        if (range.Length > 0 && !(ContentRangeHeaderValue.TryParse(range, out ContentRangeHeaderValue? part)
-            && part.From == 0 && part.To + 1 == part.Length))
+        if (range.Length > 0 && !IsWholeFile(range))
         {
             throw new ProblemException(Problems.RequestMalformed(
                 $"The body is only part of a file (Content-Range: {Query.Excerpt(range)}): send the whole file. With curl, "
@@ -100,7 +99,11 @@ internal static class Uploads
                     return (data, "");
                 }
 
-                _ = fields.Iterations ?? throw new ProblemException(Problems.IterationsMissing());
+                // The body is raw data, so no field can follow.
+                if (fields.Iterations is null)
+                {
+                    throw new ProblemException(Problems.IterationsMissing());
+                }
             }
 
             var hasher = new UploadHasher(Query.ParseHash(fields.Hash));
@@ -109,18 +112,29 @@ internal static class Uploads
             return (raw, "");
         }
 
+        // Reading goes on after the file, because only the closing boundary proves that the upload is complete.
         (UploadDigest, string)? found = null;
         MultipartPipeReader form = request.OpenForm(options);
         while (await FormPart.ReadNextAsync(form) is { } part)
         {
-            // Keep reading after the file, because only the closing boundary proves that the upload is complete.
-            if (!await part.TryReadSettingAsync(fields)
-                && await HashAsync(part.Body, UploadHasher.ForForm(fields, request), lanes, options.MaxBodyBytes) is var digest
-                && !(part.MayBePlaceholder && digest.IsEmpty))
+            if (await part.TryReadSettingAsync(fields))
             {
-                found = found is null ? (digest, part.FileName ?? "") : throw new ProblemException(Problems.MultipartMalformed(
+                continue;
+            }
+
+            UploadDigest digest = await HashAsync(part.Body, UploadHasher.ForForm(fields, request), lanes, options.MaxBodyBytes);
+            if (part.MayBePlaceholder && digest.IsEmpty)
+            {
+                continue;
+            }
+
+            if (found is not null)
+            {
+                throw new ProblemException(Problems.MultipartMalformed(
                     "The form has several files, but this endpoint takes one: use POST /jobs, which creates a job per file."));
             }
+
+            found = (digest, part.FileName ?? "");
         }
 
         return found ?? throw new ProblemException(Problems.BodyFieldMissing(
@@ -176,23 +190,33 @@ internal static class Uploads
         TimeSpan idleTimeout = default,
         CancellationToken token = default)
     {
-        for (long remaining = maxBytes; ;)
+        long remaining = maxBytes;
+        while (true)
         {
             ValueTask<ReadResult> reading = body.ReadAsync(token);
-            (ReadOnlySequence<byte> chunk, bool isLast) =
-                TakeChunk(await (http is null ? reading : reading.WithIdleTimeout(http, idleTimeout)));
+            ReadResult read = http is null ? await reading : await reading.WithIdleTimeout(http, idleTimeout);
+            (ReadOnlySequence<byte> chunk, bool isLast) = TakeChunk(read);
             remaining -= chunk.Length;
 
-            // Not cancellable, because the buffer must outlive the kernel call.
+            // This call cannot be cancelled, because the buffer must outlive the kernel's use of it.
             hasher.Main = await lanes.AppendAsync(hasher.Main, chunk, mayBlock: true);
             hasher.AppendToOthers(chunk);
             body.AdvanceTo(chunk.End);
-            if (remaining < 0 || isLast)
+            if (remaining < 0)
             {
-                return remaining < 0 ? throw new ProblemException(Problems.BodyTooLarge(maxBytes)) : hasher.Finish();
+                throw new ProblemException(Problems.BodyTooLarge(maxBytes));
+            }
+
+            if (isLast)
+            {
+                return hasher.Finish();
             }
         }
     }
+
+    private static bool IsWholeFile(string contentRange) =>
+        ContentRangeHeaderValue.TryParse(contentRange, out ContentRangeHeaderValue? part)
+        && part.From == 0 && part.To + 1 == part.Length;
 
     /// <summary>
     /// Discards the rest of the request body after responding, throttled and for at most a minute. Kestrel would reset the
@@ -205,12 +229,16 @@ internal static class Uploads
         try
         {
             await http.Response.CompleteAsync();
-            for (bool isEnd = false; !isEnd;)
+            while (true)
             {
                 ReadResult rest = await body.ReadAsync(cts.Token);
                 body.AdvanceTo(rest.Buffer.End);
-                isEnd = rest.IsCompleted;
-                await (isEnd ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(10), http.Time, cts.Token));
+                if (rest.IsCompleted)
+                {
+                    return;
+                }
+
+                await Task.Delay(TimeSpan.FromMilliseconds(10), http.Time, cts.Token);
             }
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or InvalidOperationException)

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using System.Text;
+using JobNode.Hashing;
 using JobNode.Settings;
 
 namespace JobNode.Api.Parsing;
@@ -44,38 +45,48 @@ internal static class UrlEncodedForm
 
         // Advance before anything can throw: Kestrel resets the connection if a rejection leaves a read outstanding.
         body.AdvanceTo(buffered.Buffer.Start);
-        if (!isComplete && FindDataOffset(text) is > 0 and var dataOffset)
+        if (!isComplete && TryFindData(text, out int dataOffset))
         {
             Parse(text[..dataOffset], isComplete: true, fields);
             body.AdvanceTo((await body.ReadAsync()).Buffer.GetPosition(dataOffset));
             return await HashStreamingAsync(http, fields, options);
         }
 
-        return Parse(text, isComplete, fields) is { } data && Query.ParseHash(fields.Hash) is var function
-            ? new UploadDigest(function, function.Hash(data))
-            : null;
+        if (Parse(text, isComplete, fields) is not { } data)
+        {
+            return null;
+        }
+
+        HashFunction function = Query.ParseHash(fields.Hash);
+        return new UploadDigest(function, function.Hash(data));
     }
 
-    /// <returns>The offset of the data field's value, or 0 if anything but settings precedes it.</returns>
-    private static int FindDataOffset(ReadOnlySpan<byte> body)
+    /// <summary>Finds the offset of the data field's value. It fails if anything but settings precedes that field.</summary>
+    private static bool TryFindData(ReadOnlySpan<byte> body, out int offset)
     {
-        for (int start = 0, end; ; start += end + 1)
+        offset = 0;
+        foreach (Range range in body.Split((byte)'&'))
         {
-            int equals = body[start..].IndexOf((byte)'=');
-            string? name = equals is > 0 and <= MaxNameBytes
-                ? JobField.FormNames.TryFind(Encoding.UTF8.GetString(body.Slice(start, equals)))
-                : null;
-            end = body[start..].IndexOf((byte)'&');
-            if (name is not null && JobField.Named(name).IsData)
+            ReadOnlySpan<byte> pair = body[range];
+            int equals = pair.IndexOf((byte)'=');
+            if (equals is <= 0 or > MaxNameBytes)
             {
-                return start + equals + 1;
+                return false;
             }
 
-            if (name is null || end < 0)
+            if (JobField.FormNames.TryFind(Encoding.UTF8.GetString(pair[..equals])) is not { } name)
             {
-                return 0;
+                return false;
+            }
+
+            if (JobField.Named(name).IsData)
+            {
+                offset = range.Start.Value + equals + 1;
+                return true;
             }
         }
+
+        return false;
     }
 
     /// <summary>
@@ -95,9 +106,7 @@ internal static class UrlEncodedForm
             isEnd = end >= 0 || read.IsCompleted;
             if (end < 0)
             {
-                // Hold back an incomplete percent escape.
-                int escape = chunk.AsSpan(Math.Max(0, chunk.Length - 2)).IndexOf((byte)'%');
-                end = isEnd || escape < 0 ? chunk.Length : Math.Max(0, chunk.Length - 2) + escape;
+                end = isEnd ? chunk.Length : LengthBeforeOpenEscape(chunk);
             }
 
             body.AdvanceTo(read.Buffer.GetPosition(end), isEnd ? read.Buffer.GetPosition(end) : read.Buffer.End);
@@ -124,6 +133,14 @@ internal static class UrlEncodedForm
         return hasher.Finish();
     }
 
+    /// <summary>A percent escape that the chunk cuts off must wait for the next chunk.</summary>
+    private static int LengthBeforeOpenEscape(byte[] chunk)
+    {
+        int tail = Math.Max(0, chunk.Length - 2);
+        int escape = chunk.AsSpan(tail).IndexOf((byte)'%');
+        return escape < 0 ? chunk.Length : tail + escape;
+    }
+
     /// <summary>Parses a complete body. Given only a prefix, merely checks that it does not look like a form.</summary>
     /// <returns>The data, or null if the body is not a form.</returns>
     internal static byte[]? Parse(byte[] body, bool isComplete, JobFields fields)
@@ -139,7 +156,11 @@ internal static class UrlEncodedForm
             ReadOnlySpan<byte> pair = body.AsSpan(start..end);
             int equals = pair.IndexOf((byte)'=');
             string name = Encoding.UTF8.GetString(equals < 0 ? pair : pair[..equals]);
-            first = start == 0 ? name : first;
+            if (start == 0)
+            {
+                first = name;
+            }
+
             bool isData = JobField.FormNames.TryFind(name) is { } known && JobField.Named(known).IsData;
             hasData |= isData;
             isForm &= equals > 0
@@ -151,18 +172,34 @@ internal static class UrlEncodedForm
             }
         }
 
+        // Many files start with "name=", but few contain a data field.
+        if (!isForm && hasData)
+        {
+            throw AmbiguousBody(first);
+        }
+
         if (!isForm)
         {
-            // Many files start with "name=", but few contain a data field.
-            return hasData ? throw AmbiguousBody(first) : null;
+            return null;
         }
 
-        if (!hasData && JobField.FormNames.TryFind(first) is null)
+        if (hasData || JobField.FormNames.TryFind(first) is not null)
         {
-            // A trailing "=" or "==" is base64 padding.
-            return body.AsSpan(pairs[0].Value) is [] or [(byte)'='] ? null : throw AmbiguousBody(first);
+            return ReadFields(body, pairs, fields);
         }
 
+        bool isBase64Padding = body.AsSpan(pairs[0].Value) is [] or [(byte)'='];
+        if (!isBase64Padding)
+        {
+            throw AmbiguousBody(first);
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the data of a form, and puts its settings into <paramref name="fields"/>.</summary>
+    private static byte[] ReadFields(byte[] body, List<(string Name, Range Value)> pairs, JobFields fields)
+    {
         byte[]? data = null;
         foreach ((string field, Range range) in pairs)
         {
@@ -178,8 +215,13 @@ internal static class UrlEncodedForm
             byte[] value = WebUtility.UrlDecodeToBytes(body, offset, length) ?? [];
             if (JobField.Named(name).IsData)
             {
-                data = data is null ? value : throw new ProblemException(Problems.ParameterInvalid(
-                    "The body has two data fields: send one per request, and escape ampersands in the data as %26."));
+                if (data is not null)
+                {
+                    throw new ProblemException(Problems.ParameterInvalid(
+                        "The body has two data fields: send one per request, and escape ampersands in the data as %26."));
+                }
+
+                data = value;
             }
             else if (value.Length > 0)
             {
@@ -202,9 +244,9 @@ internal static class UrlEncodedForm
             return false;
         }
 
-        for (int end; (end = value.IndexOf((byte)'\n')) >= 0;)
+        while (value.Contains((byte)'\n'))
         {
-            value = value[(end + 1)..];
+            value = value[(value.IndexOf((byte)'\n') + 1)..];
             if (!isData || StartsWithName(value))
             {
                 return false;
@@ -214,8 +256,11 @@ internal static class UrlEncodedForm
         return true;
     }
 
-    private static bool StartsWithName(ReadOnlySpan<byte> text) =>
-        text.IndexOfAnyExcept(NameChars) is > 0 and var end && text[end] == '=' && char.IsAsciiLetter((char)text[0]);
+    private static bool StartsWithName(ReadOnlySpan<byte> text)
+    {
+        int end = text.IndexOfAnyExcept(NameChars);
+        return end > 0 && text[end] == '=' && char.IsAsciiLetter((char)text[0]);
+    }
 
     private static ProblemException AmbiguousBody(string name) => new(Problems.RequestMalformed(
         $"The body begins with \"{name}=\", so it could be a form or the data itself. To send a form, use the field \"data\", "

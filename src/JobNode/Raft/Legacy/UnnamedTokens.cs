@@ -25,7 +25,10 @@ internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readToken
         Command naming = buckets.ToCommand();
         foreach (ClientName known in naming.NameClients.Names)
         {
-            known.Name = Find(known.Name, (int)known.Client) is [var only] ? only : known.Name;
+            if (Find(known.Name, (int)known.Client) is [var only])
+            {
+                known.Name = only;
+            }
         }
 
         var named = new ClientBuckets(naming.NameClients.Names);
@@ -50,7 +53,8 @@ internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readToken
     /// <summary>All resumes come first, because a resume also removes the narrower rules.</summary>
     private List<Command> Move(IEnumerable<(Pause Rule, string OldName, int Bucket)> rules)
     {
-        (List<Command> resumes, List<Command> pauses) = ([], []);
+        List<Command> resumes = [];
+        List<Command> pauses = [];
         foreach ((Pause rule, string oldName, int bucket) in rules)
         {
             foreach (string name in Find(oldName, bucket))
