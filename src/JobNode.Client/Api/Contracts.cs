@@ -81,8 +81,7 @@ internal sealed record SenderView(string Client, string Source, long Files, bool
 /// <param name="Warning">Something that the user should be told.</param>
 /// <param name="Superseded">How many jobs of earlier runs have left the batch's list.</param>
 /// <param name="SupersededPending">How many of the client's superseded jobs in the batch are unfinished.</param>
-/// <param name="LeftInOtherRun">If a run of another source had sent some of the same files: how many others it still lists.
-/// </param>
+/// <param name="LeftInOtherRun">How many jobs of other runs of the same or overlapping paths the batch still lists.</param>
 internal sealed record RunView(
     string Detail,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Run = null,
@@ -99,12 +98,18 @@ internal sealed record RunView(
 /// <param name="Senders">Those that have more jobs for the batch.</param>
 /// <param name="Complete">On a batch's last page: whether the pages have listed each of its results once, and nothing is missing
 /// or yet to come. Otherwise null.</param>
+/// <param name="Changed">True on the last page if the list is incomplete only because it changed between two pages. The senders
+/// then have a placeholder. Otherwise left out.</param>
+/// <param name="Mixed">True on the last page if the list has several runs of the same or overlapping paths. Otherwise left out.
+/// </param>
 internal sealed record ResultPage(
     IReadOnlyList<ListedResult> Jobs,
     string? NextCursor,
     long Expired = 0,
     IReadOnlyList<SenderView>? Senders = null,
-    bool? Complete = null);
+    bool? Complete = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Changed = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Mixed = null);
 
 /// <summary>A job in <c>GET /results</c>.</summary>
 /// <param name="Id">The job's UUID.</param>

@@ -26,10 +26,10 @@ public sealed class BatchTests
         Assert.Equal(1U, _machine.Apply(Cancellation(1), 9).Changed);
         Assert.Equal(0U, _machine.Apply(Cancellation(1), 9).Changed);
 
-        BatchTotals first = _machine.Tables.Labels.FindBatch(1)!.Totals;
+        BatchTotals first = _machine.Tables.Batches.Find(1)!.Totals;
         Assert.Equal((0, 0, 2, 1), (
             first[JobState.Pending], first[JobState.Completed], first[JobState.Pulled], first[JobState.Cancelled]));
-        Assert.Equal(3, _machine.Tables.Labels.FindBatch(2)!.Totals[JobState.Pending]);
+        Assert.Equal(3, _machine.Tables.Batches.Find(2)!.Totals[JobState.Pending]);
         Assert.Equal(["file 3"], Pull(key: 2).Select(job => job.Name));
         Assert.Equal(new JobLabel("file 5", "batch 2"), _machine.Tables.Labels.Of(5));
         Assert.Single(JobStateMachineTests.ListAll(_machine.Tables, new JobFilter(Search: new("FILE 7"))));
@@ -64,7 +64,7 @@ public sealed class BatchTests
         _machine.Apply(Cancellation(1), 9);
         _machine.Apply(new Command { Expire = new Expire { FinishedBeforeMs = 10, Max = 10 } }, 10);
         Assert.Equal(Code.UnknownBatch, _machine.Apply(Cancellation(1), 11).Code);
-        Assert.Equal((0, 0), (_machine.Tables.Labels.Batches.Count, _machine.Tables.Labels.Records.Count));
+        Assert.Equal((0, 0), (_machine.Tables.Batches.Count, _machine.Tables.Labels.Records.Count));
     }
 
     [Fact]
@@ -92,7 +92,7 @@ public sealed class BatchTests
 
         double Progress(params (int Id, double Iterations)[] running)
         {
-            (UInt128 key, Batch batch) = Assert.Single(_machine.Tables.Labels.BatchesByKey);
+            (UInt128 key, Batch batch) = Assert.Single(_machine.Tables.Batches.ByKey);
             double unsaved = _machine.Tables.Jobs
                 .GroupByBatch(running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))[key]
                 .Sum(job => job.Iterations);

@@ -33,7 +33,7 @@ public sealed class BoundedWorkTests
         Assert.False(Tables.Queues.HasResults(new ResultFilter(2, "ana")));
         Assert.InRange(ScanSteps() - before, 0, 100);
 
-        long ScanSteps() => Tables.Labels.FindBatch(2)!.Jobs.ScanSteps + Tables.Clients.Find("ana")!.Results.Queue.ScanSteps;
+        long ScanSteps() => Tables.Batches.Find(2)!.Jobs.ScanSteps + Tables.Clients.Find("ana")!.Results.Queue.ScanSteps;
     }
 
     [Fact]

@@ -32,6 +32,13 @@ public sealed class JobStateMachineTests
                 "Cancel AlreadyFinished", "CancelBatch Ok", "CancelBatch UnknownBatch", "Quarantine Ok",
                 "Quarantine Duplicate", "Release Ok", "Release Duplicate", "Change Ok", "Pause Ok", "Pause Duplicate",
                 "Resume Ok", "Resume Duplicate", "NameClients Ok", "NameClients Duplicate", "UseFairLimits Ok",
+                "BeginRun Ok", "BeginRun Stale", "BeginSending Ok", "FinishRun Ok", "FinishSending Ok", "FinishSending RunEnded",
+                "EnqueueFile RunEnded", "EnqueueFile QueueFull", "Replace Ok", "Replace Stale",
+                "a run without files supersedes nothing", "a pinned run stays", "a run that was continued is superseded",
+                "a run without a name in common stays", "a run with the same settings is superseded", "other settings stay",
+                "other settings go once they have lost a job", "other settings go if they never finished",
+                "a superseded run returns when it finishes", "a replace supersedes a run", "jobs without a run are superseded",
+                "a sender without a run makes up for expired jobs",
             },
             seen);
     }
@@ -267,14 +274,14 @@ public sealed class JobStateMachineTests
     /// <summary>Sums the scan steps of all queues, including those of batches.</summary>
     internal static long ScanStepsOf(JobTables tables) =>
         tables.UsedQueues.Sum(number => tables.QueueAt(number)!.ScanSteps)
-        + Enumerable.Range(0, tables.Labels.Batches.SlotCount).Sum(
-            slot => tables.Labels.FindBatch(tables.Labels.Batches[slot].Key)?.Jobs.ScanSteps ?? 0);
+        + Enumerable.Range(0, tables.Batches.Records.SlotCount).Sum(
+            slot => tables.Batches.Find(tables.Batches.Records[slot].Key)?.Jobs.ScanSteps ?? 0);
 
     private static void RunHistory(int seed, HashSet<string> seen)
     {
         const int Commands = 120;
         var random = new Random(seed);
-        var commands = new RandomCommands(seed) { HasRuns = false };
+        var commands = new RandomCommands(seed) { IsMostlyRuns = seed % 2 == 0 };
         int maxJobs = (seed % 3) switch { 0 => 10, 1 => 70, _ => 1_000 };
         var model = new ReferenceModel(maxJobs);
         var machine = new JobStateMachine(maxJobs);
@@ -284,11 +291,16 @@ public sealed class JobStateMachineTests
         for (int step = 0; step < Commands; step++)
         {
             long timeMs = commands.NextTimeMs();
-            Command command = commands.Next();
+            Command command = step == 0 && commands.IsMostlyRuns ? NameClients() : commands.Next();
             string where = $"seed {seed}, command {step}";
             ApplyResult applied = machine.Apply(new Entry { TimeMs = timeMs, Commands = { command } });
             Outcome outcome = Assert.Single(applied.Outcomes);
-            Assert.True(model.Apply(command, timeMs).Equals(outcome), where);
+            Outcome expected = model.Apply(command, timeMs);
+            if (!expected.Equals(outcome))
+            {
+                Assert.Fail($"{where}: {command} should yield {expected}, not {outcome}");
+            }
+
             seen.Add($"{command.KindCase} {outcome.Code}");
             commands.LastEmptyPull = outcome.EmptyPull > 0 ? outcome.EmptyPull : commands.LastEmptyPull;
 
@@ -296,7 +308,10 @@ public sealed class JobStateMachineTests
             Assert.True(checksum == machine.Tables.RecomputeChecksum(), where);
             bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.EvictCancelled
                 or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
-            if (random.Next(3) == 0 && !isIncremental && outcome.Code != Code.DifferentResult)
+
+            // A run may count a retried file twice, and a job that is listed twice moves to the back twice.
+            bool isOfRun = (command.EnqueueFiles?.Settings ?? command.NewJob)?.Run.IsEmpty == false;
+            if (random.Next(3) == 0 && !isIncremental && !isOfRun && outcome.Code != Code.DifferentResult)
             {
                 machine.Apply(command, timeMs);
                 Assert.True(checksum == machine.Tables.Checksum, $"a retry changed the state: {where}");
@@ -306,6 +321,7 @@ public sealed class JobStateMachineTests
             if (random.Next(10) == 0 || step == Commands - 1)
             {
                 AssertSame(model, machine.Tables, unfinished, random, where);
+                AssertSameLists(model, machine.Tables, where);
                 var frozen = new JobSnapshot(machine.Tables);
                 byte[] bytes = SnapshotTests.Write(frozen);
                 snapshots.Add((frozen, bytes));
@@ -317,6 +333,7 @@ public sealed class JobStateMachineTests
             }
         }
 
+        seen.UnionWith(model.Runs.UsedRules);
         Assert.All(snapshots, snapshot => Assert.True(
             snapshot.Bytes.AsSpan().SequenceEqual(SnapshotTests.Write(snapshot.Frozen)), $"seed {seed}: a snapshot changed"));
     }
@@ -348,6 +365,34 @@ public sealed class JobStateMachineTests
         }
     }
 
+    /// <summary>Compares what each batch lists, as a whole and for each client, and who is still sending.</summary>
+    private static void AssertSameLists(ReferenceModel model, JobTables tables, string where)
+    {
+        Assert.True(model.Load == tables.Capacity.Load && model.Runs.Count == tables.Runs.Count, where);
+        Assert.True(model.Runs.Senders.ToHashSet().SetEquals(tables.Senders.All), where);
+        foreach (int batch in (int[])[1, 2, 3])
+        {
+            List<ReferenceEntry> entries = model.Runs.Entries.FindAll(entry => entry.Batch == Number(batch));
+            List<JobRecord> listed = ListAll(tables, new JobFilter(Batches: [(UInt128)batch], IsSuperseded: false));
+            Assert.True(
+                entries.Where(entry => entry.IsListed).Select(entry => (entry.Job.Id.ToUInt128(), model.NameOf(entry.Job)))
+                    .SequenceEqual(listed.Select(job => (job.Id, tables.Labels.NameOf(job.Id)))),
+                where);
+            IEnumerable<string?> owners = tables.LegacyRules.HasNamedClients ? entries.Select(entry => entry.Owner) : [];
+            foreach (string? client in entries.Count == 0 ? [] : owners.Distinct().Append(null))
+            {
+                Listing listing = tables.ListingsOf((UInt128)batch, client).Single();
+                List<ReferenceEntry> part = entries.FindAll(entry => (client ?? entry.Owner) == entry.Owner);
+                Assert.True(model.Runs.MissingFrom(Number(batch), client) == listing.Evicted.Count, where);
+                Assert.True(part.Count(entry => !entry.IsListed) == listing.Superseded.Retained, where);
+                Assert.True(
+                    Enum.GetValues<JobState>().All(
+                        state => part.Count(entry => entry.IsListed && entry.Job.State == state) == listing[state]),
+                    where);
+            }
+        }
+    }
+
     private static void AssertSame(
         ReferenceModel model, JobTables tables, HashSet<JobId> unfinished, Random random, string where)
     {
@@ -369,9 +414,6 @@ public sealed class JobStateMachineTests
 
         var state = (JobState)random.Next(5);
         int batch = random.Next(4);
-        BatchTotals? totals = tables.Labels.FindBatch((UInt128)batch)?.Totals;
-        long total = totals?.Retained + totals?.Evicted.Count ?? 0;
-        Assert.True(model.HasResent || model.TotalOf(Number(batch)) == total, where);
         Assert.True(
             !tables.LegacyRules.HasNamedClients || tables.Clients.Count == jobs.DistinctBy(job => job.Client).Count(), where);
         int[]? clients = random.Next(2) == 0 ? null : [random.Next(3)];

@@ -12,6 +12,7 @@ internal sealed class RandomCommands(int seed)
     private readonly int _ids = new Random(seed).Next(4, 60);
     private long _timeMs = 1_000;
     private int _lastRun;
+    private int _lastFileId;
 
     /// <summary>The most recent nonzero <see cref="Outcome.EmptyPull"/>.</summary>
     public ulong LastEmptyPull { get; set; }
@@ -19,8 +20,8 @@ internal sealed class RandomCommands(int seed)
     /// <summary>Returns the key of the batch named "batchN".</summary>
     public Func<int, ByteString> BatchKeyOf { get; init; } = Number;
 
-    /// <summary>Whether there are runs and jobs with results, which <see cref="ReferenceModel"/> does not know.</summary>
-    public bool HasRuns { get; init; } = true;
+    /// <summary>Whether most commands belong to runs, so that many of those finish and meet each other's jobs.</summary>
+    public bool IsMostlyRuns { get; init; }
 
     /// <summary>Returns a timestamp that occasionally goes backward, as it can after a leader change.</summary>
     public long NextTimeMs()
@@ -37,7 +38,9 @@ internal sealed class RandomCommands(int seed)
             0 => NameClients(),
             1 => new Command { UseFairLimits = true },
             2 => new Command { EvictCancelled = 2 },
-            < 20 when HasRuns => NextOfRun(),
+            < 20 => NextOfRun(),
+            < 46 when IsMostlyRuns => NextOfRun(),
+            < 50 when IsMostlyRuns => NextLoss(),
             _ => NextKind(),
         };
         (command.Caller, command.IsConfined) = (AnyClient(), _random.Next(4) == 0 && command.KindCase
@@ -69,49 +72,91 @@ internal sealed class RandomCommands(int seed)
         },
     };
 
-    /// <summary>Uses one of the latest few runs, which have one of two clients, sources and counts.</summary>
+    /// <summary>Uses one of the latest few runs, or the sender of one without its run.</summary>
     private Command NextOfRun()
     {
-        int kind = _random.Next(12);
-        int run = kind < 2 ? ++_lastRun : Math.Max(1, _lastRun - _random.Next(3));
-        var traits = new Random(run);
-        (string client, int source, int count, int file) =
-            ($"client{traits.Next(2)}", traits.Next(1, 3), traits.Next(1, 3), _random.Next(4));
+        int kind = _random.Next(24);
+        if (kind < 3)
+        {
+            _lastRun++;
+        }
+
+        int run = kind < 3 ? _lastRun : Math.Max(1, _lastRun - Math.Max(0, _random.Next(-4, 3)));
+        (Sender sender, int count) = SenderOf(run);
+        Sender withoutRun = new(sender) { Run = ByteString.Empty };
+        var leftovers = new Leftovers { Run = sender.Run, Jobs = { Enumerable.Range(0, 6).Select(_ => AnyId()) } };
+        bool isOld = _random.Next(4) == 0;
+        return kind switch
+        {
+            < 3 when isOld => new Command { BeginRun = sender },
+            < 3 => new Command { BeginSending = sender },
+            < 7 when isOld => new Command { FinishRun = sender },
+            < 7 => new Command { FinishSending = new RunEnd { Sender = sender, Unrelated = { AnyRunNumbers() } } },
+            7 when isOld => new Command { Supersede = leftovers },
+            7 or 8 => new Command { Replace = leftovers },
+            9 when isOld => new Command { AddSender = withoutRun },
+            9 => _random.Next(2) == 0 ? new Command { BeginSending = withoutRun } : new Command { RemoveSender = sender },
+            10 => new Command { EnqueueFile = AnyFileOf(withoutRun, count) },
+            11 or 12 => new Command { EnqueueWithHash = new Job(AnyFileOf(sender, count)) { SourceKey = 0 } },
+            < 17 => new Command { EnqueueFiles = FileJobsOf(AnyFileOf(sender, count), AnyFileOf(sender, count)) },
+            _ => new Command { EnqueueFile = AnyFileOf(sender, count) },
+        };
+    }
+
+    /// <summary>A run has one of two batches, clients, sources and iteration counts, and mostly the first.</summary>
+    private (Sender Sender, int Count) SenderOf(int run)
+    {
+        var traits = new Random((seed * 1_000) + run);
+        int OneOrRarelyTwo(int odds) => traits.Next(odds) == 0 ? 2 : 1;
+        int batch = OneOrRarelyTwo(8);
+        int source = OneOrRarelyTwo(4);
         var sender = new Sender
         {
-            Batch = "batch1",
-            BatchKey = BatchKeyOf(1),
-            Client = client,
+            Batch = $"batch{batch}",
+            BatchKey = BatchKeyOf(batch),
+            Client = $"client{OneOrRarelyTwo(6)}",
             Source = $"{source}",
             SourceKey = (ulong)source,
             Files = (ulong)traits.Next(3),
             Run = Number(run),
+            HasOwnKeys = traits.Next(3) > 0,
+            Replaces = traits.Next(4) == 0,
+            Parents = { 1 },
         };
-        var job = new Job(AnyJob(batch: 1))
+        return (sender, OneOrRarelyTwo(3));
+    }
+
+    /// <summary>A key that a client chooses may be that of another client or batch, so some keys leave those out.</summary>
+    private Job AnyFileOf(Sender sender, int count)
+    {
+        int file = _random.Next(5);
+        int scope = _random.Next(6) == 0 ? 0 : (1_000 * sender.Batch[^1]) + (100_000 * sender.Client[^1]);
+        return new Job
         {
-            Key = Number(100 + (10 * file) + count),
+            Id = Number(1 + (_lastFileId++ % _ids)),
+            Key = Number(100 + (10 * file) + count + scope),
             Digest = Digest(0),
             Iterations = (ulong)count,
-            Priority = 0,
-            ClientName = client,
+            Name = _random.Next(15) == 0 ? "" : $"{(_random.Next(2) == 0 ? "./" : "")}file{file}",
+            Batch = sender.Batch,
+            BatchKey = sender.BatchKey,
+            Client = (uint)_random.Next(3),
+            ClientName = sender.Client,
+            ClientJobsMax = _random.Next(8) == 0 ? 4U : 0,
             SourceKey = sender.SourceKey,
             Run = sender.Run,
-            Result = count > 1 && _random.Next(2) == 0 ? AnyDigest() : ByteString.Empty,
+            Result = count > 1 && _random.Next(3) == 0 ? AnyDigest() : ByteString.Empty,
             ComputedBy = AnyNode(),
         };
-        return kind switch
-        {
-            < 2 => new Command { BeginRun = sender },
-            < 4 => new Command { FinishRun = sender },
-            < 5 when file < 2 => new Command { RemoveSender = sender },
-            < 5 => new Command { Supersede = new Leftovers { Run = sender.Run, Jobs = { AnyId(), AnyId(), AnyId() } } },
-            < 7 => new Command
-            {
-                EnqueueFiles = FileJobsOf(job, new Job(job) { Id = AnyId(), Key = Number(140 + count), Name = "other" }),
-            },
-            _ => new Command { EnqueueFile = job },
-        };
     }
+
+    private ulong[] AnyRunNumbers() =>
+        [.. Enumerable.Range(1, _lastRun).Where(_ => _random.Next(6) == 0).Select(number => (ulong)number)];
+
+    /// <summary>Cancels jobs of the batch that most runs use, or lets the oldest results expire.</summary>
+    private Command NextLoss() => _random.Next(2) == 0
+        ? new Command { CancelBatch = new CancelBatch { BatchKey = BatchKeyOf(1), Max = 2 } }
+        : new Command { Expire = new Expire { FinishedBeforeMs = AnyCutoff(), UnpulledBeforeMs = AnyCutoff(), Max = 2 } };
 
     private Command NextKind() => _random.Next(100) switch
     {

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -12,7 +13,6 @@ internal sealed class ReferenceModel(int maxJobs)
 {
     private readonly Dictionary<ByteString, Job> _jobs = [];
     private readonly Dictionary<ByteString, Job> _firstByKey = [];
-    private readonly List<(ByteString Batch, Job Job)> _inBatches = [];
     private readonly List<Job> _pending = [];
     private readonly List<Job> _completed = [];
     private readonly List<Job> _cancelled = [];
@@ -20,18 +20,17 @@ internal sealed class ReferenceModel(int maxJobs)
     private readonly Dictionary<ByteString, ulong> _emptyPulls = [];
     private readonly Dictionary<ByteString, (long EndMs, List<Job> Jobs)> _leases = [];
     private readonly HashSet<ByteString> _endedLeases = [];
-    private readonly HashSet<(ByteString Batch, string Client)> _senders = [];
     private readonly Dictionary<(string? Client, ByteString Batch), bool> _isRuleByOperator = [];
 
     /// <summary>The name of each job's client.</summary>
     private readonly Dictionary<ByteString, string> _owners = [];
     private readonly Dictionary<ByteString, string> _names = [];
-    private readonly Dictionary<ByteString, int> _everInBatch = [];
     private readonly Dictionary<ByteString, uint> _deliveries = [];
     private ulong _lastEmptyPullId;
     private long _nowMs;
-    private bool _areClientsNamed;
     private bool _hasFairLimits;
+
+    public ReferenceRuns Runs { get; } = new();
 
     public ulong DifferentResults { get; private set; }
 
@@ -46,14 +45,16 @@ internal sealed class ReferenceModel(int maxJobs)
             .. _cancelled,
         ];
 
-    /// <summary>Whether a source may have been sent again, which <see cref="TotalOf"/> does not model.</summary>
-    public bool HasResent { get; private set; }
+    /// <summary>The capacity in use.</summary>
+    public int Load => LoadOf(null) + Runs.Count;
 
-    /// <summary>Returns the jobs of a batch in enqueue order.</summary>
-    public IEnumerable<Job> InBatch(ByteString batch) => _inBatches.Where(item => item.Batch == batch).Select(item => item.Job);
+    private int BatchWeight => _hasFairLimits ? Limits.BatchWeight : 0;
 
-    /// <summary>The number of jobs enqueued into a batch since it was last empty.</summary>
-    public int TotalOf(ByteString batch) => InBatch(batch).Any() ? _everInBatch[batch] : 0;
+    /// <summary>Returns the jobs of a batch in the order last sent, superseded or not.</summary>
+    public IEnumerable<Job> InBatch(ByteString batch) =>
+        Runs.Entries.Where(entry => entry.Batch == batch).Select(entry => entry.Job);
+
+    public string NameOf(Job job) => _names[job.Id];
 
     public Outcome Apply(Command command, long timeMs)
     {
@@ -64,11 +65,15 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true),
             Command.KindOneofCase.EnqueueWithHash => Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof),
             Command.KindOneofCase.EnqueueFile => Enqueue(command.EnqueueFile, command.EnqueueFile.HasProof),
-            Command.KindOneofCase.AddSender => AddSender(command.AddSender),
-            Command.KindOneofCase.RemoveSender => new Outcome
-            {
-                Code = _senders.Remove((command.RemoveSender.BatchKey, command.RemoveSender.Client)) ? Code.Ok : Code.Duplicate,
-            },
+            Command.KindOneofCase.EnqueueFiles => Enqueue(command.EnqueueFiles),
+            Command.KindOneofCase.AddSender => new Outcome { Code = Runs.AddSender(command.AddSender) },
+            Command.KindOneofCase.RemoveSender => new Outcome { Code = Runs.RemoveSender(command.RemoveSender) },
+            Command.KindOneofCase.BeginRun => new Outcome { Code = Runs.BeginRun(command.BeginRun, protocol: 0) },
+            Command.KindOneofCase.BeginSending => new Outcome { Code = Runs.BeginSending(command.BeginSending) },
+            Command.KindOneofCase.FinishRun => Runs.Finish(command.FinishRun, unrelated: null),
+            Command.KindOneofCase.FinishSending => Runs.Finish(command.FinishSending.Sender, command.FinishSending.Unrelated),
+            Command.KindOneofCase.Supersede => Runs.Supersede(command.Supersede),
+            Command.KindOneofCase.Replace => Runs.Replace(command.Replace),
             Command.KindOneofCase.Pull => Pull(command.Pull),
             Command.KindOneofCase.Lease => Lease(command.Lease),
             Command.KindOneofCase.Acknowledgement => Acknowledge(command.Acknowledgement, id => IsVisible(id, command)),
@@ -105,52 +110,75 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private Outcome NameClients()
     {
-        if (_areClientsNamed)
+        if (Runs.AreClientsNamed)
         {
             return new Outcome { Code = Code.Duplicate };
         }
 
-        _areClientsNamed = true;
+        Runs.AreClientsNamed = true;
         return new Outcome();
     }
 
     private Outcome UseFairLimits()
     {
-        Code code = _hasFairLimits ? Code.Duplicate : _areClientsNamed ? Code.Ok : Code.Stale;
-        _hasFairLimits = _areClientsNamed;
+        Code code = _hasFairLimits ? Code.Duplicate : Runs.AreClientsNamed ? Code.Ok : Code.Stale;
+        _hasFairLimits = Runs.AreClientsNamed;
         return new Outcome { Code = code };
     }
 
     /// <summary>The capacity that one client uses, or all if it is null.</summary>
     private int LoadOf(string? owner) => _jobs.Values.Where(job => (owner ?? _owners[job.Id]) == _owners[job.Id]).Sum(WeightOf)
-        + (Limits.BatchWeight * Parts().Count(part => (owner ?? part.Owner) == part.Owner));
+        + (BatchWeight * Parts().Count(part => (owner ?? part.Owner) == part.Owner));
 
     private IEnumerable<(ByteString Batch, string Owner)> Parts() =>
-        _inBatches.Select(item => (item.Batch, _owners[item.Job.Id])).Distinct();
+        Runs.Entries.Select(entry => (entry.Batch, entry.Owner)).Distinct();
 
     private bool Fits(Job command, string owner, int weight, int loadBefore)
     {
         bool isLarge = command.ClientJobsMax > 0 && LoadOf(owner) > Math.Max(maxJobs / 2, command.ClientJobsMax);
-        int part = command.BatchKey.IsEmpty || Parts().Contains((command.BatchKey, owner)) ? 0 : Limits.BatchWeight;
-        return _jobs.Values.Sum(WeightOf) + weight <= maxJobs
-            && (!_hasFairLimits || LoadOf(null) + weight + part <= Math.Max(loadBefore, maxJobs - (isLarge ? maxJobs / 10 : 0)));
-    }
-
-    private Outcome AddSender(Sender sender)
-    {
-        HasResent |= sender.SourceKey == 1;
-        _senders.Add((sender.BatchKey, sender.Client));
-        return new Outcome();
+        int part = command.BatchKey.IsEmpty || Parts().Contains((command.BatchKey, owner)) ? 0 : BatchWeight;
+        int reserve = isLarge && _hasFairLimits ? maxJobs / 10 : 0;
+        return _jobs.Values.Sum(WeightOf) + weight <= maxJobs && Load + weight + part <= Math.Max(loadBefore, maxJobs - reserve);
     }
 
     private bool IsVisible(ByteString id, Command command) =>
-        !_areClientsNamed || !command.IsConfined || _owners.GetValueOrDefault(id) == command.Caller;
+        !Runs.AreClientsNamed || !command.IsConfined || _owners.GetValueOrDefault(id) == command.Caller;
 
     /// <summary><see cref="RandomCommands.NameClients"/> gives each bucket this name.</summary>
-    private string OwnerOf(uint bucket, string name) => _areClientsNamed ? name : $"client{bucket}";
+    private string OwnerOf(uint bucket, string name) => Runs.AreClientsNamed ? name : $"client{bucket}";
 
     private uint NumberOf(string owner) => _jobs.Values.FirstOrDefault(job => _owners[job.Id] == owner)?.Client
         ?? (uint)Enumerable.Range(0, int.MaxValue).First(number => _jobs.Values.All(job => job.Client != number));
+
+    /// <summary>The model only compares these hashes, so it may borrow the function.</summary>
+    private static ulong SettingsOf(Job job) => Run.HashSettings(
+        new() { Iterations = job.Iterations, Priority = (int)job.Priority, HasProof = job.HasProof, Function = job.Hash });
+
+    /// <summary>Once a run's file finds no room, the rest are refused too, so that a retry keeps their order.</summary>
+    private Outcome Enqueue(FileJobs files)
+    {
+        var outcomes = new Outcome();
+        Outcome? refusal = null;
+        for (int i = 0; i < files.Count; i++)
+        {
+            var file = new Job(files.Settings) { Name = files.Names[i] };
+            JobRow row = files.RowAt(i);
+            file.Id = row.Id.ToBytes();
+            file.Key = row.Key.ToBytes();
+            file.Digest = row.Digest.ToBytes();
+            file.Result = row.HasResult ? row.Result.ToBytes() : ByteString.Empty;
+            Outcome outcome = refusal is null || _jobs.ContainsKey(file.Id) ? Enqueue(file, file.HasProof) : refusal;
+            if (!file.Run.IsEmpty && outcome.Code is Code.ClientFull or Code.QueueFull)
+            {
+                refusal = outcome;
+            }
+
+            bool hasRowResult = outcome is { Code: Code.Ok, Result.IsEmpty: false };
+            outcomes.Files.Add(hasRowResult ? new Outcome { HasRowResult = true } : outcome);
+        }
+
+        return outcomes;
+    }
 
     private Outcome Enqueue(Job command, bool hasProof)
     {
@@ -160,13 +188,77 @@ internal sealed class ReferenceModel(int maxJobs)
             return new Outcome { Code = Code.Duplicate, Id = command.Id };
         }
 
-        if (_firstByKey.TryGetValue(command.Key, out Job? first)
-            && (command.SourceKey == 0 || _jobs[first.Id].State != JobState.Cancelled))
+        if (command.Run.IsEmpty)
         {
-            return (first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash)
-                == (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash)
-                ? new Outcome { Code = Code.Duplicate, Id = first.Id }
-                : new Outcome { Code = Code.KeyReused };
+            return Enqueue(command, hasProof, owner, run: null);
+        }
+
+        if (Runs.Find(command.Run, command.BatchKey, owner) is not { } run || ReferenceRuns.HasEnded(run))
+        {
+            return new Outcome { Code = Code.RunEnded };
+        }
+
+        bool isFile = ReferenceRuns.IsFile(run, command);
+        Outcome outcome = Enqueue(command, hasProof, owner, isFile || run.Replaces ? run : null);
+        if (!isFile && outcome.Code is Code.Ok or Code.Duplicate)
+        {
+            run.IsPinned |= run.Replaces;
+            run.Sent += !run.Replaces && command.Name.Length > 0 ? 1 : 0;
+        }
+
+        return outcome;
+    }
+
+    /// <summary>Handles a job that the cluster already has.</summary>
+    private Outcome Repeat(Job job, Job command, string owner, RunState? run)
+    {
+        ReferenceEntry? entry = Runs.EntryOf(job.Id);
+        RunState? holder = entry?.Run;
+        bool isInPart = entry?.Batch == command.BatchKey && entry.Owner == owner;
+        bool isRelisted = false;
+        if (run is null && command.SourceKey != 0)
+        {
+            isRelisted = holder is { IsSuperseded: true };
+        }
+        else if (run is null)
+        {
+            isRelisted = holder is not null && isInPart && Runs.Find(command.Run) is { HasOwnKeys: true };
+        }
+        else if (holder?.Key != run.Key)
+        {
+            ReferenceRuns.OnSent(run, command.Key, SettingsOf(run.Protocol == 0 ? job : command), holder);
+            isRelisted = isInPart && !ReferenceRuns.IsOvertaken(run, holder);
+        }
+
+        if (isRelisted)
+        {
+            ReferenceRuns.OnTakenOver(holder, run);
+            Runs.Relist(entry!, run);
+            _names[job.Id] = command.Name;
+        }
+
+        bool wantsResult = !command.Result.IsEmpty || !command.Run.IsEmpty;
+        bool hasResult = wantsResult && job.State is JobState.Completed or JobState.Pulled;
+        return new Outcome { Code = Code.Duplicate, Id = job.Id, Result = hasResult ? job.Digest : ByteString.Empty };
+    }
+
+    /// <summary>Enqueues a job that joins a run, or none if that is null.</summary>
+    private Outcome Enqueue(Job command, bool hasProof, string owner, RunState? run)
+    {
+        RunState? holder = null;
+        if (_firstByKey.TryGetValue(command.Key, out Job? first))
+        {
+            if ((first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash)
+                != (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash))
+            {
+                return new Outcome { Code = Code.KeyReused };
+            }
+
+            holder = Runs.EntryOf(first.Id)?.Run;
+            if (command.SourceKey == 0 || _jobs[first.Id].State != JobState.Cancelled || ReferenceRuns.IsOvertaken(run, holder))
+            {
+                return Repeat(_jobs[first.Id], command, owner, run);
+            }
         }
 
         if (command.ClientJobsMax > 0
@@ -177,11 +269,11 @@ internal sealed class ReferenceModel(int maxJobs)
 
         if (first is not null)
         {
-            _inBatches.FindAll(item => item.Job.Id == first.Id).ForEach(item => _everInBatch[item.Batch]--);
-            Evict(_cancelled, _jobs[first.Id]);
+            ReferenceRuns.OnTakenOver(holder, run);
+            Evict(_cancelled, _jobs[first.Id], isReplaced: true);
         }
 
-        for (int load = LoadOf(null); !Fits(command, owner, WeightOf(new Job { HasProof = hasProof }), load);)
+        for (int load = Load; !Fits(command, owner, WeightOf(new Job { HasProof = hasProof }), load);)
         {
             if (_cancelled.Count == 0)
             {
@@ -191,6 +283,16 @@ internal sealed class ReferenceModel(int maxJobs)
             EvictFirst(_cancelled);
         }
 
+        if (run is not null && Runs.Find(run.Key) is null)
+        {
+            return new Outcome { Code = Code.RunEnded };
+        }
+
+        return Add(command, hasProof, owner, run);
+    }
+
+    private Outcome Add(Job command, bool hasProof, string owner, RunState? run)
+    {
         if (!command.Key.IsEmpty)
         {
             _firstByKey.Add(command.Key, new Job(command) { HasProof = hasProof });
@@ -201,7 +303,7 @@ internal sealed class ReferenceModel(int maxJobs)
             .Select(rule => rule.Value)];
         Job job = new(command)
         {
-            Client = _areClientsNamed ? NumberOf(owner) : command.Client,
+            Client = Runs.AreClientsNamed ? NumberOf(owner) : command.Client,
             ClientName = "",
             Name = "",
             Batch = "",
@@ -210,6 +312,9 @@ internal sealed class ReferenceModel(int maxJobs)
             BatchKey = ByteString.Empty,
             ClientJobsMax = 0,
             SourceKey = 0,
+            Run = ByteString.Empty,
+            Result = ByteString.Empty,
+            ComputedBy = "",
             Done = 1,
             State = JobState.Pending,
             EnqueuedMs = _nowMs,
@@ -221,8 +326,18 @@ internal sealed class ReferenceModel(int maxJobs)
         _pending.Add(job);
         if (!command.BatchKey.IsEmpty)
         {
-            _everInBatch[command.BatchKey] = TotalOf(command.BatchKey) + 1;
-            _inBatches.Add((command.BatchKey, job));
+            Runs.Add(new ReferenceEntry(command.BatchKey, owner, job) { Run = run }, command.SourceKey);
+        }
+
+        if (run is not null)
+        {
+            ReferenceRuns.OnSent(run, command.Key, SettingsOf(job), holder: null);
+        }
+
+        if (!command.Result.IsEmpty && !job.IsPaused && !Quarantined.Exists(known => known.Node == command.ComputedBy))
+        {
+            Complete(job, new ChainState { Digest = command.Result });
+            return new Outcome { Result = command.Result };
         }
 
         if (job.Iterations == 1)
@@ -301,7 +416,7 @@ internal sealed class ReferenceModel(int maxJobs)
             return false;
         }
 
-        bool byOperator = _areClientsNamed && command.ByOperator;
+        bool byOperator = Runs.AreClientsNamed && command.ByOperator;
         if (command.Kind == ChangeKind.Pause)
         {
             (job.IsPaused, job.IsPausedByOperator) = (true, job.IsPausedByOperator || byOperator);
@@ -324,7 +439,7 @@ internal sealed class ReferenceModel(int maxJobs)
     private Outcome Pause(Pause command)
     {
         (string?, ByteString) target = (command.HasClient ? OwnerOf(command.Client, command.ClientName) : null, command.BatchKey);
-        bool byOperator = _areClientsNamed && command.ByOperator;
+        bool byOperator = Runs.AreClientsNamed && command.ByOperator;
         if (_isRuleByOperator.TryGetValue(target, out bool wasByOperator) && (wasByOperator || !byOperator))
         {
             return new Outcome { Code = Code.Duplicate };
@@ -394,7 +509,7 @@ internal sealed class ReferenceModel(int maxJobs)
     private List<Job> Find(Pull pull)
     {
         Job[] scope = [.. pull.BatchKey.IsEmpty ? _jobs.Values : InBatch(pull.BatchKey)];
-        string? owner = !_areClientsNamed || pull.Owner is null
+        string? owner = !Runs.AreClientsNamed || pull.Owner is null
             || (pull.Owner.IsPreference && scope.All(job => _owners[job.Id] != pull.Owner.Name)) ? null : pull.Owner.Name;
         Job[] all = [.. _completed.Where(scope.Contains)];
         Job[] own = [.. all.Where(job => owner is null || _owners[job.Id] == owner)];
@@ -572,13 +687,13 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private void EvictFirst(List<Job> queue) => Evict(queue, queue[0]);
 
-    private void Evict(List<Job> queue, Job evicted)
+    private void Evict(List<Job> queue, Job evicted, bool isReplaced = false)
     {
         ByteString id = evicted.Id;
         RemoveFromLeases(job => job.Id == id);
         _jobs.Remove(id);
         _owners.Remove(id);
-        _inBatches.RemoveAll(item => item.Job.Id == id);
+        Runs.Evict(evicted, isReplaced);
         foreach (ByteString key in _firstByKey.Where(first => first.Value.Id == id).Select(first => first.Key).ToArray())
         {
             _firstByKey.Remove(key);

@@ -110,7 +110,7 @@ public sealed class ReplicaTests
         string[] clients = [.. Enumerable.Range(0, 5).Select(number => $"client{number}")];
         foreach (ClientAccount client in clients.SelectMany(tables.Clients.NumbersOf).Select(number => tables.Clients[number]))
         {
-            yield return $"{PropertiesOf(client)} {client.Results.Queue.Count} {tables.Labels.CountParts(client.Number)}";
+            yield return $"{PropertiesOf(client)} {client.Results.Queue.Count} {tables.Batches.CountParts(client.Number)}";
         }
 
         foreach (string? client in clients.Append(null))
@@ -122,8 +122,8 @@ public sealed class ReplicaTests
 
         for (UInt128 key = 0; key < 4; key++)
         {
-            yield return tables.Labels.FindBatch(key) is { } batch
-                ? $"{tables.Labels.BatchNameOf(key)} {tables.Jobs.LastClientOf(batch)} {Join(batch.Parts.Keys.Order())}"
+            yield return tables.Batches.Find(key) is { } batch
+                ? $"{tables.Batches.NameOf(key)} {tables.Jobs.LastClientOf(batch)} {Join(batch.Parts.Keys.Order())}"
                 : "";
             yield return Join(tables.Senders.Of(key, client: null).Select(sender => $"{sender}").Order(StringComparer.Ordinal));
             var filter = new JobFilter(Batches: key == 0 ? null : [key], IsChronological: true);
@@ -131,7 +131,7 @@ public sealed class ReplicaTests
             yield return $"{new JobPages(tables, filter with { IsChronological = false }).Read(3, default).Next}";
             foreach (string? client in clients.Append(null))
             {
-                yield return Join(tables.Labels.ListingsOf(key, client).Select(Describe));
+                yield return Join(tables.ListingsOf(key, client).Select(Describe));
                 Owner? owner = client is null ? null : new Owner { Name = client };
                 yield return $"{new PullPreview(tables, nowMs: 0).HasResults([key], owner)}";
             }

@@ -79,6 +79,70 @@ public sealed class RunTests
     }
 
     [Fact]
+    public void Other_settings_stay_after_one_of_their_files_was_sent_alone_or_a_repeat_was_interrupted()
+    {
+        Send(1, "abc", iterations: 5);
+        Send(2, "a", source: 2, iterations: 5);
+        Begin(3, files: 3);
+        Enqueue(3, "b", iterations: 5);
+        Assert.Equal(0, Send(4, "x").Run.SupersededJobs);
+        Assert.Equal("cabx", List());
+    }
+
+    [Fact]
+    public void A_repeat_supersedes_its_earlier_run_after_the_priority_was_changed()
+    {
+        Send(1, "ab", iterations: 5);
+        Apply(new Command { Change = new Change { Kind = ChangeKind.Priority, Priority = 9, Jobs = { Number(1), Number(2) } } });
+        Send(2, "b", iterations: 5);
+        Assert.Equal("b", List());
+        Send(3, "B", iterations: 5);
+        Assert.Equal("B", List());
+    }
+
+    [Fact]
+    public void A_run_without_files_supersedes_nothing()
+    {
+        Send(1, "ab", iterations: 5);
+        Apply(new Command { Cancel = Number(1) });
+        Begin(2, files: 0);
+        Assert.True(Finish(2).Run.IsFinished);
+        Assert.Equal("ab", List());
+    }
+
+    [Fact]
+    public void A_sender_without_a_run_makes_up_for_the_expired_jobs_of_its_source()
+    {
+        Enqueue(run: 0, "z", source: 9, iterations: 5);
+        Send(1, "ab");
+        Send(2, "c", source: 2);
+        ExpireResults();
+        Apply(new Command { BeginSending = SenderOf(run: 0) });
+        Assert.Equal(("z", 1), (List(), Evicted));
+    }
+
+    [Fact]
+    public void A_replace_works_in_bounded_steps_and_forgets_what_has_expired()
+    {
+        Enqueue(run: 0, "z", source: 9999, iterations: 5);
+        Enqueue(run: 0, "y", source: 9999);
+        ExpireResults();
+        for (int run = 1; run <= 1_200; run++)
+        {
+            Send(run, $"{(char)(0x4e00 + run)}", source: (ulong)run);
+        }
+
+        Apply(new Command { BeginSending = new Sender(SenderOf(2_000)) { Files = 1, Replaces = true } });
+        var step = new Command { Replace = new Leftovers { Run = Number(2_000), Jobs = { Number(1) } } };
+        Assert.Equal(Code.Stale, Apply(step).Code);
+        Enqueue(2_000, "a ");
+        Assert.Equal((1_000U, 200U, 0U), (Apply(step).Changed, Apply(step).Changed, Apply(step).Changed));
+        Assert.Equal(1_201, Finish(2_000).Run.SupersededJobs);
+        Assert.Equal(("a ", 0, Code.Stale), (List(), Evicted, Apply(step).Code));
+        Assert.Equal(LogProtocol.Replacing, LogProtocol.RequiredBy(Tables));
+    }
+
+    [Fact]
     public void Two_runs_with_different_settings_may_overlap_in_time()
     {
         Begin(1, files: 2);
@@ -121,7 +185,7 @@ public sealed class RunTests
             ExpireResults();
         }
 
-        Assert.Equal(("z", 300, 256), (List(), Evicted, Tables.Labels.Runs.Records.Count));
+        Assert.Equal(("z", 300, 256), (List(), Evicted, Tables.Runs.Count));
         Apply(new Command { Complete = new() { Id = Number(1), Digest = Digest(0) } });
         ExpireResults();
         Assert.Equal(0, Tables.Capacity.Load);
@@ -174,9 +238,9 @@ public sealed class RunTests
         Send(1, string.Concat(Enumerable.Range(0, 20_000).Select(file => (char)(0x4e00 + file))));
         Begin(2, files: 1);
         Enqueue(2, "a");
-        long steps = Tables.Labels.FindBatch(1)!.Jobs.ScanSteps;
+        long steps = Tables.Batches.Find(1)!.Jobs.ScanSteps;
         Assert.Equal(20_000, Finish(2).Run.SupersededJobs);
-        Assert.InRange(Tables.Labels.FindBatch(1)!.Jobs.ScanSteps - steps, 0, 10);
+        Assert.InRange(Tables.Batches.Find(1)!.Jobs.ScanSteps - steps, 0, 10);
     }
 
     [Theory]
@@ -194,7 +258,7 @@ public sealed class RunTests
         Assert.Equal(Code.Duplicate, Enqueue(run: 0, "a", iterations: 3).Code);
     }
 
-    private long Evicted => Tables.Labels.ListingsOf(1, "ana").Single().Evicted.Count;
+    private long Evicted => Tables.ListingsOf(1, "ana").Single().Evicted.Count;
 
     private static Sender SenderOf(int run, ulong source = 1) =>
         new() { BatchKey = Number(1), Batch = "b", Client = "ana", Source = $"{source}", SourceKey = source, Run = Number(run) };
@@ -207,9 +271,10 @@ public sealed class RunTests
     }
 
     private Outcome Begin(int run, int files, ulong source = 1) =>
-        Apply(new Command { BeginRun = new Sender(SenderOf(run, source)) { Files = (ulong)files } });
+        Apply(new Command { BeginSending = new Sender(SenderOf(run, source)) { Files = (ulong)files } });
 
-    private RunReport Finish(int run, ulong source = 1) => Apply(new Command { FinishRun = SenderOf(run, source) }).Report;
+    private RunReport Finish(int run, ulong source = 1) =>
+        Apply(new Command { FinishSending = new RunEnd { Sender = SenderOf(run, source) } }).Report;
 
     private Outcome Enqueue(int run, string files, ulong source = 1, ulong iterations = 1) =>
         files.Select(file => Apply(LogProtocol.ToEnqueue(FileOf(run, file, source, iterations)))).ToList()[^1];
@@ -235,7 +300,7 @@ public sealed class RunTests
         _machine.Tables = JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(Tables))));
         List<JobRecord> jobs = JobStateMachineTests.ListAll(Tables, new JobFilter(Batches: [1], IsSuperseded: false));
         Assert.All(
-            (Listing[])[.. Tables.Labels.ListingsOf(1, "ana"), .. Tables.Labels.ListingsOf(1, client: null)],
+            (Listing[])[.. Tables.ListingsOf(1, "ana"), .. Tables.ListingsOf(1, client: null)],
             listing => Assert.Equal(jobs.Count, listing.Retained));
         return string.Concat(jobs.Select(job => Tables.Labels.NameOf(job.Id).PadRight(1)));
     }

@@ -21,8 +21,8 @@ public sealed class SenderTests
         _machine.Apply(new Command { Expire = new Expire { UnpulledBeforeMs = 2, Max = 9 } }, 2);
         _machine.Tables = JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables))));
         _machine.Apply(new Command { AddSender = new Sender { BatchKey = Number(1), Client = "ana", SourceKey = 7 } }, 3);
-        Assert.Equal(expired, _machine.Tables.Labels.ListingsOf(1, "ana").Single().Evicted.Count);
-        Assert.Equal(expired, _machine.Tables.Labels.ListingsOf(1, client: null).Single().Evicted.Count);
+        Assert.Equal(expired, _machine.Tables.ListingsOf(1, "ana").Single().Evicted.Count);
+        Assert.Equal(expired, _machine.Tables.ListingsOf(1, client: null).Single().Evicted.Count);
     }
 
     private void Enqueue(int id, ulong iterations, ulong source)

@@ -133,7 +133,7 @@ public sealed class SnapshotTests
             + "eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4eHh4"
             + "eHh4eHh4eHh4eHgaEAec59lDGmOjWabazMS2+qwsChABopbjZox3Kbpq5oROX3OXEgZDYWZlzIEaEJp1O35kKKEBxPfO7l4BWZQ=");
         JobTables tables = JobSnapshot.Read(new MemoryStream(old));
-        Assert.Equal((2, 2, 1), (tables.Jobs.Count, tables.Labels.Batches.Count, tables.Deliveries.Pulls.Empty.Count));
+        Assert.Equal((2, 2, 1), (tables.Jobs.Count, tables.Batches.Count, tables.Deliveries.Pulls.Empty.Count));
         Assert.Equal(old, Write(new JobSnapshot(tables)));
     }
 

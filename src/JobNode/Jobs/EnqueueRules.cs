@@ -22,7 +22,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
     /// </summary>
     private Dictionary<ByteString, Outcome>? _refusedRuns;
 
-    private Runs Runs => tables.Labels.Runs;
+    private Runs Runs => tables.Runs;
 
     public Outcome Apply(Job command, bool hasProof, HashKind function, ulong source = 0)
     {
@@ -94,28 +94,61 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             return refusal;
         }
 
-        int run = Runs.Find(command.Run.ToUInt128(), command.BatchKey.ToUInt128(), owner);
-        if (!command.Run.IsEmpty && (run < 0 || Runs[run].IsFinished))
+        bool hasRun = Runs.TryFind(command.Run.ToUInt128(), command.BatchKey.ToUInt128(), owner, out RunSlot run);
+        if (!command.Run.IsEmpty && (!hasRun || Runs[run].HasEnded))
         {
             return new Outcome { Code = Code.RunEnded };
         }
 
-        // What has no name, such as a pipe, is not a file that a later run could send again.
-        var label = new NewLabel(name, command.BatchKey.ToUInt128(), command.Batch, source, name == "" ? -1 : run);
+        bool joinsRun = hasRun && (Runs[run].Replaces || IsRepeatable(Runs[run], name, source));
+        var label = new NewLabel(name, command.BatchKey.ToUInt128(), command.Batch, source, joinsRun ? run : RunSlot.None);
         Outcome outcome = AddOrRepeat(command, row, job, label, owner);
-        if (run >= 0 && outcome.Code is Code.ClientFull or Code.QueueFull)
+        if (!hasRun)
+        {
+            return outcome;
+        }
+
+        if (outcome.Code is Code.ClientFull or Code.QueueFull)
         {
             (_refusedRuns ??= [])[command.Run] = outcome;
+        }
+        else if (outcome.Code is Code.Ok or Code.Duplicate && (source == 0 || name.Length == 0))
+        {
+            OnOtherThanFileSent(command.Run.ToUInt128(), label);
         }
 
         return outcome;
     }
 
-    private Outcome AddOrRepeat(Job command, in JobRow row, in JobRecord job, NewLabel label, string owner)
+    /// <summary>Whether a later run could send a job again. A pipe has no name, and a job with a key has no source.</summary>
+    private static bool IsRepeatable(in Run run, string name, ulong source) =>
+        name.Length > 0 && (source != 0 || !run.HasOwnKeys);
+
+    /// <summary>No later run may supersede such a job. It either stands beside its run, or pins a run that it joins.</summary>
+    private void OnOtherThanFileSent(UInt128 runKey, in NewLabel label)
+    {
+        // An eviction may have removed a run without a sender.
+        if (!Runs.TryFind(runKey, out RunSlot run) || IsRepeatable(Runs[run], label.Name, label.Source))
+        {
+            return;
+        }
+
+        if (label.Run.Exists)
+        {
+            Runs.Pin(run);
+        }
+        else if (label.Name.Length > 0)
+        {
+            Runs.OnSentBeside(run);
+        }
+    }
+
+    private Outcome AddOrRepeat(Job command, in JobRow row, in JobRecord job, in NewLabel label, string owner)
     {
         var key = new KeyRecord(row.Key, row.Key == UInt128.Zero ? 0 : KeyRecord.FingerprintOf(job), job.Id);
+        int known = row.Key == UInt128.Zero ? -1 : tables.Jobs.Keys.Find(key.Key);
         int replaced = -1;
-        if (row.Key != UInt128.Zero && tables.Jobs.Keys.Find(key.Key) is >= 0 and int known)
+        if (known >= 0)
         {
             if (tables.Jobs.Keys[known].Fingerprint != key.Fingerprint)
             {
@@ -124,10 +157,11 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
             replaced = tables.Jobs.Records.Find(tables.Jobs.Keys[known].Job);
             ref readonly JobRecord original = ref tables.Jobs[replaced];
-            if (label.Source == 0 || original.State != JobState.Cancelled
-                || Runs.IsOvertaken(label.Run, tables.Labels.RunOf(original.Id)))
+            bool isCancelledFile = label.Source != 0 && original.State == JobState.Cancelled;
+            if (!isCancelledFile || Runs.IsOvertaken(label.Run, tables.Labels.RunOf(original.Id)))
             {
-                return Repeat(original, label, owner, wantsResult: row.HasResult || !command.Run.IsEmpty);
+                Repeat(command, original, job, row.Key, label, owner);
+                return Duplicate(original, wantsResult: row.HasResult || !command.Run.IsEmpty);
             }
         }
 
@@ -138,6 +172,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
         if (replaced >= 0)
         {
+            Runs.OnTakenOver(tables.Labels.RunOf(tables.Jobs[replaced].Id), label.Run);
             tables.Jobs.Evict(replaced, isReplaced: true);
         }
 
@@ -147,25 +182,36 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
         }
 
         // An eviction may have removed a run without a sender.
-        return label.Run >= 0 && Runs[label.Run].Key == UInt128.Zero ? new Outcome { Code = Code.RunEnded }
-            : Add(command, row, job, key, label, tables.Pauses.LevelFor(owner, label.BatchKey));
+        if (label.Run.Exists && Runs[label.Run].Key == UInt128.Zero)
+        {
+            return new Outcome { Code = Code.RunEnded };
+        }
+
+        return Add(command, row, job, key, label, tables.Pauses.LevelFor(owner, label.BatchKey));
     }
 
     private Outcome? FindRefusal(Job command, UInt128 batch)
     {
         ClientAccount? client = tables.Clients.Find(command);
-        return command.ClientJobsMax > 0 && client?.Outstanding >= command.ClientJobsMax ? new() { Code = Code.ClientFull }
-            : client is null && tables.Clients.Count >= Limits.MaxClients ? new() { Code = Code.QueueFull, TooManyClients = true }
-            : batch != UInt128.Zero && tables.Capacity.RefusesNewBatches && tables.Labels.FindBatch(batch) is null
-                ? new() { Code = Code.TooManyBatches }
-            : null;
+        if (command.ClientJobsMax > 0 && client?.Outstanding >= command.ClientJobsMax)
+        {
+            return new Outcome { Code = Code.ClientFull };
+        }
+
+        if (client is null && tables.Clients.Count >= Limits.MaxClients)
+        {
+            return new Outcome { Code = Code.QueueFull, TooManyClients = true };
+        }
+
+        bool isBatchRefused = batch != UInt128.Zero && tables.Capacity.RefusesNewBatches && tables.Batches.Find(batch) is null;
+        return isBatchRefused ? new Outcome { Code = Code.TooManyBatches } : null;
     }
 
     /// <summary>
     /// A single iteration is complete, since the body has already been hashed. So is a job that comes with its result, unless it
     /// must be paused or the node that computed it is quarantined.
     /// </summary>
-    private Outcome Add(Job command, in JobRow row, JobRecord job, KeyRecord key, NewLabel label, PauseLevel pause)
+    private Outcome Add(Job command, in JobRow row, JobRecord job, KeyRecord key, in NewLabel label, PauseLevel pause)
     {
         bool hasResult = row.HasResult && pause == PauseLevel.None && !tables.Quarantines.Contains(command.ComputedBy);
         job = hasResult || job.Iterations == 1
@@ -180,9 +226,9 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
         };
         tables.LegacyRules.OnAdded(job.Function, hasOwnKey: key.Key != UInt128.Zero && label.Source == 0);
         tables.Jobs.Add(job, key, label);
-        if (label.Run >= 0)
+        if (label.Run.Exists)
         {
-            Runs.OnSent(label.Run, job, holder: -1);
+            Runs.OnSent(label.Run, job, key.Key, holder: RunSlot.None);
         }
 
         emit(job.State == JobState.Completed ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
@@ -190,25 +236,53 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
     }
 
     /// <summary>Handles a job that is sent again. A run takes it over, and a file without a run is listed again.</summary>
-    private Outcome Repeat(in JobRecord job, NewLabel label, string owner, bool wantsResult)
+    /// <param name="command">The enqueue.</param>
+    /// <param name="job">The job that the cluster has.</param>
+    /// <param name="sent">The job as it was sent. The priority of the other may have been changed since.</param>
+    /// <param name="key">Their idempotency key.</param>
+    /// <param name="label">The label that it was sent with.</param>
+    /// <param name="owner">The client that sent it.</param>
+    private void Repeat(Job command, in JobRecord job, in JobRecord sent, UInt128 key, in NewLabel label, string owner)
     {
-        int holder = label.Run >= 0 || label.Source != 0 ? tables.Labels.RunOf(job.Id) : -1;
-        if (label.Run >= 0 && holder != label.Run)
+        if (command.Run.IsEmpty && label.Source == 0)
         {
-            Runs.OnSent(label.Run, job, holder);
+            return;
+        }
 
-            // A key of the client's own choice may lead to any job.
-            if (!Runs.IsOvertaken(label.Run, holder)
-                && tables.Labels.BatchOf(job.Id) == label.BatchKey && !tables.Clients.IsForeign(job, owner))
+        RunSlot holder = tables.Labels.RunOf(job.Id);
+        if (!label.Run.Exists)
+        {
+            bool isSupersededFile = label.Source != 0 && Runs.IsSuperseded(holder);
+            bool hasOwnKey = label.Source == 0 && HasOwnKeys(command) && IsInPart(job, label, owner);
+            if (isSupersededFile || (hasOwnKey && holder.Exists))
             {
-                tables.Labels.Relist(job, label.Name, label.Run);
+                tables.Labels.Relist(job, label.Name, RunSlot.None);
             }
-        }
-        else if (label.Run < 0 && holder >= 0 && Runs[holder].IsSuperseded)
-        {
-            tables.Labels.Relist(job, label.Name, run: -1);
+
+            return;
         }
 
+        if (holder == label.Run)
+        {
+            return;
+        }
+
+        Runs.OnSent(label.Run, Runs[label.Run].Protocol == 0 ? job : sent, key, holder);
+        if (!Runs.IsOvertaken(label.Run, holder) && IsInPart(job, label, owner))
+        {
+            Runs.OnTakenOver(holder, label.Run);
+            tables.Labels.Relist(job, label.Name, label.Run);
+        }
+    }
+
+    private bool HasOwnKeys(Job command) => Runs.TryFind(command.Run.ToUInt128(), out RunSlot run) && Runs[run].HasOwnKeys;
+
+    /// <summary>A key of the client's own choice may lead to a job of any batch and client.</summary>
+    private bool IsInPart(in JobRecord job, in NewLabel label, string owner) =>
+        tables.Labels.BatchOf(job.Id) == label.BatchKey && !tables.Clients.IsForeign(job, owner);
+
+    private static Outcome Duplicate(in JobRecord job, bool wantsResult)
+    {
         bool hasResult = wantsResult && job.State is JobState.Completed or JobState.Pulled;
         return new Outcome
         {

@@ -9,7 +9,7 @@ namespace JobNode.Jobs;
 /// The order of the jobs: each is in exactly one queue, that of its state. The counts and subqueues of its client and batch
 /// follow every move. Paused jobs and leased results keep their positions, and are tagged as hidden so that scans skip them.
 /// </summary>
-internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, Labels labels)
+internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchStore batches, Labels labels)
 {
     public PendingQueue Pending { get; } = new();
 
@@ -176,7 +176,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, Labels l
             return (filter.Client is null ? Completed : client?.Results.Queue, JobState.None);
         }
 
-        Batch? batch = labels.FindBatch(filter.Batch);
+        Batch? batch = batches.Find(filter.Batch);
         SequenceQueue? own = client?.Results.InBatch(filter.Batch);
         return filter.Client is null || (own is not null && own.Count == batch!.Totals[JobState.Completed])
             ? (batch?.Jobs, JobState.Completed)

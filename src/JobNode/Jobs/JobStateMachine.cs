@@ -1,4 +1,3 @@
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -13,7 +12,7 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 11;
+    public const uint Protocol = 12;
 
     private static readonly Outcome _success = new();
 
@@ -76,7 +75,10 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.RemoveSender => Result(Tables.SenderRules.Remove(command.RemoveSender)),
             Command.KindOneofCase.BeginRun => Result(Tables.SenderRules.BeginRun(command.BeginRun)),
             Command.KindOneofCase.FinishRun => Tables.SenderRules.FinishRun(command.FinishRun),
-            Command.KindOneofCase.Supersede => LeftoverFiles.Supersede(Tables, command.Supersede),
+            Command.KindOneofCase.Supersede => Tables.SenderRules.Supersede(command.Supersede),
+            Command.KindOneofCase.BeginSending => Result(Tables.SenderRules.BeginSending(command.BeginSending)),
+            Command.KindOneofCase.Replace => Tables.SenderRules.Replace(command.Replace),
+            Command.KindOneofCase.FinishSending => Tables.SenderRules.FinishSending(command.FinishSending),
             Command.KindOneofCase.Complete => SchedulerResult(Complete(command.Complete)),
             Command.KindOneofCase.Checkpoint => SchedulerResult(SetProgress(command.Checkpoint, isRecall: false)),
             Command.KindOneofCase.Recall => Result(SetProgress(command.Recall, isRecall: true)),
@@ -195,7 +197,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     private Outcome CancelBatch(CancelBatch command, Command request)
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "a cancellation is within its limit");
-        if (Tables.Labels.FindBatch(command.BatchKey.ToUInt128()) is not { } batch)
+        if (Tables.Batches.Find(command.BatchKey.ToUInt128()) is not { } batch)
         {
             return Result(Code.UnknownBatch);
         }

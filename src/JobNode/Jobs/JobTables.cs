@@ -14,10 +14,12 @@ internal sealed class JobTables
     public JobTables()
     {
         var records = new Table<JobRecord>();
-        Labels = new Labels(Clients);
-        Queues = new JobQueues(records, Clients, Labels);
+        Batches = new BatchStore(Clients);
+        Runs = new Runs(Batches);
+        Labels = new Labels(Clients, Batches, Runs);
+        Queues = new JobQueues(records, Clients, Batches, Labels);
         Jobs = new JobStore(records, Queues, Clients, Labels);
-        Deliveries = new Deliveries(Jobs, Queues, Labels);
+        Deliveries = new Deliveries(Jobs, Queues, Batches, Labels);
         SenderRules = new SenderRules(this);
         Capacity = new Capacity(this);
         LegacyRules = new LegacyRules(this);
@@ -26,6 +28,10 @@ internal sealed class JobTables
     public JobStore Jobs { get; }
 
     public JobQueues Queues { get; }
+
+    public BatchStore Batches { get; }
+
+    public Runs Runs { get; }
 
     public Labels Labels { get; }
 
@@ -55,11 +61,12 @@ internal sealed class JobTables
     /// A hash of everything that affects future outcomes. It excludes the log index, so equal states have equal checksums even if
     /// they were built from different logs.
     /// </summary>
-    public UInt128 Checksum => Jobs.Checksum + Labels.Checksum + Deliveries.Checksum + Clients.Checksum + Senders.Checksum
+    public UInt128 Checksum => Jobs.Checksum + Batches.Records.Checksum + Runs.Records.Checksum + Labels.Checksum
+        + Deliveries.Checksum + Clients.Checksum + Senders.Checksum
         + HashScalars() + Queues.Pending.UpdateChecksum() + HashQueues(UsedSharedQueues);
 
     /// <summary>The memory that the state takes. It is computed from counts, so it is the same on every voter.</summary>
-    public long Bytes => Jobs.Bytes + Labels.Bytes + Deliveries.Bytes;
+    public long Bytes => Jobs.Bytes + Batches.Bytes + Runs.Records.Bytes + Labels.Bytes + Deliveries.Bytes;
 
     /// <summary>The time since the oldest pull or cancellation that is still retained; 0 if there is none.</summary>
     public long HistoryMs
@@ -83,7 +90,8 @@ internal sealed class JobTables
     private IEnumerable<int> UsedSharedQueues =>
         Enumerable.Range(PendingQueue.QueueCount, QueueIndex.SharedCount).Where(index => QueueAt(index)!.Next > 0);
 
-    public UInt128 RecomputeChecksum() => Jobs.RecomputeChecksum() + Labels.RecomputeChecksum() + Deliveries.RecomputeChecksum()
+    public UInt128 RecomputeChecksum() => Jobs.RecomputeChecksum() + Batches.Records.RecomputeChecksum()
+        + Runs.Records.RecomputeChecksum() + Labels.RecomputeChecksum() + Deliveries.RecomputeChecksum()
         + Clients.Checksum + Senders.Checksum + HashScalars() + HashQueues(UsedQueues);
 
     /// <summary>Returns the queue at a <see cref="QueueIndex"/>, or null for a pending queue that does not exist.</summary>
@@ -101,12 +109,30 @@ internal sealed class JobTables
     /// <summary>Returns the results that a pull could take if it were logged now.</summary>
     public ResultFilter FilterOf(UInt128 batch, Owner? owner) => Deliveries.FilterOf(batch, LegacyRules.Restrict(owner));
 
+    /// <summary>Returns what a batch lists, or a client's part if one is named. Empty if it has no such jobs.</summary>
+    public IEnumerable<Listing> ListingsOf(UInt128 key, string? client)
+    {
+        if (Batches.Find(key) is not { } batch)
+        {
+            return [];
+        }
+
+        RunTotals? runs = Runs.TotalsOf(key, client);
+        if (client is null)
+        {
+            return [new Listing(batch.Totals, runs)];
+        }
+
+        return Clients.NumbersOf(client).Select(batch.Parts.GetValueOrDefault).OfType<BatchTotals>()
+            .Select(part => new Listing(part, runs));
+    }
+
     /// <summary>Reads a page of the keys of the batches that have jobs or senders: a client's, or all if that is null.</summary>
     public (UInt128[] Keys, UInt128? Next) ReadBatchKeys(string? client, UInt128 first, int limit)
     {
         IEnumerable<UInt128>[] indexes = client is null
-            ? [Labels.BatchIndex.From(first), Senders.Batches.From(first)]
-            : [.. Clients.NumbersOf(client).Select(number => Labels.BatchIndex.From(first, number)),
+            ? [Batches.Index.From(first), Senders.Batches.From(first)]
+            : [.. Clients.NumbersOf(client).Select(number => Batches.Index.From(first, number)),
                 Senders.Batches.From(first, client)];
         UInt128[] keys = [.. indexes.SelectMany(index => index.Take(limit + 1)).Distinct().Order()];
         return keys.Length > limit ? (keys[..limit], keys[limit]) : (keys, null);
@@ -147,7 +173,7 @@ internal sealed class JobTables
     {
         Deliveries.Pulls.RewindClock(timeMs, aheadMs: LastTimeMs - timeMs);
         Jobs.RewindClock(timeMs);
-        Labels.RewindClock(timeMs);
+        Batches.RewindClock(timeMs);
         Quarantines.RewindClock(timeMs);
         LastTimeMs = timeMs;
         return new Outcome();
@@ -156,7 +182,7 @@ internal sealed class JobTables
     private UInt128 HashScalars()
     {
         StateHash hash = new StateHash(StateHash.ItemKind.Scalars).Add((ulong)LastTimeMs).Add(DifferentResults);
-        hash = Quarantines.AddTo(Labels.Runs.LastNumber == 0 ? hash : hash.Add(Labels.Runs.LastNumber));
+        hash = Quarantines.AddTo(Runs.LastNumber == 0 ? hash : hash.Add(Runs.LastNumber));
         return LegacyRules.FinishScalars(hash) ?? hash.Add(Queues.Pending.FirstSequence).Add(Pauses.Checksum).Finish();
     }
 

@@ -1,5 +1,6 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -54,6 +55,9 @@ internal static class LogProtocol
     /// <summary>Command.evict_cancelled.</summary>
     public const uint EarlyEviction = 11;
 
+    /// <summary>Command.begin_sending, replace and finish_sending.</summary>
+    public const uint Replacing = Run.CurrentProtocol;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
@@ -98,6 +102,7 @@ internal static class LogProtocol
         Kind.AddSender or Kind.RemoveSender => Files,
         Kind.BeginRun or Kind.FinishRun or Kind.Supersede => Runs,
         Kind.EvictCancelled => EarlyEviction,
+        Kind.BeginSending or Kind.Replace or Kind.FinishSending => Replacing,
         Kind.UseFairLimits => FairLimits,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
     };
@@ -144,7 +149,8 @@ internal static class LogProtocol
     {
         uint features = tables switch
         {
-            { Labels.Runs.LastNumber: > 0 } => Runs,
+            { Runs.NeedsCurrentProtocol: true } => Replacing,
+            { Runs.LastNumber: > 0 } => Runs,
             { LegacyRules.HasFairLimits: true } => FairLimits,
             { Senders.Count: > 0 } => Files,
             { LegacyRules.HasNamedClients: true } => NamedClients,

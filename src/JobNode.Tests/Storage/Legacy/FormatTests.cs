@@ -123,7 +123,7 @@ public sealed class FormatTests : IDisposable
         Assert.Equal((14, 4), (jobs.Count(job => job.Function == HashKind.Sha256), jobs.Count(job => job.HasProof)));
         Assert.Equal(
             (2, 2, 10), (tables.Deliveries.Leases.Active.Count, tables.Pauses.All.Count, tables.Queues.Pending.PausedCount));
-        Assert.Equal(3, tables.Labels.ListingsOf(StoredKeys.OfBatch("shared first"), "bob").Single().Retained);
+        Assert.Equal(3, tables.ListingsOf(StoredKeys.OfBatch("shared first"), "bob").Single().Retained);
     }
 
     /// <summary>Each folder has an unfinished sender, and a file that was cancelled and sent again.</summary>
@@ -137,7 +137,7 @@ public sealed class FormatTests : IDisposable
         foreach (string batch in (string[])["first", "second"])
         {
             Sender sender = Assert.Single(tables.Senders.Of(StoredKeys.OfBatch(batch), client: null));
-            BatchTotals part = tables.Labels.ListingsOf(StoredKeys.OfBatch(batch), sender.Client).Single().All;
+            BatchTotals part = tables.ListingsOf(StoredKeys.OfBatch(batch), sender.Client).Single().All;
             Assert.Equal(($"/{batch}", 5UL, StoredKeys.OfSource($"/{batch}")), (sender.Source, sender.Files, part.Source));
             Assert.Equal((4, 2, 0, true), (part.Retained, part.Paused, part[JobState.Cancelled], part.LastCancelledMs > 0));
         }

@@ -98,13 +98,13 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         }
 
         UInt128[]? batches = selection.ParseBatch();
-        if (batches?.All(batch => jobs.Read(tables => tables.Labels.FindBatch(batch) is null)) == true)
+        if (batches?.All(batch => jobs.Read(tables => tables.Batches.Find(batch) is null)) == true)
         {
             return NearestNames.DescribeUnknownBatch(jobs, selection.Batch!, selection.Client);
         }
 
         if (selection.Client is not { } client
-            || (batches ?? [0]).Any(batch => jobs.Read(tables => tables.Labels.HasJobsOf(client, batch))))
+            || (batches ?? [0]).Any(batch => jobs.Read(tables => tables.Batches.HasJobsOf(client, batch))))
         {
             return "No unfinished job matches.";
         }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
@@ -51,32 +52,40 @@ internal static class BatchResults
         reader = id is null ? reader.OfList() : reader;
 
         // One read, so that the last page cannot miss the jobs of a sender that has just finished.
-        (List<(JobRecord Job, string Name)> page, PageCursor? next, (long Expired, int Retained)[] parts, Sender[] senders) =
-            jobs.Read(tables =>
-            {
-                (List<JobRecord> found, PageCursor? rest) = reader.Read(tables, count, from ?? reader.Start);
-                IEnumerable<Listing> listings = keys.SelectMany(key => tables.Labels.ListingsOf(key, selection.Client));
-                return (
-                    found.ConvertAll(job => (job, tables.Labels.NameOf(job.Id))),
-                    rest,
-                    listings.Select(part => (part.Evicted.Count, part.Retained)).ToArray(),
-                    tables.Senders.Of(StoredKeys.OfBatch(name), selection.Client).ToArray());
-            });
-        if (keys.Length > 0 && parts.Length + senders.Length == 0)
+        Page page = jobs.Read(tables =>
+        {
+            (List<JobRecord> found, PageCursor? next) = reader.Read(tables, count, from ?? reader.Start);
+            IEnumerable<Listing> listings = keys.SelectMany(key => tables.ListingsOf(key, selection.Client));
+            return new Page(
+                found.ConvertAll(job => (job, tables.Labels.NameOf(job.Id))),
+                next,
+                [.. listings.Select(part => (part.Evicted.Count, part.Retained))],
+                [.. tables.Senders.Of(StoredKeys.OfBatch(name), selection.Client)],
+                IsMixed: next is null && id is null && OverlappingRuns.Exist(tables, StoredKeys.OfBatch(name), selection.Client));
+        });
+        if (keys.Length > 0 && page.Parts.Length + page.Senders.Length == 0)
         {
             return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, selection.Client));
         }
 
-        List<ListedResult> views = page.ConvertAll(each => ToView(each.Job, each.Name));
+        List<ListedResult> views = page.Jobs.ConvertAll(each => ToView(each.Job, each.Name));
         results = views.Exists(job => job.Result is null) ? Spoiled : results + views.Count;
-        long expired = parts.Sum(part => part.Expired);
-        return new JsonResponse(new ResultPage(
+        var response = new ResultPage(
             views,
-            next is null ? null : string.Create(CultureInfo.InvariantCulture, $"{next}{CountSeparator}{results}"),
-            expired,
-            leases.ToViews(senders),
-            next is not null || id is not null || results is null ? null
-                : results == parts.Sum(part => part.Retained) && expired + senders.Length == 0));
+            page.Next is null ? null : string.Create(CultureInfo.InvariantCulture, $"{page.Next}{CountSeparator}{results}"),
+            page.Parts.Sum(part => part.Expired),
+            leases.ToViews(page.Senders),
+            Mixed: page.IsMixed ? true : null);
+        if (page.Next is not null || id is not null || results is null)
+        {
+            return new JsonResponse(response);
+        }
+
+        bool hasGaps = results < 0 || response.Expired > 0 || page.Senders.Length > 0;
+        bool hasChanged = !hasGaps && results != page.Parts.Sum(part => part.Retained);
+        return new JsonResponse(hasChanged
+            ? response with { Complete = false, Changed = true, Senders = [OldReaders.PlaceholderSender(selection.Client)] }
+            : response with { Complete = !hasGaps });
     }
 
     /// <returns>No count if the cursor is from a leader up to 0.17.</returns>
@@ -99,4 +108,12 @@ internal static class BatchResults
             job.Iterations,
             function.Name);
     }
+
+    /// <summary>What is copied under the lock.</summary>
+    private sealed record Page(
+        List<(JobRecord Job, string Name)> Jobs,
+        PageCursor? Next,
+        (long Expired, int Retained)[] Parts,
+        Sender[] Senders,
+        bool IsMixed);
 }

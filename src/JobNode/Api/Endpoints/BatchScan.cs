@@ -59,6 +59,6 @@ internal sealed record BatchScan(int Limit, UInt128 First, JobSearch? Search, bo
     /// <returns>Null if the batch is finished, and such are not wanted.</returns>
     private string? ReadName(JobTables tables, UInt128 key, string? owner) =>
         tables.Senders.Of(key, owner).FirstOrDefault() is { } sender ? sender.Batch
-        : IsUnfinishedOnly && tables.Labels.ListingsOf(key, owner).All(listing => listing[JobState.Pending] == 0) ? null
-        : tables.Labels.BatchNameOf(key);
+        : IsUnfinishedOnly && tables.ListingsOf(key, owner).All(listing => listing[JobState.Pending] == 0) ? null
+        : tables.Batches.NameOf(key);
 }

@@ -190,7 +190,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     private static Part? ReadPart(
         JobTables tables, UInt128 key, int? client, IEnumerable<(int Client, double Iterations)> unsaved, bool hideOthers)
     {
-        if (tables.Labels.FindBatch(key) is not { } batch
+        if (tables.Batches.Find(key) is not { } batch
             || (client is null ? batch.Totals : batch.Parts.GetValueOrDefault(client.Value)) is not { } totals)
         {
             return null;
@@ -199,9 +199,9 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         IEnumerable<int> owners =
             client is { } own && (hideOthers || batch.Parts.Count > MaxOwnersOfPart) ? [own] : batch.Parts.Keys;
         var listed = new Listing(
-            totals, tables.Labels.Runs.TotalsOf(key, client is null ? null : tables.Clients[client.Value].Name));
+            totals, tables.Runs.TotalsOf(key, client is null ? null : tables.Clients[client.Value].Name));
         var view = new BatchView(
-            tables.Labels.BatchNameOf(key),
+            tables.Batches.NameOf(key),
             listed[JobState.Pending],
             listed[JobState.Completed],
             listed[JobState.Pulled] + listed.Evicted.Pulled,

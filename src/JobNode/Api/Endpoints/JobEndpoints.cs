@@ -148,7 +148,7 @@ internal static class JobEndpoints
             return await bulk.RunAsync(http, selection, new BulkOptions(), cancel);
         }
 
-        if (jobs.Read(tables => LegacySpellings.BatchKeys(name).All(key => tables.Labels.FindBatch(key) is null)))
+        if (jobs.Read(tables => LegacySpellings.BatchKeys(name).All(key => tables.Batches.Find(key) is null)))
         {
             return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, client: null));
         }

@@ -24,6 +24,6 @@ internal static class NearestNames
         jobs.ReadPages<string, UInt128>((tables, first) =>
         {
             (UInt128[] keys, UInt128? next) = tables.ReadBatchKeys(client, first, BatchViews.BatchesPerRead);
-            return (keys.Select(tables.Labels.BatchNameOf).Where(name => name.Length > 0), next);
+            return (keys.Select(tables.Batches.NameOf).Where(name => name.Length > 0), next);
         });
 }

@@ -78,7 +78,7 @@ internal static class Ownership
         Owner? asked = Parse(http, selection.Client, ignorePreference || selection.ParseIds() is not null);
         UInt128[] batches = selection.ParseBatch() ?? [0];
         string? client =
-            asked is null ? null : jobs.Read(tables => OwnerFilter.Resolve(asked, batches, tables.Labels, tables.Senders));
+            asked is null ? null : jobs.Read(tables => OwnerFilter.Resolve(asked, batches, tables.Batches, tables.Senders));
 
         // The header suggests that the request could be widened, which a confined caller's cannot.
         if (client is not null && asked!.IsPreference && !Caller.Of(http).IsConfined)

@@ -12,34 +12,39 @@ using JobNode.Settings;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>Serves the requests to <c>/senders</c> that begin and finish <see cref="Runs"/>, on the leader.</summary>
-internal sealed class RunEndpoints(ReplicatedJobs jobs, CommandRouter router, ProtocolGate gate)
+internal sealed class RunEndpoints(
+    ReplicatedJobs jobs, CommandRouter router, ProtocolGate gate, VoterSet voters, SenderLeases leases)
 {
     /// <summary>Gives a sender its run, and the name under which its machine has sent the source before.</summary>
     /// <returns>What to tell the user, or null.</returns>
-    public async Task<string?> PrepareAsync(HttpContext http, Sender sender, string run, string? machine)
+    public async Task<string?> PrepareAsync(HttpContext http, Sender sender, RunOptions options)
     {
-        await gate.RequireAsync(LogProtocol.Runs, http.RequestAborted);
+        await gate.RequireAsync(options.Protocol, http.RequestAborted);
         Caller caller = Caller.Of(http);
-        sender.Run = RunId.Parse(run, caller).Key.ToBytes();
-        sender.Machine = caller.Token is not null || string.IsNullOrEmpty(machine) ? 0 : (ulong)TextKey.Of(machine) | 1;
-        (string? retried, (string Client, ulong Machine)[] earlier) = jobs.Read(tables => (
-            tables.Labels.Runs.Records.Find(sender.Run.ToUInt128()) is >= 0 and int slot
-                ? tables.Labels.Runs[slot].Part.Client
-                : null,
-            tables.Labels.Runs.OfSource(sender.BatchKey.ToUInt128(), sender.SourceKey)
-                .Select(each => (each.Part.Client, each.Machine)).ToArray()));
-        sender.Client = retried ?? sender.Client;
-        if (caller.IsConfined || earlier.Length == 0 || Array.Exists(earlier, each => each.Client == sender.Client))
+        sender.Run = RunId.Parse(options.Id, caller).Key.ToBytes();
+        if (caller.Token is null && !string.IsNullOrEmpty(options.Machine))
+        {
+            sender.Machine = (ulong)TextKey.Of(options.Machine) | 1;
+        }
+
+        sender.Replaces = options.Replaces;
+        sender.HasOwnKeys = options.HasOwnKeys;
+        sender.Parents.Add(new SourcePath(sender.Source).ParentKeys());
+
+        // A retry keeps the client of the first attempt, even from another address.
+        sender.Client = FindRun(sender)?.Client ?? sender.Client;
+        List<Run> earlier = jobs.Read(tables => tables.Runs.OfSource(sender.BatchKey.ToUInt128(), sender.SourceKey));
+        if (caller.IsConfined || earlier.Count == 0 || earlier.Exists(run => run.Client == sender.Client))
         {
             return null;
         }
 
         // Taking over a part supersedes its jobs, which only an operator may do. Without a token file, everybody is one.
-        if (caller.IsOperator && sender.Machine != 0
-            && Array.Find(earlier, each => each.Machine == sender.Machine).Client is { } own)
+        string? ownName = earlier.Where(run => run.Machine == sender.Machine).Select(run => run.Client).FirstOrDefault();
+        if (caller.IsOperator && sender.Machine != 0 && ownName is not null)
         {
-            sender.Client = own;
-            return $"this machine sent {sender.Source} as client {own} before, so its jobs stay under that name.";
+            sender.Client = ownName;
+            return $"this machine sent {sender.Source} as client {ownName} before, so its jobs stay under that name.";
         }
 
         return $"client {earlier[0].Client} has also sent {sender.Source} to this batch. Its jobs are separate from yours.";
@@ -48,14 +53,28 @@ internal sealed class RunEndpoints(ReplicatedJobs jobs, CommandRouter router, Pr
     /// <exception cref="ProblemException">The run has ended, or its part of the batch is not complete.</exception>
     public async Task<RunView> FinishAsync(HttpContext http, Sender sender)
     {
-        await gate.RequireAsync(LogProtocol.Runs, http.RequestAborted);
-        RunReport report = (await router.SendAsync(new Command { FinishRun = sender }, http.RequestAborted)).Report
-            ?? throw new ProblemException(Problems.RunEnded());
+        CancellationToken token = http.RequestAborted;
+        await gate.RequireAsync(LogProtocol.Runs, token);
+        bool isReplaceRefused = false;
+        if (FindRun(sender) is { Replaces: true, HasSentAll: true, HasEnded: false } replacing && IsRunOf(replacing, sender))
+        {
+            isReplaceRefused = !await TryReplaceAsync(sender, token);
+        }
+
+        List<Run> unrelated = [];
+        var command = new Command { FinishRun = sender };
+        if (voters.Supports(LogProtocol.Replacing))
+        {
+            unrelated = UnrelatedRuns.Find(jobs, sender);
+            command.FinishSending = new RunEnd { Sender = sender, Unrelated = { unrelated.Select(older => older.Number) } };
+        }
+
+        RunReport report = (await router.SendAsync(command, token)).Report ?? throw new ProblemException(Problems.RunEnded());
         RunState run = report.Run;
         if (!run.IsFinished)
         {
-            throw new ProblemException(Problems.RunIncomplete(
-                $"The run announced {HumanFormat.Count(run.Files, "file")}, but has sent only {run.Sent}: send the rest."));
+            throw Incomplete(
+                $"The run announced {HumanFormat.Count(run.Files, "file")}, but has sent only {run.Sent}: send the rest.");
         }
 
         if (run.IsSuperseded)
@@ -63,33 +82,111 @@ internal sealed class RunEndpoints(ReplicatedJobs jobs, CommandRouter router, Pr
             return new RunView("A later run has already replaced this one.", Warning: "a later run has replaced this one.");
         }
 
-        long leftovers = await SupersedeLeftoversAsync(run, http.RequestAborted);
-        var evicted = Evictions.From(run.Evicted);
-        (long cancelled, long expired) = (report.Cancelled + evicted.Cancelled, evicted.Pulled + evicted.Unpulled);
-        return cancelled + expired > 0
-            ? throw new ProblemException(Problems.RunIncomplete("Every file was sent, but meanwhile "
-                + (cancelled > 0 ? HumanFormat.Count(cancelled, "job was", "jobs were") + " cancelled"
-                    : HumanFormat.Count(expired, "job has", "jobs have") + " expired (--retention)")
-                + ". If you need the batch's whole list, send the files again."))
-            : new RunView(
-                $"Batch {sender.Batch} lists {sender.Source} as this run has sent it.",
-                Client: sender.Client == Caller.Of(http).Name ? null : sender.Client,
-                Superseded: run.SupersededJobs + leftovers,
-                SupersededPending: leftovers == 0 ? report.SupersededPending
-                    : jobs.Read(tables => tables.Labels.Runs.TotalsOf(run.BatchKey.ToUInt128(), run.Client)
-                        ?.Superseded[JobState.Pending] ?? 0),
-                LeftInOtherRun: report.LeftInOverlap);
+        long leftovers = await SupersedeLeftoverFilesAsync(run, token);
+        RequireNoLostJobs(report);
+        if (isReplaceRefused)
+        {
+            throw Incomplete("The run has no job in the batch, so it has replaced nothing. For an empty list, use a new batch.");
+        }
+
+        RequireFilesIfSourceIsListed(run, sender);
+        bool mayLackFiles = unrelated.Exists(older => !older.HasSentAll && older.Sent > 0);
+        return new RunView(
+            $"Batch {sender.Batch} lists {sender.Source} as this run has sent it.",
+            Client: sender.Client == Caller.Of(http).Name ? null : sender.Client,
+            Warning: mayLackFiles ? $"an earlier run of {sender.Source} had other files, and has not sent them all." : null,
+            Superseded: run.SupersededJobs + leftovers,
+            SupersededPending: jobs.Read(
+                tables => tables.Runs.OfClient(run.BatchKey.ToUInt128(), run.Client)?.Superseded[JobState.Pending] ?? 0),
+            LeftInOtherRun: jobs.Read(tables => OverlappingRuns.CountJobs(tables, run)));
     }
 
-    private async Task<long> SupersedeLeftoversAsync(RunState run, CancellationToken token)
+    private static ProblemException Incomplete(string detail) => new(Problems.RunIncomplete(detail));
+
+    private static bool IsRunOf(Run run, Sender sender) =>
+        run.Client == sender.Client && run.Batch == sender.BatchKey.ToUInt128();
+
+    private static void RequireNoLostJobs(RunReport report)
+    {
+        var evicted = Evictions.From(report.Run.Evicted);
+        long cancelled = report.Cancelled + evicted.Cancelled;
+        long expired = evicted.Pulled + evicted.Unpulled;
+        if (cancelled + expired == 0)
+        {
+            return;
+        }
+
+        string loss = cancelled > 0
+            ? $"{HumanFormat.Count(cancelled, "job was", "jobs were")} cancelled"
+            : $"{HumanFormat.Count(expired, "job has", "jobs have")} expired (--retention)";
+        throw Incomplete($"Every file was sent, but meanwhile {loss}. If you need the batch's whole list, send the files again.");
+    }
+
+    /// <summary>A run without files supersedes nothing, so its client would take the old list for that of this run.</summary>
+    private void RequireFilesIfSourceIsListed(RunState run, Sender sender)
+    {
+        if (run.Sent > 0)
+        {
+            return;
+        }
+
+        long listed = jobs.Read(tables => tables.Runs.OfSource(run.BatchKey.ToUInt128(), run.SourceKey)
+            .Where(other => other.Client == run.Client && !other.IsPinned).Sum(other => (long)other.Jobs.Retained));
+        if (listed > 0)
+        {
+            throw Incomplete($"{sender.Source} has no files now, but the batch still lists {HumanFormat.Count(listed, "job")} of "
+                + "an earlier run of it. Check that its disk is mounted. For a list without those jobs, use a new batch.");
+        }
+    }
+
+    private Run? FindRun(Sender sender) =>
+        jobs.Read<Run?>(tables => tables.Runs.TryFind(sender.Run.ToUInt128(), out RunSlot slot) ? tables.Runs[slot] : null);
+
+    /// <summary>Supersedes all else that a run's client has in the batch, and dismisses its senders that have stopped.</summary>
+    /// <returns>False if the state machine has refused, because the run has no jobs or has ended.</returns>
+    private async Task<bool> TryReplaceAsync(Sender sender, CancellationToken token)
+    {
+        foreach (Leftovers page in ReadLeftovers((tables, from) => LeftoverJobs.Find(tables, sender.Run, from, _ => true)))
+        {
+            await router.SendAsync(new Command { Replace = page }, token);
+        }
+
+        Outcome step;
+        do
+        {
+            step = await router.SendAsync(new Command { Replace = new Leftovers { Run = sender.Run } }, token);
+        }
+        while (step.Changed > 0);
+        if (step.Code != Code.Ok)
+        {
+            // A retry may overlap with the request that finishes the run.
+            return FindRun(sender) is { IsFinished: true };
+        }
+
+        Sender[] senders = jobs.Read(tables => tables.Senders.Of(sender.BatchKey.ToUInt128(), sender.Client).ToArray());
+        foreach (Sender stopped in senders.Where(other => other.Run.IsEmpty && leases.HasStopped(other)))
+        {
+            await router.SendAsync(new Command { RemoveSender = stopped }, token);
+        }
+
+        return true;
+    }
+
+    private async Task<long> SupersedeLeftoverFilesAsync(RunState run, CancellationToken token)
     {
         long count = 0;
-        foreach (Leftovers page in jobs.ReadPages<Leftovers, PageCursor>((tables, from) =>
-            LeftoverFiles.Find(tables, run, from) is var (found, next) && found.Jobs.Count > 0 ? ([found], next) : ([], next)))
+        foreach (Leftovers page in ReadLeftovers((tables, from) => LeftoverFiles.Find(tables, run, from)))
         {
             count += (await router.SendAsync(new Command { Supersede = page }, token)).Changed;
         }
 
         return count;
     }
+
+    private IEnumerable<Leftovers> ReadLeftovers(Func<JobTables, PageCursor, (Leftovers, PageCursor?)> findPage) =>
+        jobs.ReadPages<Leftovers, PageCursor>((tables, from) =>
+        {
+            (Leftovers page, PageCursor? next) = findPage(tables, from);
+            return ([page], next);
+        }).Where(page => page.Jobs.Count > 0);
 }

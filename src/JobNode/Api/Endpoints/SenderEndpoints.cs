@@ -24,7 +24,8 @@ internal static class SenderEndpoints
         group.MapPost("/senders", BeginAsync)
             .WithName("BeginSending")
             .WithSummary("Announce more jobs for a batch")
-            .WithDescription("The batch is not completed until the sender finishes, and is incomplete if its lease runs out.")
+            .WithDescription("The batch is not completed until the sender finishes, and is incomplete if its lease runs out. "
+                + "A run that begins with replace=true supersedes all the client's other jobs in the batch when it finishes.")
             .Produces<RunView>();
         group.MapPut("/senders", Renew)
             .WithName("RenewSender")
@@ -46,27 +47,46 @@ internal static class SenderEndpoints
         string? lease,
         string? run,
         string? machine,
+        string? replace,
+        string? ownKeys,
         [FromServices] CommandRouter router,
         [FromServices] RunEndpoints runs,
         [FromServices] SenderLeases leases,
+        [FromServices] VoterSet voters,
         [FromServices] Backpressure backpressure)
     {
         Sender sender = Identify(http, batch, source, run: null);
         sender.SourceKey = StoredKeys.OfSource(sender.Source);
         sender.Files = Query.ParseFiles(files);
         sender.LeaseMs = (uint)(string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease)).TotalMilliseconds;
+        var options = RunOptions.Parse(run, sender.Files, machine, replace, ownKeys);
         backpressure.Check();
-        string? warning = run is null ? null : await runs.PrepareAsync(http, sender, run, machine);
-        Command command = run is null ? new Command { AddSender = sender } : new Command { BeginRun = sender };
-        if ((await router.SendAsync(command, http.RequestAborted)).Code is not (Code.Ok or Code.Duplicate) and Code refusal)
+        string? warning = null;
+        if (options is not null)
         {
-            return refusal == Code.TooManySenders ? Problems.TooManySenders() : Problems.RunEnded();
+            warning = await runs.PrepareAsync(http, sender, options);
+        }
+
+        Code code = (await router.SendAsync(ToBegin(sender, voters), http.RequestAborted)).Code;
+        if (code is not (Code.Ok or Code.Duplicate))
+        {
+            return code == Code.TooManySenders ? Problems.TooManySenders() : Problems.RunEnded();
         }
 
         leases.Renew(sender, TimeSpan.FromMilliseconds(sender.LeaseMs));
         string detail = $"Batch {sender.Batch} waits for the jobs of {sender.Source}.";
         return new JsonResponse(
             run is null ? new RunView(detail) : new RunView(detail, RunId.Format(run, sender.Client), sender.Client, warning));
+    }
+
+    private static Command ToBegin(Sender sender, VoterSet voters)
+    {
+        if (voters.Supports(LogProtocol.Replacing))
+        {
+            return new Command { BeginSending = sender };
+        }
+
+        return sender.Run.IsEmpty ? new Command { AddSender = sender } : new Command { BeginRun = sender };
     }
 
     private static JsonResponse Renew(

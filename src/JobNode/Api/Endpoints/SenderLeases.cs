@@ -26,8 +26,10 @@ internal sealed class SenderLeases(RaftNode raft, ReplicatedJobs jobs, Proposer 
     [
         .. senders.OrderBy(sender => sender.Client, StringComparer.Ordinal)
             .ThenBy(sender => sender.Source, StringComparer.Ordinal)
-            .Select(sender => new SenderView(sender.Client, sender.Source, (long)sender.Files, Overdue(sender) >= TimeSpan.Zero)),
+            .Select(sender => new SenderView(sender.Client, sender.Source, (long)sender.Files, HasStopped(sender))),
     ];
+
+    public bool HasStopped(Sender sender) => Overdue(sender) >= TimeSpan.Zero;
 
     /// <summary>Forgets a stopped sender after the retention period, once its client has no jobs in the batch.</summary>
     public async Task RunAsync(CancellationToken leading)
@@ -41,7 +43,7 @@ internal sealed class SenderLeases(RaftNode raft, ReplicatedJobs jobs, Proposer 
             {
                 unused.Remove(KeyOf(sender));
                 if (Overdue(sender) > options.Retention
-                    && !jobs.Read(tables => tables.Labels.HasJobsOf(sender.Client, sender.BatchKey.ToUInt128())))
+                    && !jobs.Read(tables => tables.Batches.HasJobsOf(sender.Client, sender.BatchKey.ToUInt128())))
                 {
                     await proposer.ProposeAsync([new Command { RemoveSender = sender }], leading);
                 }

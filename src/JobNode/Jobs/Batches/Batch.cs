@@ -6,46 +6,6 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs.Batches;
 
-/// <summary>A job's name and batch membership. A job with neither has no label.</summary>
-internal readonly struct Label : ITableItem
-{
-    public UInt128 Job { get; init; }
-
-    public ShortText Name { get; init; }
-
-    /// <summary>The batch key, or zero if the job is not in a batch.</summary>
-    public UInt128 Batch { get; init; }
-
-    /// <summary>The job's sequence number within the batch.</summary>
-    public ulong Sequence { get; init; }
-
-    /// <summary>
-    /// One-based slot of the <see cref="LongName"/>, or 0 if there is none. Excluded from the hash because slots differ between
-    /// nodes.
-    /// </summary>
-    public int LongNameSlot { get; init; }
-
-    /// <summary>One-based slot of the job's <see cref="Run"/>, or 0 if it has none. Excluded from the hash too.</summary>
-    public int RunSlot { get; init; }
-
-    UInt128 ITableItem.Key => Job;
-
-    public UInt128 Hash() =>
-        new StateHash(StateHash.ItemKind.Label).Add(Job).Add(Batch).Add(Sequence).AddBytes(Name).Finish();
-}
-
-/// <summary>The tail of a job name that does not fit inline in its <see cref="Label"/>.</summary>
-internal readonly struct LongName : ITableItem
-{
-    public UInt128 Job { get; init; }
-
-    public TextOverflow Overflow { get; init; }
-
-    UInt128 ITableItem.Key => Job;
-
-    public UInt128 Hash() => new StateHash(StateHash.ItemKind.LongName).Add(Job).AddBytes(Overflow).Finish();
-}
-
 /// <summary>A named group of jobs. It is removed together with its last job.</summary>
 internal readonly struct BatchRecord : ITableItem
 {
@@ -94,19 +54,6 @@ internal sealed class Batch
         ulong before = part.Source;
         part.Source = part.Retained == 0 || before == source ? source : 0;
         return part.Source != before;
-    }
-
-    /// <summary>
-    /// A source that is sent again replaces its expired jobs, so they are no longer missing. Expired jobs are only counted, so
-    /// this is known only if the client has sent nothing else.
-    /// </summary>
-    public void Resend(int client, ulong source)
-    {
-        if (Parts.GetValueOrDefault(client) is { } part && part.Source == source)
-        {
-            Totals.Evicted += part.Evicted * -1;
-            part.Evicted = default;
-        }
     }
 
     /// <summary>Removes a job that has been subtracted from the counts. The totals keep it if it is to be counted.</summary>

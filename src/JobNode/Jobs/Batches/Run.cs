@@ -5,20 +5,31 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Batches;
 
 /// <summary>One attempt of a client to send a source to a batch. See <see cref="Runs"/>, and RunState for the fields.</summary>
+/// <remarks>
+/// A snapshot reads a frozen copy of this struct while the state changes. So it may read neither <see cref="Jobs"/> nor the
+/// totals of <see cref="Owner"/>, which all copies share.
+/// </remarks>
 internal readonly record struct Run : ITableItem
 {
+    /// <summary>The <see cref="Protocol"/> of a run that begin_sending has begun.</summary>
+    public const uint CurrentProtocol = 12;
+
     public UInt128 Key { get; init; }
 
     public ulong Number { get; init; }
 
-    /// <summary>Its batch and client.</summary>
-    public RunPart Part { get; init; }
+    public ClientRuns Owner { get; init; }
 
-    public ulong Source { get; init; }
+    public ulong SourceKey { get; init; }
+
+    public ulong[] Parents { get; init; }
 
     public ulong Machine { get; init; }
 
-    public ulong Settings { get; init; }
+    /// <summary>Zero until a file has joined it.</summary>
+    public ulong SettingsHash { get; init; }
+
+    public UInt128 FirstKey { get; init; }
 
     public long Files { get; init; }
 
@@ -28,37 +39,76 @@ internal readonly record struct Run : ITableItem
 
     public UInt128 Overlap { get; init; }
 
+    public ulong Successor { get; init; }
+
+    public uint Protocol { get; init; }
+
+    public bool HasOwnKeys { get; init; }
+
+    public bool Replaces { get; init; }
+
     public bool HasSender { get; init; }
 
     public bool IsFinished { get; init; }
 
     public bool IsSuperseded { get; init; }
 
+    public bool IsPinned { get; init; }
+
+    public bool IsReplaced { get; init; }
+
     public Evictions Evicted { get; init; }
 
     /// <summary>Its retained jobs. Rebuilt rather than stored.</summary>
     public BatchTotals Jobs { get; init; }
 
-    /// <summary>Whether every file still has a job that is not cancelled.</summary>
-    public bool IsWhole => Jobs.Retained - Jobs[JobState.Cancelled] >= Files;
+    public UInt128 Batch => Owner.Batch;
 
-    public static ulong SettingsOf(in JobRecord job) => (ulong)KeyRecord.FingerprintOf(job with { Digest = default });
+    public string Client => Owner.Client;
 
-    public static Run From(RunState state, RunPart part) => new()
+    public bool HasSentAll => Sent >= Files;
+
+    public bool HasEnded => IsFinished || IsReplaced;
+
+    /// <summary>A superseded run that is still sending may return to the list when it finishes.</summary>
+    public bool IsSupersededForGood => IsSuperseded && HasEnded;
+
+    public bool IsIdle => !HasSender && Jobs.Retained == 0;
+
+    /// <summary>Whether it still holds a job for each of its files, none of them cancelled.</summary>
+    public bool HasAllJobs => Jobs.Retained - Jobs[JobState.Cancelled] >= Files;
+
+    /// <summary>Whether one of its jobs was cancelled or has expired. A job that another run took over is not lost.</summary>
+    public bool HasLostJobs => Jobs[JobState.Cancelled] + Evicted.Count > 0;
+
+    /// <summary>Whether it has a field that older versions would ignore.</summary>
+    public bool NeedsCurrentProtocol => Protocol != 0 || Successor != 0 || IsReplaced;
+
+    public static ulong HashSettings(in JobRecord job) => (ulong)KeyRecord.FingerprintOf(job with { Digest = default });
+
+    public static Run From(RunState state, ClientRuns owner) => new()
     {
         Key = state.Key.ToUInt128(),
         Number = state.Number,
-        Part = part,
-        Source = state.SourceKey,
+        Owner = owner,
+        SourceKey = state.SourceKey,
+        Parents = [.. state.Parents],
         Machine = state.Machine,
-        Settings = state.Settings,
+        SettingsHash = state.Settings,
+        FirstKey = state.FirstKey.ToUInt128(),
         Files = state.Files,
         Sent = state.Sent,
         SupersededJobs = state.SupersededJobs,
         Overlap = state.Overlap.ToUInt128(),
+        Successor = state.Successor,
+        Protocol = state.Protocol,
+        HasOwnKeys = state.HasOwnKeys,
+        Replaces = state.Replaces,
         HasSender = state.HasSender,
         IsFinished = state.IsFinished,
         IsSuperseded = state.IsSuperseded,
+        IsPinned = state.IsPinned,
+        IsReplaced = state.IsReplaced,
         Evicted = Evictions.From(state.Evicted),
         Jobs = new BatchTotals(),
     };
@@ -67,63 +117,49 @@ internal readonly record struct Run : ITableItem
     {
         Key = Key.ToBytes(),
         Number = Number,
-        BatchKey = Part.Batch.ToBytes(),
-        Client = Part.Client,
-        SourceKey = Source,
+        BatchKey = Batch.ToBytes(),
+        Client = Client,
+        SourceKey = SourceKey,
+        Parents = { Parents },
         Machine = Machine,
-        Settings = Settings,
+        Settings = SettingsHash,
+        FirstKey = FirstKey.ToBytes(),
         Files = Files,
         Sent = Sent,
         SupersededJobs = SupersededJobs,
         Overlap = Overlap.ToBytes(),
+        Successor = Successor,
+        Protocol = Protocol,
+        HasOwnKeys = HasOwnKeys,
+        Replaces = Replaces,
         HasSender = HasSender,
         IsFinished = IsFinished,
         IsSuperseded = IsSuperseded,
+        IsPinned = IsPinned,
+        IsReplaced = IsReplaced,
         Evicted = Evicted.ToMessage(),
     };
 
-    public UInt128 Hash() => new StateHash(StateHash.ItemKind.Run)
-        .Add(Key)
-        .Add(Number)
-        .Add(Part.Key)
-        .Add(Source)
-        .Add(Settings)
-        .Add((ulong)Files)
-        .Add((ulong)Sent)
-        .Add((ulong)Evicted.Count)
-        .Add((HasSender ? 1UL : 0) | (IsFinished ? 2UL : 0) | (IsSuperseded ? 4UL : 0))
-        .Finish();
-}
+    public UInt128 Hash()
+    {
+        StateHash hash = new StateHash(StateHash.ItemKind.Run)
+            .Add(Key)
+            .Add(Number)
+            .Add(Owner.Key)
+            .Add(SourceKey)
+            .Add(SettingsHash)
+            .Add((ulong)Files)
+            .Add((ulong)Sent)
+            .Add((ulong)Evicted.Count)
+            .Add(Bit(HasSender, 0) | Bit(IsFinished, 1) | Bit(IsSuperseded, 2));
+        if (NeedsCurrentProtocol)
+        {
+            hash = hash.Add(Protocol).Add(Successor)
+                .Add(Bit(HasOwnKeys, 0) | Bit(Replaces, 1) | Bit(IsPinned, 2) | Bit(IsReplaced, 3));
+        }
 
-/// <summary>What the runs of a batch, or of one client in it, change about its <see cref="BatchTotals"/>.</summary>
-internal class RunTotals
-{
-    /// <summary>The number of runs.</summary>
-    public int Count { get; set; }
+        return hash.Finish();
+    }
 
-    /// <summary>The jobs that are retained, but no longer listed.</summary>
-    public BatchTotals Superseded { get; } = new();
-
-    /// <summary>The jobs that are listed, but no longer retained. A run counts its own, so that the next can make up for them.
-    /// </summary>
-    public Evictions Evicted { get; set; }
-}
-
-/// <summary>One client's runs in one batch. The client is a name, because it may have no jobs, and thus no number.</summary>
-internal sealed class RunPart(UInt128 batch, string client, RunTotals whole) : RunTotals
-{
-    public UInt128 Key { get; } = KeyOf(batch, client);
-
-    public UInt128 Batch => batch;
-
-    public string Client => client;
-
-    /// <summary>The totals of all clients.</summary>
-    public RunTotals Whole => whole;
-
-    /// <summary>The slots, by number, of the runs that have neither jobs nor a sender.</summary>
-    public SortedList<ulong, int> Idle { get; } = [];
-
-    public static UInt128 KeyOf(UInt128 batch, string client) =>
-        new StateHash(StateHash.ItemKind.Run).Add(batch).AddText(client).Finish();
+    private static ulong Bit(bool isSet, int position) => isSet ? 1UL << position : 0;
 }

@@ -5,14 +5,14 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Batches;
 
 /// <summary>
-/// Keeps one rule: once a run has finished, its part of the batch is what that run sent. A job belongs to the last run that sent
-/// it. So when a run finishes, the earlier runs of its source hold exactly the jobs that it did not send, and are superseded.
+/// The runs, and which of them are superseded. A job belongs to the last run that sent it. So when a run finishes, the earlier
+/// runs of its source hold exactly the jobs that it did not send, and <see cref="Superseding"/> decides which leave the list.
 /// </summary>
 /// <remarks>
 /// Each run has its own totals, so superseding it takes constant time however many jobs it has. Those jobs stay in every queue;
 /// only <see cref="Listing"/> and the lists of a batch leave them out.
 /// </remarks>
-internal sealed class Runs(Labels labels)
+internal sealed class Runs(BatchStore batches)
 {
     /// <summary>
     /// How many idle runs a client keeps in a batch. Such a run may still be sending beside a newer one, or its jobs may have
@@ -20,254 +20,397 @@ internal sealed class Runs(Labels labels)
     /// </summary>
     private const int MaxIdle = 256;
 
-    /// <summary>Bounds a search among the runs of one source, which are many only if their settings or clients differ.</summary>
-    private const int MaxSearched = 1_000;
+    /// <summary>Bounds the work of one replace command.</summary>
+    private const int MaxReplaced = 1_000;
 
-    private readonly Dictionary<UInt128, RunTotals> _batches = [];
-    private readonly Dictionary<UInt128, RunPart> _parts = [];
-
-    /// <summary>The runs that are not superseded.</summary>
-    private readonly SortedSet<(UInt128 Batch, ulong Source, UInt128 Part, ulong Number, int Slot)> _current = [];
+    private readonly Dictionary<UInt128, BatchRuns> _byBatch = [];
+    private readonly Dictionary<UInt128, ClientRuns> _byOwner = [];
+    private readonly SourceIndex _current = new();
+    private int _runsOfCurrentProtocol;
 
     public Table<Run> Records { get; } = new();
+
+    public int Count => Records.Count;
 
     /// <summary>The number of the latest run.</summary>
     public ulong LastNumber { get; set; }
 
-    public ref readonly Run this[int slot] => ref Records[slot];
+    /// <summary>Whether any run <see cref="Run.NeedsCurrentProtocol"/>.</summary>
+    public bool NeedsCurrentProtocol => _runsOfCurrentProtocol > 0;
+
+    public ref readonly Run this[RunSlot slot] => ref Records[slot.Index];
+
+    public bool TryFind(UInt128 key, out RunSlot slot)
+    {
+        slot = new RunSlot(Records.Find(key));
+        return slot.Exists;
+    }
+
+    /// <summary>Finds a run only if it is this client's in this batch.</summary>
+    public bool TryFind(UInt128 key, UInt128 batch, string client, out RunSlot slot)
+    {
+        bool isFound = TryFind(key, out RunSlot found) && this[found].Batch == batch && this[found].Client == client;
+        slot = isFound ? found : RunSlot.None;
+        return isFound;
+    }
+
+    public bool IsSuperseded(RunSlot slot) => slot.Exists && this[slot].IsSuperseded;
+
+    /// <summary>Returns a client's runs in a batch, or null if there are none.</summary>
+    public ClientRuns? OfClient(UInt128 batch, string client) => _byOwner.GetValueOrDefault(ClientRuns.KeyOf(batch, client));
 
     /// <summary>Returns the totals of a client's runs in a batch, or everybody's. Null if there are none.</summary>
     public RunTotals? TotalsOf(UInt128 batch, string? client) =>
-        client is null ? _batches.GetValueOrDefault(batch) : _parts.GetValueOrDefault(RunPart.KeyOf(batch, client));
+        client is null ? _byBatch.GetValueOrDefault(batch) : OfClient(batch, client);
 
-    /// <summary>Lists the current runs of a source, of any client.</summary>
-    public IEnumerable<Run> OfSource(UInt128 batch, ulong source) =>
-        Find((batch, source, 0, 0, 0), (batch, source, UInt128.MaxValue, 0, 0)).Select(slot => this[slot]);
+    /// <summary>Lists the runs of a source that are not superseded, of any client.</summary>
+    public List<Run> OfSource(UInt128 batch, ulong source) => Read(_current.OfSource(batch, source));
 
-    /// <summary>Returns the slot of a run, or -1 unless it is this client's in this batch.</summary>
-    public int Find(UInt128 key, UInt128 batch, string client) =>
-        Records.Find(key) is >= 0 and int slot && this[slot].Part.Batch == batch && this[slot].Part.Client == client ? slot : -1;
+    /// <summary>Lists the earlier runs with the same client and source that are not superseded, newest first.</summary>
+    public List<Run> EarlierThan(in Run run) => Read(_current.OfSource(run.Owner, run.SourceKey, last: run.Number - 1));
+
+    /// <summary>Whether a job must stay with its holder, because that is a newer run of the sender's source.</summary>
+    public bool IsOvertaken(RunSlot sender, RunSlot holder) => sender.Exists && holder.Exists
+        && this[holder].SourceKey == this[sender].SourceKey && this[holder].Number > this[sender].Number;
 
     /// <summary>Adds the run of a new sender.</summary>
-    public void Begin(Sender sender) => Add(new RunState
+    /// <param name="sender">The sender.</param>
+    /// <param name="protocol">See <see cref="Run.Protocol"/>.</param>
+    public void Begin(Sender sender, uint protocol)
     {
-        Key = sender.Run,
-        Number = ++LastNumber,
-        BatchKey = sender.BatchKey,
-        Client = sender.Client,
-        SourceKey = sender.SourceKey,
-        Machine = sender.Machine,
-        Files = (long)sender.Files,
-        HasSender = true,
-    });
+        var state = new RunState
+        {
+            Key = sender.Run,
+            Number = ++LastNumber,
+            BatchKey = sender.BatchKey,
+            Client = sender.Client,
+            SourceKey = sender.SourceKey,
+            Machine = sender.Machine,
+            Files = (long)sender.Files,
+            HasSender = true,
+            Protocol = protocol,
+        };
+        if (protocol != 0)
+        {
+            state.HasOwnKeys = sender.HasOwnKeys;
+            state.Replaces = sender.Replaces;
+            state.Parents.Add(sender.Parents);
+        }
 
-    /// <summary>Adds a run without its jobs, and returns its slot.</summary>
-    public int Add(RunState state)
+        Add(state);
+    }
+
+    /// <summary>Adds a run that is superseded from the start, for jobs that had none.</summary>
+    public RunSlot AddSuperseded(ClientRuns owner)
+    {
+        LastNumber++;
+        return Add(new RunState
+        {
+            Key = (owner.Key + LastNumber).ToBytes(),
+            Number = LastNumber,
+            BatchKey = owner.Batch.ToBytes(),
+            Client = owner.Client,
+            IsFinished = true,
+            IsSuperseded = true,
+        });
+    }
+
+    /// <summary>Adds a run without its jobs.</summary>
+    public RunSlot Add(RunState state)
     {
         UInt128 batch = state.BatchKey.ToUInt128();
-        RunTotals whole = CollectionsMarshal.GetValueRefOrAddDefault(_batches, batch, out _) ??= new();
-        RunPart part = CollectionsMarshal.GetValueRefOrAddDefault(_parts, RunPart.KeyOf(batch, state.Client), out _)
-            ??= new(batch, state.Client, whole);
-        (part.Count, whole.Count) = (part.Count + 1, whole.Count + 1);
-        int slot = Records.Add(Run.From(state, part));
-        Index(slot, 1);
+        BatchRuns ofBatch = CollectionsMarshal.GetValueRefOrAddDefault(_byBatch, batch, out _) ??= new();
+        ClientRuns owner = CollectionsMarshal.GetValueRefOrAddDefault(_byOwner, ClientRuns.KeyOf(batch, state.Client), out _)
+            ??= new(batch, state.Client, ofBatch);
+        owner.Count++;
+        ofBatch.Count++;
+        var slot = new RunSlot(Records.Add(Run.From(state, owner)));
+        AddToIndex(slot);
         return slot;
     }
 
     /// <summary>Finds the idle runs once all jobs have been restored.</summary>
     public void IndexRestored()
     {
-        for (int slot = 0; slot < Records.SlotCount; slot++)
+        for (int index = 0; index < Records.SlotCount; index++)
         {
-            if (this[slot] is { HasSender: false, Jobs.Retained: 0 } run)
+            ref readonly Run run = ref Records[index];
+            if (run.IsIdle)
             {
-                run.Part.Idle.Add(run.Number, slot);
+                run.Owner.Idle.Add(run.Number, new RunSlot(index));
             }
         }
     }
 
-    /// <summary>Whether a job must stay where it is, because a newer run of the same source has sent it.</summary>
-    /// <param name="slot">The run that sends the job, or -1.</param>
-    /// <param name="holder">The run that has it, or -1.</param>
-    public bool IsOvertaken(int slot, int holder) =>
-        slot >= 0 && holder >= 0 && this[holder].Source == this[slot].Source && this[holder].Number > this[slot].Number;
-
-    /// <summary>Counts a file of a run. A retry may count it twice, which does no harm.</summary>
+    /// <summary>Counts a job that joins a run. A retry may count it twice, which does no harm.</summary>
     /// <param name="slot">The run.</param>
-    /// <param name="job">The file's job.</param>
-    /// <param name="holder">The run that had the job, or -1.</param>
-    public void OnSent(int slot, in JobRecord job, int holder)
+    /// <param name="job">The job, for its settings.</param>
+    /// <param name="key">Its idempotency key.</param>
+    /// <param name="holder">The run that had the job, if any.</param>
+    public void OnSent(RunSlot slot, in JobRecord job, UInt128 key, RunSlot holder)
     {
-        ref readonly Run run = ref this[slot];
-        Records.Replace(slot, run with
+        Run run = this[slot];
+        if (run.SettingsHash == 0)
         {
-            Sent = run.Sent + 1,
-            Settings = run.Sent == 0 ? Run.SettingsOf(job) : run.Settings,
-            Overlap = holder >= 0 && this[holder].Source != run.Source ? this[holder].Key : run.Overlap,
-        });
+            run = run with { SettingsHash = Run.HashSettings(job), FirstKey = run.Protocol == 0 ? UInt128.Zero : key };
+        }
+
+        if (holder.Exists && this[holder].SourceKey != run.SourceKey)
+        {
+            run = run with { Overlap = this[holder].Key };
+        }
+
+        Records.Replace(slot.Index, run with { Sent = run.Sent + 1 });
     }
 
+    /// <summary>Counts a job with its own key, which a run has announced but which does not join it.</summary>
+    public void OnSentBeside(RunSlot slot) => Records.Replace(slot.Index, this[slot] with { Sent = this[slot].Sent + 1 });
+
+    /// <summary>Records that a run has sent a file of an earlier run of its source.</summary>
+    public void OnTakenOver(RunSlot holder, RunSlot sender)
+    {
+        if (!holder.Exists || !sender.Exists)
+        {
+            return;
+        }
+
+        ref readonly Run older = ref this[holder];
+        ref readonly Run run = ref this[sender];
+        bool isSameList = older.Owner == run.Owner && older.SourceKey == run.SourceKey;
+        if (run.Protocol != 0 && isSameList && run.Number > Math.Max(older.Number, older.Successor))
+        {
+            Update(holder, older with { Successor = run.Number });
+        }
+    }
+
+    /// <summary>Marks a run as <see cref="Run.IsPinned"/>.</summary>
+    public void Pin(RunSlot slot) => Records.Replace(slot.Index, this[slot] with { IsPinned = true });
+
     /// <summary>Adds a job to its run's counts (delta = 1) or subtracts it (delta = -1).</summary>
-    public void UpdateCounts(int slot, in JobRecord job, int delta)
+    public void UpdateCounts(RunSlot slot, in JobRecord job, int delta)
     {
         ref readonly Run run = ref this[slot];
-        if (run.Jobs.Retained == 0 && !run.HasSender)
+        if (run.IsIdle)
         {
-            run.Part.Idle.Remove(run.Number);
+            run.Owner.Idle.Remove(run.Number);
         }
 
         run.Jobs.UpdateCounts(job, delta);
         if (run.IsSuperseded)
         {
-            run.Part.Superseded.UpdateCounts(job, delta);
-            run.Part.Whole.Superseded.UpdateCounts(job, delta);
+            run.Owner.Superseded.UpdateCounts(job, delta);
+            run.Owner.OfBatch.Superseded.UpdateCounts(job, delta);
         }
     }
 
-    /// <summary>Keeps counting a job that <see cref="UpdateCounts"/> has subtracted for good.</summary>
-    public void OnEvicted(int slot, in JobRecord job)
+    /// <summary>Moves a job between two runs, either of which may be none.</summary>
+    public void Move(in JobRecord job, RunSlot from, RunSlot to)
     {
-        ref readonly Run run = ref this[slot];
-        AddEvicted(run.Part, run.IsSuperseded ? default : Evictions.Of(job));
-        Records.Replace(slot, run with { Evicted = run.Evicted + Evictions.Of(job) });
+        if (to.Exists)
+        {
+            UpdateCounts(to, job, 1);
+        }
+
+        if (from.Exists)
+        {
+            UpdateCounts(from, job, -1);
+            RemoveIfUnused(this[from].Key);
+        }
     }
 
-    /// <summary>Ends a run that has sent as many files as it announced, and supersedes the earlier ones of its source.</summary>
-    /// <remarks>A run with other settings stays only if it is finished and whole, since nothing could repair it.</remarks>
-    public RunReport Finish(int slot)
+    /// <summary>Follows the eviction of a job that <see cref="UpdateCounts"/> has subtracted.</summary>
+    /// <param name="slot">Its run.</param>
+    /// <param name="job">The job.</param>
+    /// <param name="isCounted">Whether the run goes on counting it as evicted.</param>
+    public void OnEvicted(RunSlot slot, in JobRecord job, bool isCounted)
     {
         Run run = this[slot];
-        if (!run.IsFinished && run.Sent >= run.Files)
+        if (isCounted)
         {
-            // A run that was still sending may have been superseded by one with other settings.
-            bool isSuperseded = run.IsSuperseded && (!run.IsWhole || Find(run, run.Number + 1, ulong.MaxValue)
-                .Exists(newer => this[newer] is { IsFinished: true } other && other.Settings == run.Settings));
-            List<int> earlier = isSuperseded ? [] : Find(run, 0, run.Number - 1).FindAll(older =>
-                this[older] is not { IsFinished: true, IsWhole: true } other || other.Settings == run.Settings);
-            Update(slot, run = run with
-            {
-                IsFinished = true,
-                IsSuperseded = isSuperseded,
-                Files = Math.Max(run.Files, run.Jobs.Retained),
-                SupersededJobs = earlier.Sum(older => (long)this[older].Jobs.Retained),
-            });
-            earlier.ForEach(older => Update(older, this[older] with { IsSuperseded = true }));
-            earlier.ConvertAll(older => this[older].Key).ForEach(Tidy);
+            run.Owner.AddEvicted(run.IsSuperseded ? default : Evictions.Of(job));
+            Records.Replace(slot.Index, run with { Evicted = run.Evicted + Evictions.Of(job) });
         }
 
-        return new RunReport
+        RemoveIfUnused(run.Key);
+    }
+
+    /// <summary>Stops counting the evicted jobs of a source as missing, because a sender without a run sends it again.</summary>
+    public void ForgetEvicted(UInt128 batch, string client, ulong source)
+    {
+        if (OfClient(batch, client) is not { } owner)
+        {
+            return;
+        }
+
+        List<Run> runs = Read(_current.OfSource(owner, source)).FindAll(run => run.Evicted.Count > 0);
+        UpdateAll(runs.ConvertAll(run => run with { Evicted = default }));
+    }
+
+    /// <summary>Ends a run that has sent as many files as it announced, and supersedes earlier ones of its source.</summary>
+    /// <param name="slot">The run.</param>
+    /// <param name="findRunsToSupersede">A rule of <see cref="Superseding"/>.</param>
+    public RunReport Finish(RunSlot slot, Func<Run, List<Run>, List<Run>> findRunsToSupersede)
+    {
+        Run run = this[slot];
+        if (!run.IsFinished && run.HasSentAll)
+        {
+            // A run with other settings may have superseded this one while it was still sending.
+            bool staysSuperseded = run.IsSuperseded && (run.IsReplaced || !run.HasAllJobs || HasNewerEquivalent(run));
+            List<Run> outdated = staysSuperseded ? [] : findRunsToSupersede(run, EarlierThan(run));
+            run = run with
+            {
+                IsFinished = true,
+                IsSuperseded = staysSuperseded,
+                Files = Math.Max(run.Files, run.Jobs.Retained),
+                SupersededJobs = run.SupersededJobs + outdated.Sum(older => (long)older.Jobs.Retained),
+            };
+            Update(slot, run);
+            UpdateAll(outdated.ConvertAll(older => older with { IsSuperseded = true }));
+        }
+
+        bool listsOverlap = TryFind(run.Overlap, out RunSlot overlap) && !this[overlap].IsSuperseded;
+        var report = new RunReport
         {
             Run = run.ToState(),
             Cancelled = run.Jobs[JobState.Cancelled],
-            SupersededPending = run.Part.Superseded[JobState.Pending],
-            LeftInOverlap = Records.Find(run.Overlap) is >= 0 and int overlap && !this[overlap].IsSuperseded
-                ? this[overlap].Jobs.Retained
-                : 0,
+            SupersededPending = run.Owner.Superseded[JobState.Pending],
+            LeftInOverlap = listsOverlap ? this[overlap].Jobs.Retained : 0,
         };
+        RemoveIfUnused(run.Key);
+        return report;
     }
 
-    /// <summary>Call when a sender has been removed or replaced.</summary>
-    public void Release(Sender sender)
+    /// <summary>Supersedes for good a bounded number of the client's runs that began before this one, of any source.</summary>
+    /// <param name="slot">The run.</param>
+    /// <param name="leftovers">The number of jobs without a run that it has just superseded.</param>
+    /// <returns>The runs that it has superseded.</returns>
+    public List<Run> ReplaceEarlier(RunSlot slot, long leftovers)
     {
-        if (Records.Find(sender.Run.ToUInt128()) is >= 0 and int slot)
+        Run run = this[slot];
+        List<Run> earlier = Read(
+            [.. run.Owner.Standing.Where(other => other.Key < run.Number).Take(MaxReplaced).Select(other => other.Value)]);
+        long jobs = leftovers + earlier.Where(older => !older.IsSuperseded).Sum(older => (long)older.Jobs.Retained);
+        Update(slot, run with { SupersededJobs = run.SupersededJobs + jobs });
+        UpdateAll(earlier.ConvertAll(older => older with { IsSuperseded = true, IsReplaced = true }));
+        return earlier;
+    }
+
+    /// <summary>Follows the removal or replacement of a sender.</summary>
+    public void OnSenderRemoved(Sender sender)
+    {
+        if (TryFind(sender.Run.ToUInt128(), out RunSlot slot))
         {
-            Records.Replace(slot, this[slot] with { HasSender = false });
-            Tidy(this[slot].Key);
+            Records.Replace(slot.Index, this[slot] with { HasSender = false });
+            RemoveIfUnused(this[slot].Key);
         }
     }
 
-    /// <summary>Call when a run may have become idle. Forgets it unless it still matters.</summary>
-    public void Tidy(UInt128 key)
+    /// <summary>Forgets a client's runs in a batch once it has neither jobs nor senders there.</summary>
+    public void RemoveIfUnused(UInt128 batch, string client)
     {
-        if (Records.Find(key) is not (>= 0 and int slot) || this[slot] is not { HasSender: false, Jobs.Retained: 0 } run)
+        if (OfClient(batch, client) is { } owner && owner.Idle.Count == owner.Count && !batches.HasJobsOf(client, batch))
+        {
+            owner.Idle.Values.ToList().ForEach(Remove);
+        }
+    }
+
+    /// <summary>Forgets a run that has become idle, unless it may still send or has expired jobs to account for.</summary>
+    private void RemoveIfUnused(UInt128 key)
+    {
+        if (!TryFind(key, out RunSlot slot) || !this[slot].IsIdle)
         {
             return;
         }
 
-        run.Part.Idle[run.Number] = slot;
-        if (run.IsFinished && (run.IsSuperseded || run.Evicted.Count == 0))
+        Run run = this[slot];
+        run.Owner.Idle[run.Number] = slot;
+        if (run.HasEnded && (run.IsSuperseded || run.Evicted.Count == 0))
         {
             Remove(slot);
         }
-        else if (run.Part.Idle.Count > MaxIdle)
+        else if (run.Owner.Idle.Count > MaxIdle)
         {
-            Remove(run.Part.Idle.GetValueAtIndex(0));
+            Remove(run.Owner.Idle.GetValueAtIndex(0));
         }
 
-        Tidy(run.Part.Batch, run.Part.Client);
+        RemoveIfUnused(run.Batch, run.Client);
     }
 
-    /// <summary>Forgets a client's runs once it has neither jobs nor senders in the batch.</summary>
-    public void Tidy(UInt128 batch, string client)
+    private bool HasNewerEquivalent(Run run) => Read(_current.OfSource(run.Owner, run.SourceKey, first: run.Number + 1))
+        .Exists(newer => newer.IsFinished && newer.SettingsHash == run.SettingsHash);
+
+    private List<Run> Read(List<RunSlot> slots) => slots.ConvertAll(slot => this[slot]);
+
+    /// <summary>Stores all runs before it removes any, because one removal may take the client's other idle runs along.</summary>
+    private void UpdateAll(List<Run> runs)
     {
-        if (TotalsOf(batch, client) is RunPart part && part.Idle.Count == part.Count && !labels.HasJobsOf(client, batch))
-        {
-            part.Idle.Values.ToList().ForEach(Remove);
-        }
+        runs.ForEach(run => Update(new RunSlot(Records.Find(run.Key)), run));
+        runs.ForEach(run => RemoveIfUnused(run.Key));
     }
 
-    private static void AddEvicted(RunPart part, Evictions jobs) =>
-        (part.Evicted, part.Whole.Evicted) = (part.Evicted + jobs, part.Whole.Evicted + jobs);
-
-    /// <summary>Finds the current runs with the same client and source, and a number in a range.</summary>
-    private List<int> Find(in Run run, ulong first, ulong last) => Find(
-        (run.Part.Batch, run.Source, run.Part.Key, first, 0), (run.Part.Batch, run.Source, run.Part.Key, last, int.MaxValue));
-
-    /// <summary>Returns the last slots in a range, from the back. A loop, because LINQ would count the whole view.</summary>
-    private List<int> Find((UInt128, ulong, UInt128, ulong, int) first, (UInt128, ulong, UInt128, ulong, int) last)
+    private void Update(RunSlot slot, in Run run)
     {
-        List<int> slots = [];
-        foreach ((_, _, _, _, int slot) in _current.GetViewBetween(first, last).Reverse().Take(MaxSearched))
-        {
-            slots.Add(slot);
-        }
-
-        return slots;
+        RemoveFromIndex(slot);
+        Records.Replace(slot.Index, run);
+        AddToIndex(slot);
     }
 
-    private void Update(int slot, in Run run)
-    {
-        Index(slot, -1);
-        Records.Replace(slot, run);
-        Index(slot, 1);
-    }
-
-    /// <summary>Adds a run to the index and the totals (delta = 1) or subtracts it (delta = -1).</summary>
-    private void Index(int slot, int delta)
+    private void AddToIndex(RunSlot slot)
     {
         ref readonly Run run = ref this[slot];
-        if (run.IsSuperseded)
+        AddToTotals(run, 1);
+        if (!run.IsSuperseded)
         {
-            run.Part.Superseded.Add(run.Jobs, delta);
-            run.Part.Whole.Superseded.Add(run.Jobs, delta);
-            return;
+            _current.Add(slot, run);
         }
 
-        (UInt128, ulong, UInt128, ulong, int) entry = (run.Part.Batch, run.Source, run.Part.Key, run.Number, slot);
-        _ = delta > 0 ? _current.Add(entry) : _current.Remove(entry);
-        AddEvicted(run.Part, run.Evicted * delta);
+        if (!run.IsSupersededForGood)
+        {
+            run.Owner.Standing.Add(run.Number, slot);
+        }
+    }
+
+    private void RemoveFromIndex(RunSlot slot)
+    {
+        ref readonly Run run = ref this[slot];
+        AddToTotals(run, -1);
+        _current.Remove(run);
+        run.Owner.Standing.Remove(run.Number);
+    }
+
+    private void AddToTotals(in Run run, int delta)
+    {
+        _runsOfCurrentProtocol += run.NeedsCurrentProtocol ? delta : 0;
+        if (run.IsSuperseded)
+        {
+            run.Owner.AddSuperseded(run.Jobs, delta);
+        }
+        else
+        {
+            run.Owner.AddEvicted(run.Evicted * delta);
+        }
     }
 
     /// <summary>Forgets an idle run. The batch goes on counting its evicted jobs, as it does those without a run.</summary>
-    private void Remove(int slot)
+    private void Remove(RunSlot slot)
     {
         Run run = this[slot];
-        Index(slot, -1);
-        Records.Remove(slot);
-        run.Part.Idle.Remove(run.Number);
-        if (run is { IsSuperseded: false, Evicted.Count: > 0 })
+        RemoveFromIndex(slot);
+        Records.Remove(slot.Index);
+        run.Owner.Idle.Remove(run.Number);
+        if (!run.IsSuperseded && run.Evicted.Count > 0)
         {
-            labels.AddEvicted(run.Part.Batch, run.Part.Client, run.Evicted);
+            batches.AddEvicted(run.Batch, run.Client, run.Evicted);
         }
 
-        if (--run.Part.Count == 0)
+        if (--run.Owner.Count == 0)
         {
-            _parts.Remove(run.Part.Key);
+            _byOwner.Remove(run.Owner.Key);
         }
 
-        if (--run.Part.Whole.Count == 0)
+        if (--run.Owner.OfBatch.Count == 0)
         {
-            _batches.Remove(run.Part.Batch);
+            _byBatch.Remove(run.Batch);
         }
     }
 }

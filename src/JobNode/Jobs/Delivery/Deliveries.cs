@@ -12,7 +12,7 @@ namespace JobNode.Jobs.Delivery;
 /// Every request carries an idempotency key, so it can be retried. A result leaves the completed queue only through this class,
 /// so no lease outlives its job.
 /// </summary>
-internal sealed class Deliveries(JobStore jobs, JobQueues queues, Labels labels)
+internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore batches, Labels labels)
 {
     public Pulls Pulls { get; } = new();
 
@@ -28,7 +28,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, Labels labels)
 
     /// <summary>Resolves the owner that a logged pull asks for against the current state.</summary>
     public ResultFilter FilterOf(UInt128 batch, Owner? owner) =>
-        new(batch, OwnerFilter.Resolve(owner, [batch], labels, senders: null));
+        new(batch, OwnerFilter.Resolve(owner, [batch], batches, senders: null));
 
     /// <summary>
     /// Finds the pull or acknowledgement that dequeued a result, or the lease that covers it. Returns null if there is none or it

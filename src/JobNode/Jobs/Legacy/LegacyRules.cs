@@ -175,7 +175,7 @@ internal sealed class LegacyRules
     /// again holds an old one. That is the case from the first entries of a new cluster.
     /// </summary>
     public void RuleOutOldKeys() => MayHaveOldKeys = MayHaveOldKeys && !(HasNamedClients
-        && _tables.Jobs.Keys.Count + _tables.Deliveries.Pulls.Records.Count + _tables.Labels.Batches.Count == 0);
+        && _tables.Jobs.Keys.Count + _tables.Deliveries.Pulls.Records.Count + _tables.Batches.Count == 0);
 
     /// <summary>Records the rules in force in a complete header, and converts it to the form that belongs to them.</summary>
     public void WriteTo(SnapshotHeader header)

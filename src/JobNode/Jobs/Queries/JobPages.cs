@@ -85,7 +85,7 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
                 ? tables.Clients.Find(client)?.Results[JobState.Completed + (ordinal - PendingQueue.QueueCount)]
                 : null;
             SequenceQueue? queue = batches is null ? own?.Queue ?? tables.QueueAt(ordinal)
-                : tables.Labels.FindBatch(batches[ordinal]) is { } batch && filter.Clients?.Any(batch.Parts.ContainsKey) != false
+                : tables.Batches.Find(batches[ordinal]) is { } batch && filter.Clients?.Any(batch.Parts.ContainsKey) != false
                     ? batch.Jobs
                 : null;
             JobState state = batches is not null ? filter.State

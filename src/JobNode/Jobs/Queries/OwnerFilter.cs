@@ -12,9 +12,9 @@ internal static class OwnerFilter
     /// </summary>
     /// <param name="owner">What the request asks for, or null.</param>
     /// <param name="batches">The keys of the selected batch, or a single zero.</param>
-    /// <param name="labels">Says who has jobs.</param>
+    /// <param name="store">Says who has jobs.</param>
     /// <param name="senders">Says who is about to have some. Null for a pull, whose rule in the log ignores them.</param>
-    public static string? Resolve(Owner? owner, ReadOnlySpan<UInt128> batches, Labels labels, Senders? senders)
+    public static string? Resolve(Owner? owner, ReadOnlySpan<UInt128> batches, BatchStore store, Senders? senders)
     {
         if (owner is null)
         {
@@ -23,7 +23,7 @@ internal static class OwnerFilter
 
         foreach (UInt128 batch in batches)
         {
-            if (!owner.IsPreference || labels.HasJobsOf(owner.Name, batch) || senders?.Has(owner.Name, batch) == true)
+            if (!owner.IsPreference || store.HasJobsOf(owner.Name, batch) || senders?.Has(owner.Name, batch) == true)
             {
                 return owner.Name;
             }

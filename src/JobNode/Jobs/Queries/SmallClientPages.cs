@@ -25,7 +25,7 @@ internal static class SmallClientPages
             return null;
         }
 
-        int scanned = filter.Batches?.Sum(key => tables.Labels.FindBatch(key)?.Jobs.Count ?? 0)
+        int scanned = filter.Batches?.Sum(key => tables.Batches.Find(key)?.Jobs.Count ?? 0)
             ?? (filter.IsChronological ? tables.Jobs.Count : 0);
         if (scanned <= 2 * client.Jobs)
         {

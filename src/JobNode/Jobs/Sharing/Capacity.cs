@@ -16,9 +16,9 @@ internal sealed class Capacity(JobTables tables)
 
     /// <summary>The capacity in use, in jobs.</summary>
     public long Load =>
-        tables.Jobs.Weight + ((long)tables.Labels.PartCount * Policy.BatchWeight) + tables.Labels.Runs.Records.Count;
+        tables.Jobs.Weight + ((long)tables.Batches.PartCount * Policy.BatchWeight) + tables.Runs.Count;
 
-    public bool RefusesNewBatches => tables.Labels.Batches.Count >= Policy.MaxBatches;
+    public bool RefusesNewBatches => tables.Batches.Count >= Policy.MaxBatches;
 
     private bool CanEvictEarly => tables.Queues.Cancelled.Count > 0 || tables.HasExpired(EarlyExpiry);
 
@@ -49,7 +49,7 @@ internal sealed class Capacity(JobTables tables)
 
             ClientAccount? client = tables.Clients.Find(command);
             UInt128 batch = command.BatchKey.ToUInt128();
-            bool addsPart = batch != UInt128.Zero && !tables.Labels.HasJobsOf(Clients.NameOf(command), batch);
+            bool addsPart = batch != UInt128.Zero && !tables.Batches.HasJobsOf(Clients.NameOf(command), batch);
             bool isLarge = client is not null && IsLarge(client, command.ClientJobsMax, maxJobs);
             return after + (addsPart ? Policy.BatchWeight : 0) > Math.Max(isLarge ? Unreserved(maxJobs) : maxJobs, before);
         }
@@ -68,7 +68,7 @@ internal sealed class Capacity(JobTables tables)
 
     /// <summary>A quota above half of the capacity lets a client use that much, reserve included.</summary>
     private bool IsLarge(ClientAccount client, uint quota, int maxJobs) => quota > 0
-        && client.Weight + ((long)tables.Labels.CountParts(client.Number) * Policy.BatchWeight) > Math.Max(maxJobs / 2, quota);
+        && client.Weight + ((long)tables.Batches.CountParts(client.Number) * Policy.BatchWeight) > Math.Max(maxJobs / 2, quota);
 
     /// <summary>Frees capacity before retention ends by evicting a cancelled job or, failing that, some pulled jobs.</summary>
     /// <returns>False if nothing could be evicted.</returns>

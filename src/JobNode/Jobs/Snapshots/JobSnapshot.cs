@@ -30,9 +30,9 @@ internal sealed class JobSnapshot : IDisposable
             Digest = tables.Checksum.ToBytes(),
             Jobs = (uint)tables.Jobs.Count,
             Pulls = (uint)tables.Deliveries.Pulls.Records.Count,
-            Batches = (uint)tables.Labels.Batches.Count,
-            Runs = (uint)tables.Labels.Runs.Records.Count,
-            LastRun = tables.Labels.Runs.LastNumber,
+            Batches = (uint)tables.Batches.Count,
+            Runs = (uint)tables.Runs.Count,
+            LastRun = tables.Runs.LastNumber,
             Labels = (uint)tables.Labels.Records.Count,
             Leases = (uint)tables.Deliveries.Leases.Records.Count,
             ProofPoints = (uint)tables.Jobs.Proofs.Points.Count,
@@ -56,7 +56,7 @@ internal sealed class JobSnapshot : IDisposable
         int maxConsumers = tables.LegacyRules.MaxClients;
         FrozenChunks<KeyRecord> keys = Freeze(tables.Jobs.Keys);
         FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
-        FrozenChunks<Run> runs = Freeze(tables.Labels.Runs.Records);
+        FrozenChunks<Run> runs = Freeze(tables.Runs.Records);
         var message = new JobMessage();
         _sections =
         [
@@ -71,15 +71,15 @@ internal sealed class JobSnapshot : IDisposable
                 Kind = pull.Kind,
                 Client = pull.Client <= maxConsumers ? pull.Client : 0U,
             }),
-            ToMessages(Freeze(tables.Labels.Batches), Freeze(tables.Labels.Saved)),
-            ToMessages(Freeze(tables.Labels.Runs.Records), run => run.ToState()),
+            ToMessages(Freeze(tables.Batches.Records), Freeze(tables.Batches.Saved)),
+            ToMessages(Freeze(tables.Runs.Records), run => run.ToState()),
             ToMessages(Freeze(tables.Labels.Records), label => new SnapshotLabel
             {
                 Job = label.Job.ToBytes(),
                 Name = label.Name.ToString(label.LongNameSlot == 0 ? default : longNames[label.LongNameSlot - 1].Overflow),
                 BatchKey = label.Batch.ToBytes(),
                 Sequence = label.Sequence,
-                Run = label.RunSlot == 0 ? 0 : runs[label.RunSlot - 1].Number,
+                Run = label.Run.Exists ? runs[label.Run.Index].Number : 0,
             }),
             ToMessages(Freeze(tables.Deliveries.Leases.Records), lease => new SnapshotLease
             {
@@ -233,7 +233,7 @@ internal sealed class JobSnapshot : IDisposable
 
         tables.Jobs.Proofs.Points.BuildIndex();
         Require(
-            tables.Labels.BatchesByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
+            tables.Batches.ByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
             "an owner of a batch has no jobs in it");
         Require(tables.Checksum == header.Digest.ToUInt128(), "the digest does not match");
         return tables;
@@ -258,28 +258,28 @@ internal sealed class JobSnapshot : IDisposable
         {
             SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
             Require(batch.Times.All(times => IsTime(times.LastEnqueuedMs)), "the time of a batch is out of bounds");
-            tables.Labels.Restore(batch);
+            tables.Batches.Restore(batch);
         }
 
-        tables.Labels.Runs.LastNumber = header.LastRun;
-        Dictionary<ulong, int> runSlots = new() { [0] = 0 };
+        tables.Runs.LastNumber = header.LastRun;
+        Dictionary<ulong, RunSlot> runSlots = new() { [0] = RunSlot.None };
         for (uint remaining = header.Runs; remaining > 0; remaining--)
         {
             RunState run = input.ReadMessage(RunState.Parser);
-            Require(runSlots.TryAdd(run.Number, tables.Labels.Runs.Add(run) + 1), "two runs have the same number");
+            Require(runSlots.TryAdd(run.Number, tables.Runs.Add(run)), "two runs have the same number");
         }
 
         int jobSlot = -1;
         for (uint remaining = header.Labels; remaining > 0; remaining--)
         {
             input.ReadFields();
-            Require(runSlots.TryGetValue(input.Varint(SnapshotLabel.RunFieldNumber), out int runSlot), "a run is unknown");
+            Require(runSlots.TryGetValue(input.Varint(SnapshotLabel.RunFieldNumber), out RunSlot runSlot), "a run is unknown");
             var record = new Label
             {
                 Job = input.Bytes(SnapshotLabel.JobFieldNumber).ToUInt128(),
                 Batch = input.Bytes(SnapshotLabel.BatchKeyFieldNumber).ToUInt128(),
                 Sequence = input.Varint(SnapshotLabel.SequenceFieldNumber),
-                RunSlot = runSlot,
+                Run = runSlot,
             };
             jobSlot = tables.Jobs.Records.FindAdjacent(jobSlot, 1, record.Job);
             Require(
@@ -290,7 +290,7 @@ internal sealed class JobSnapshot : IDisposable
 
         tables.Labels.Records.BuildIndex();
         tables.Labels.LongNames.BuildIndex();
-        tables.Labels.Runs.IndexRestored();
+        tables.Runs.IndexRestored();
     }
 
     private static void RestoreJob(JobTables tables, MessageReader input)

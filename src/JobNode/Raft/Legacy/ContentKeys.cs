@@ -69,7 +69,7 @@ internal static class ContentKeys
     private static bool MayExist(JobTables tables, Job file) =>
         tables.Clients.Find(file) is { } client
         && (file.BatchKey.IsEmpty
-            || tables.Labels.FindBatch(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 });
+            || tables.Batches.Find(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 });
 
     private static UInt128? FindKey(JobTables tables, Job file)
     {

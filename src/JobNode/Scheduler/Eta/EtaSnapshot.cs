@@ -97,10 +97,10 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     /// <returns>False once the scan is complete.</returns>
     public bool ReadBatches(JobTables tables)
     {
-        for (int left = JobsPerRead; left > 0 && _next.Slot < tables.Labels.Batches.SlotCount; left--)
+        for (int left = JobsPerRead; left > 0 && _next.Slot < tables.Batches.Records.SlotCount; left--)
         {
-            UInt128 key = tables.Labels.Batches[_next.Slot].Key;
-            if (tables.Labels.FindBatch(key) is not { } batch
+            UInt128 key = tables.Batches.Records[_next.Slot].Key;
+            if (tables.Batches.Find(key) is not { } batch
                 || !batch.Jobs.TryStep(isBackward: false, ref _next.Sequence, out int slot, JobState.Pending))
             {
                 _next = (_next.Slot + 1, 0);
@@ -116,7 +116,7 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
             }
         }
 
-        return _next.Slot < tables.Labels.Batches.SlotCount;
+        return _next.Slot < tables.Batches.Records.SlotCount;
     }
 
     /// <summary>

@@ -1,0 +1,62 @@
+using JobNode.Api.Parsing;
+
+namespace JobNode.Api.Endpoints;
+
+/// <summary>Reads a source as the path that the CLI and the libraries send: /photos, /photos/1.jpg or /photos/*.jpg.</summary>
+internal sealed class SourcePath(string source)
+{
+    /// <summary>Bounds the memory of a run.</summary>
+    private const int MaxParents = 8;
+
+    /// <summary>With its trailing slash. Empty if the source is no path.</summary>
+    private readonly string _directory = source[..(source.LastIndexOf('/') + 1)];
+
+    /// <summary>A client reports a wildcard whenever its arguments are all that one matches, even if they were typed.</summary>
+    public bool IsWildcard => _directory.Length > 0 && source.AsSpan(_directory.Length).StartsWith('*');
+
+    /// <summary>Returns the keys of the sources that would include this one: the nearest folders, and their wildcards.</summary>
+    public IEnumerable<ulong> ParentKeys()
+    {
+        List<string> parents = [];
+        if (_directory.Length > 0 && Path.HasExtension(source))
+        {
+            parents.Add($"{_directory}*{Path.GetExtension(source)}");
+        }
+
+        foreach (int slash in Enumerable.Range(0, source.Length).Where(i => source[i] == '/').TakeLast(MaxParents))
+        {
+            parents.Add(slash == 0 ? "/" : source[..slash]);
+            parents.Add($"{source[..slash]}/*");
+        }
+
+        return parents.Where(parent => parent != source).Select(StoredKeys.OfSource);
+    }
+
+    /// <summary>
+    /// Removes the directory from the name of one of a wildcard's files, so that inbox/a, ./a and /home/ana/inbox/a are all a. A
+    /// name that leads there through a symbolic link keeps its directory.
+    /// </summary>
+    public ReadOnlySpan<char> RelativeName(ReadOnlySpan<char> name)
+    {
+        name = TrimDots(name);
+        for (ReadOnlySpan<char> tail = _directory.AsSpan().TrimStart('/'); !tail.IsEmpty; tail = tail[(tail.IndexOf('/') + 1)..])
+        {
+            if (name.StartsWith(tail, StringComparison.Ordinal))
+            {
+                return TrimDots(name[tail.Length..]);
+            }
+        }
+
+        return name;
+    }
+
+    private static ReadOnlySpan<char> TrimDots(ReadOnlySpan<char> name)
+    {
+        while (name is ['/', ..] or ['.', '/', ..] or ['.', '.', '/', ..])
+        {
+            name = name[(name.IndexOf('/') + 1)..];
+        }
+
+        return name;
+    }
+}

@@ -1,0 +1,275 @@
+using System.Text;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Text;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Batches;
+
+/// <summary>The batches, with the order of their jobs and their totals. A batch exists from its first job to its last.</summary>
+internal sealed class BatchStore(Clients clients)
+{
+    private readonly Dictionary<UInt128, Batch> _batches = [];
+    private readonly Dictionary<int, int> _partsByClient = [];
+
+    public Table<BatchRecord> Records { get; } = new();
+
+    public Table<SavedTotals> Saved { get; } = new();
+
+    /// <summary>The keys of the batches, by client number.</summary>
+    public BatchIndex<int> Index { get; } = new();
+
+    public int Count => Records.Count;
+
+    /// <summary>The number of <see cref="Batch.Parts"/> in all batches.</summary>
+    public int PartCount { get; private set; }
+
+    public long Bytes => PartCount * Table<JobRecord>.ItemBytes * Limits.BatchWeight;
+
+    public IReadOnlyDictionary<UInt128, Batch> ByKey => _batches;
+
+    /// <summary>Returns null if the batch has no jobs.</summary>
+    public Batch? Find(UInt128 key) => _batches.GetValueOrDefault(key);
+
+    /// <summary>Returns an empty name if the batch has no jobs.</summary>
+    public string NameOf(UInt128 key)
+    {
+        int slot = Records.Find(key);
+        return slot < 0 ? "" : Records[slot].Name.ToString(Records[slot].NameOverflow);
+    }
+
+    /// <summary>Returns the number of batches in which a client has jobs.</summary>
+    public int CountParts(int client) => _partsByClient.GetValueOrDefault(client);
+
+    /// <summary>Whether a client has a job in any state, either in a batch or, if its key is zero, at all.</summary>
+    public bool HasJobsOf(string client, UInt128 batch)
+    {
+        foreach (int number in clients.NumbersOf(client))
+        {
+            if (batch == UInt128.Zero || Find(batch)?.Parts.ContainsKey(number) == true)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Appends a new job to its batch, which is created if necessary.</summary>
+    /// <returns>The job's sequence number in the batch.</returns>
+    public ulong Append(int jobSlot, int client, in NewLabel label)
+    {
+        UInt128 key = label.BatchKey;
+        Batch batch = Find(key) ?? AddBatch(key, label.Batch);
+        ReserveSequence(key, batch);
+        if (!batch.Parts.ContainsKey(client))
+        {
+            AddPart(client, key);
+        }
+
+        if (batch.AddSource(client, label.Source))
+        {
+            Save(key, batch, client);
+        }
+
+        return batch.Jobs.Append(jobSlot);
+    }
+
+    /// <summary>Moves a job to the end of its batch's list.</summary>
+    /// <returns>Its new sequence number.</returns>
+    public ulong MoveToBack(in Label label)
+    {
+        Batch batch = _batches[label.Batch];
+        ReserveSequence(label.Batch, batch);
+        return batch.Jobs.MoveToBack(label.Sequence);
+    }
+
+    /// <summary>Removes a job that has been subtracted from the counts, and its batch if it was the last.</summary>
+    /// <param name="jobSlot">The job's slot.</param>
+    /// <param name="job">The job.</param>
+    /// <param name="label">Its label.</param>
+    /// <param name="isCounted">Whether the batch goes on counting it as evicted.</param>
+    /// <returns>Whether it was its client's last job in the batch.</returns>
+    public bool Remove(int jobSlot, in JobRecord job, in Label label, bool isCounted)
+    {
+        UInt128 key = label.Batch;
+        Batch batch = _batches[key];
+        batch.Evict(job, label.Sequence, jobSlot, isCounted);
+        Save(key, batch, job.Client);
+        Save(key, batch, client: null);
+        if (batch.Jobs.Count == 0)
+        {
+            _batches.Remove(key);
+            Records.Remove(Records.Find(key));
+        }
+
+        if (batch.Parts.ContainsKey(job.Client))
+        {
+            return false;
+        }
+
+        CountPart(job.Client, -1);
+        Index.Remove(job.Client, key, isLast: batch.Jobs.Count == 0);
+        return true;
+    }
+
+    /// <summary>Adds evicted jobs to the totals of a batch and of a client's part, as far as those still exist.</summary>
+    public void AddEvicted(UInt128 key, string client, Evictions jobs)
+    {
+        if (Find(key) is not { } batch)
+        {
+            return;
+        }
+
+        batch.Totals.Evicted += jobs;
+        Save(key, batch, client: null);
+        if (clients.Find(client) is { } owner && batch.Parts.TryGetValue(owner.Number, out BatchTotals? part))
+        {
+            part.Evicted += jobs;
+            Save(key, batch, owner.Number);
+        }
+    }
+
+    /// <summary>
+    /// Stops counting a client's evicted jobs as missing, because it sends them again. Evicted jobs are only counted, so a source
+    /// makes up for them only if the client has sent nothing else.
+    /// </summary>
+    /// <param name="key">The batch.</param>
+    /// <param name="client">The client.</param>
+    /// <param name="source">The source that it sends, or null if it replaces all that it had.</param>
+    public void ForgetEvicted(UInt128 key, string client, ulong? source)
+    {
+        if (Find(key) is not { } batch || clients.Find(client) is not { } owner)
+        {
+            return;
+        }
+
+        if (batch.Parts.TryGetValue(owner.Number, out BatchTotals? part) && (source is null || source == part.Source))
+        {
+            batch.Totals.Evicted += part.Evicted * -1;
+            part.Evicted = default;
+        }
+
+        Save(key, batch, owner.Number);
+        Save(key, batch, client: null);
+    }
+
+    /// <summary>Clamps the times of all batches.</summary>
+    public void RewindClock(long timeMs)
+    {
+        foreach ((UInt128 key, Batch batch) in _batches.Where(batch => batch.Value.Totals.HasTimeAfter(timeMs)))
+        {
+            Rewind(key, batch, client: null, batch.Totals);
+            foreach ((int client, BatchTotals part) in batch.Parts)
+            {
+                Rewind(key, batch, client, part);
+            }
+        }
+
+        void Rewind(UInt128 key, Batch batch, int? client, BatchTotals totals)
+        {
+            totals.RewindClock(timeMs);
+            if (Saved.Find(SavedTotals.KeyOf(key, client)) >= 0)
+            {
+                Save(key, batch, client);
+            }
+        }
+    }
+
+    /// <summary>Restores a batch from a snapshot, before its labels.</summary>
+    public void Restore(SnapshotBatch snapshot)
+    {
+        UInt128 key = snapshot.Key.ToUInt128();
+        Batch batch = AddBatch(key, snapshot.Name, snapshot.First, snapshot.Next);
+        batch.Restore(snapshot);
+        foreach ((int client, BatchTotals part) in batch.Parts)
+        {
+            Saved.Add(new SavedTotals(key, client, part));
+        }
+
+        if (snapshot.First + (ulong)snapshot.Evicted.Count + (ulong)snapshot.Times.Count > 0)
+        {
+            Saved.Add(new SavedTotals(key, client: null, batch.Totals) { First = snapshot.First });
+        }
+    }
+
+    /// <summary>Restores a job of a batch from a snapshot. Returns false if its batch or sequence number is invalid.</summary>
+    public bool Restore(int jobSlot, in JobRecord job, in Label label)
+    {
+        if (Find(label.Batch) is not { } batch || !batch.Jobs.Restore(label.Sequence, jobSlot))
+        {
+            return false;
+        }
+
+        batch.UpdateCounts(job, label.Sequence, 1);
+        if (batch.Parts[job.Client].Retained == 1)
+        {
+            AddPart(job.Client, label.Batch);
+        }
+
+        return true;
+    }
+
+    /// <summary>Adds an empty batch. When restoring a snapshot, [first, next) is its range of sequence numbers.</summary>
+    private Batch AddBatch(UInt128 key, string name, ulong first = 0, ulong next = 0)
+    {
+        byte[] utf8 = Encoding.UTF8.GetBytes(name);
+        Records.Add(new BatchRecord
+        {
+            Key = key,
+            Name = ShortText.From(utf8),
+            NameOverflow = TextOverflow.From(utf8),
+            NextSequence = next,
+        });
+        var batch = new Batch();
+        batch.Jobs.BeginRestore(first, next);
+        _batches.Add(key, batch);
+        return batch;
+    }
+
+    private void ReserveSequence(UInt128 key, Batch batch)
+    {
+        int slot = Records.Find(key);
+        Records.Replace(slot, Records[slot] with { NextSequence = batch.Jobs.Next + 1 });
+    }
+
+    private void AddPart(int client, UInt128 batch)
+    {
+        CountPart(client, 1);
+        Index.Add(client, batch);
+    }
+
+    private void CountPart(int client, int delta)
+    {
+        PartCount += delta;
+        _partsByClient[client] = CountParts(client) + delta;
+    }
+
+    /// <summary>Updates the saved copy of a part's totals, or of the whole batch's if the client is null.</summary>
+    private void Save(UInt128 key, Batch batch, int? client)
+    {
+        int slot = Saved.Find(SavedTotals.KeyOf(key, client));
+        bool exists = client is null ? batch.Jobs.Count > 0 : batch.Parts.ContainsKey(client.Value);
+        if (!exists)
+        {
+            if (slot >= 0)
+            {
+                Saved.Remove(slot);
+            }
+
+            return;
+        }
+
+        SavedTotals saved = client is null
+            ? new SavedTotals(key, client, batch.Totals) { First = batch.Jobs.First }
+            : new SavedTotals(key, client, batch.Parts[client.Value]);
+        if (slot < 0)
+        {
+            Saved.Add(saved);
+        }
+        else
+        {
+            Saved.Replace(slot, saved);
+        }
+    }
+}
