@@ -27,7 +27,7 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
         Assert.Equal(2, LinesOf(run).Count(line => Guid.TryParse(line, out _)));
         Assert.Equal(
             "jobnode: the user and password in the node's address are ignored. To sign in, use --token-file.\n"
-            + $"jobnode: sent 2 files to batch next. To get the results, run: jobnode wait {flags} && jobnode results {flags}\n",
+            + $"jobnode: 2 files: 2 new. To get the results, run: jobnode wait {flags} && jobnode results {flags}\n",
             run.Errors);
     }
 

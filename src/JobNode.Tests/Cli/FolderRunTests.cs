@@ -19,6 +19,7 @@ public sealed class FolderRunTests : IAsyncLifetime
 
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode-folder-").FullName;
     private readonly ClusterUnderTest _cluster = new(1, adapt: (options, _) => options with { Threads = 1 });
+    private readonly HttpClient _http = new();
     private readonly List<string> _history = [];
 
     /// <summary>The last finished run of each count, oldest first.</summary>
@@ -28,6 +29,7 @@ public sealed class FolderRunTests : IAsyncLifetime
     /// <summary>Whether something has happened that lets a run supersede those with other counts.</summary>
     private bool _mayLoseLists;
 
+    private bool _isOlderCluster;
     private int _address = 2;
     private int _requestsUntilMove = -1;
     private int _requestsUntilDeath = -1;
@@ -47,6 +49,7 @@ public sealed class FolderRunTests : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
+        _http.Dispose();
         await _proxy.DisposeAsync();
         await _cluster.DisposeAsync();
         Directory.Delete(_root, recursive: true);
@@ -89,7 +92,7 @@ public sealed class FolderRunTests : IAsyncLifetime
         string[] ids = SharedNode.LinesOf(await RunAsync($"enqueue {Folder} -i 1e15 -b b"));
         File.Delete($"{Folder}/a");
         CliRun run = await RunAsync($"enqueue {Folder} -i 1e15 -b b");
-        Assert.Contains("1 job of an earlier run is superseded", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("2 files: 2 unchanged; 1 earlier result left the list", run.Errors, StringComparison.Ordinal);
         Assert.Contains("jobnode cancel --state superseded --batch b", run.Errors, StringComparison.Ordinal);
         Assert.Contains("\"superseded\":true", (await RunAsync($"jobs {ids[0]} --json")).Output, StringComparison.Ordinal);
         Assert.DoesNotContain(ids[0], (await RunAsync("jobs -b b")).Output, StringComparison.Ordinal);
@@ -132,6 +135,132 @@ public sealed class FolderRunTests : IAsyncLifetime
         File.Delete($"{Folder}/a");
         CliRun run = await RunAsync($"enqueue {Folder}/b -i 1 -b b");
         Assert.Contains("still lists 1 other job", run.Errors, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("deep/")]
+    public async Task Files_that_are_sent_by_name_and_moved_away_stay_in_the_list(string folder)
+    {
+        CliRun run = null!;
+        foreach (int hour in (int[])[1, 2, 2, 3])
+        {
+            Write($"{folder}{hour}a.pdf", $"{folder}{hour}b.pdf");
+            run = await RunAsync($"enqueue {Folder}/{folder}{hour}a.pdf {Folder}/{folder}{hour}b.pdf -i 1 -b b");
+            Array.ForEach(Directory.GetFiles($"{Folder}/{folder}"), File.Delete);
+        }
+
+        Assert.Contains("still lists 4 other jobs", run.Errors, StringComparison.Ordinal);
+        Assert.Equal("1a.pdf 1b.pdf 2a.pdf 2b.pdf 3a.pdf 3b.pdf", await ListAsync());
+    }
+
+    [Fact]
+    public async Task A_wildcard_whose_files_were_all_edited_supersedes_its_earlier_run()
+    {
+        Write("a.jpg", "b.jpg", "c.jpg");
+        await RunAsync($"enqueue {Folder}/a.jpg {Folder}/b.jpg {Folder}/c.jpg -i 1 -b b");
+        File.Delete($"{Folder}/a.jpg");
+        await File.WriteAllTextAsync($"{Folder}/b.jpg", "edited");
+        await File.WriteAllTextAsync($"{Folder}/c.jpg", "edited");
+        CliRun run = await RunAsync($"enqueue {Folder}/./b.jpg {Folder}/./c.jpg -i 1 -b b");
+        Assert.Contains("2 files: 2 new or edited; 3 earlier results left the list.", run.Errors, StringComparison.Ordinal);
+        Assert.Equal("b.jpg c.jpg", await ListAsync());
+    }
+
+    [Fact]
+    public async Task A_job_with_its_own_key_leaves_the_list_only_by_a_replace_and_returns_when_it_is_sent_again()
+    {
+        Write("seed");
+        foreach (string flag in (string[])["--idempotency-key 1", "--idempotency-key 2", "", "--again"])
+        {
+            await RunAsync($"enqueue {Folder}/seed -i 1 -b b {flag}".TrimEnd());
+        }
+
+        Assert.Equal("seed seed seed", await ListAsync());
+        await RunAsync($"enqueue {Folder}/seed -i 1 -b b --idempotency-key 2 --replace");
+        Assert.Equal("seed", await ListAsync());
+        await RunAsync($"enqueue {Folder}/seed -i 1 -b b --idempotency-key 1");
+        await RunAsync($"enqueue {Folder}/seed -i 1 -b b");
+        Assert.Equal("seed seed seed", await ListAsync());
+    }
+
+    [Theory]
+    [InlineData(" -i 3")]
+    [InlineData("/deep -i 1")]
+    [InlineData("/deep/b -i 1")]
+    public async Task Both_commands_say_when_a_list_mixes_runs_and_a_replace_repairs_it(string earlier)
+    {
+        Write("a", "deep/b");
+        await RunAsync($"enqueue {Folder}{earlier} -b b");
+        File.Delete($"{Folder}/deep/b");
+        Assert.Contains("with --replace", (await RunAsync($"enqueue {Folder} -i 1 -b b")).Errors, StringComparison.Ordinal);
+        Assert.Contains("the list mixes", (await RunAsync("results -b b")).Errors, StringComparison.Ordinal);
+
+        CliRun replaced = await RunAsync($"enqueue {Folder} -i 1 -b b --replace");
+        Assert.StartsWith("jobnode: 1 file: 1 unchanged; ", replaced.Errors, StringComparison.Ordinal);
+        Assert.Equal(new CliRun(0, PlainLoop(Folder, 1), "", null), await RunAsync("results -b b"));
+    }
+
+    [Fact]
+    public async Task A_replace_needs_a_batch_and_dismisses_the_senders_that_have_stopped()
+    {
+        Write("a", "deep/b");
+        Assert.Equal(2, (await RunAsync($"enqueue {Folder} -i 1 --replace")).Code);
+        foreach (string sender in (string[])["source=old", "source=new&run=1&files=9"])
+        {
+            using HttpResponseMessage begun = await _http.PostAsync($"{_proxy.Urls.Single()}/senders?batch=b&{sender}", null);
+            using HttpResponseMessage stopped =
+                await _http.PutAsync($"{_proxy.Urls.Single()}/senders?batch=b&lease=0&{sender.Split('&')[0]}", null);
+            stopped.EnsureSuccessStatusCode();
+        }
+
+        await RunAsync($"enqueue {Folder} -i 1 -b b");
+        Assert.Equal(1, (await RunAsync("results -b b")).Code);
+        await RunAsync($"enqueue {Folder}/deep -i 1 -b b --replace");
+        Assert.Equal("b", await ListAsync());
+    }
+
+    [Theory]
+    [InlineData("results -b b --pull")]
+    [InlineData("enqueue FOLDER -i 1 -b b --wait --pull")]
+    public async Task Pulling_a_list_takes_the_superseded_results_out_of_the_queue_too(string command)
+    {
+        Write("a", "b");
+        await RunAsync($"enqueue {Folder} -i 1 -b b");
+        File.Delete($"{Folder}/a");
+        await RunAsync($"enqueue {Folder} -i 1 -b b");
+        CliRun run = await RunAsync(command.Replace("FOLDER", Folder, StringComparison.Ordinal));
+        Assert.Equal((0, PlainLoop(Folder, 1)), (run.Code, run.Output));
+        Assert.Contains("also pulled 1 superseded result", run.Errors, StringComparison.Ordinal);
+        Assert.Equal(0, _cluster.JobsOf(0).Read(tables => tables.Queues.Completed.Count));
+    }
+
+    [Fact]
+    public async Task An_older_cluster_refuses_a_replace_and_gets_a_job_with_a_key_without_a_run()
+    {
+        Write("a");
+        _isOlderCluster = true;
+        CliRun refused = await RunAsync($"enqueue {Folder} -i 1 -b b --replace");
+        Assert.Equal((1, ""), (refused.Code, refused.Output));
+        Assert.Contains("--replace needs jobnode 0.22", refused.Errors, StringComparison.Ordinal);
+
+        await RunAsync($"enqueue {Folder}/a -i 1 -b b --idempotency-key 1");
+        Assert.Equal(0, _cluster.JobsOf(0).Read(tables => tables.Runs.Count));
+
+        // These requests are what the CLI of 0.21 sends.
+        Write("b");
+        await RunAsync($"enqueue {Folder} -i 1 -b b --again");
+        await RunAsync($"enqueue {Folder} -i 1 -b b --again");
+        Assert.Equal("a a b", await ListAsync());
+    }
+
+    [Fact]
+    public async Task Links_are_counted_after_the_first_few()
+    {
+        Write("a");
+        Array.ForEach([1, 2, 3, 4, 5], link => File.CreateSymbolicLink($"{Folder}/{link}", "a"));
+        string[] notices = (await RunAsync($"enqueue {Folder} -i 1")).Errors.TrimEnd().Split('\n');
+        Assert.Equal((4, "jobnode: 2 more symbolic links were skipped."), (notices.Length, notices[^1]));
     }
 
     [Fact]
@@ -220,6 +349,14 @@ public sealed class FolderRunTests : IAsyncLifetime
         _mayLoseLists = false;
     }
 
+    /// <summary>Returns the file names of a complete list.</summary>
+    private async Task<string> ListAsync()
+    {
+        CliRun run = await RunAsync("results -b b");
+        Assert.True(run.Code == 0, string.Join('\n', _history));
+        return string.Join(' ', SharedNode.LinesOf(run).Select(Path.GetFileName));
+    }
+
     private async Task<CliRun> RunAsync(string line)
     {
         CliRun run = await CliRun.OfAsync(line, ("JOBNODE_NODE", new Uri(_proxy.Urls.Single()).Authority));
@@ -237,6 +374,13 @@ public sealed class FolderRunTests : IAsyncLifetime
         if (_requestsUntilDeath == 0 || http.Request.ContentLength > 2_000)
         {
             http.Response.StatusCode = _requestsUntilDeath == 0 ? 400 : 413;
+            return;
+        }
+
+        if (_isOlderCluster && http.Request.Query.ContainsKey("ownKeys"))
+        {
+            http.Response.StatusCode = 400;
+            await http.Response.WriteAsync(FakeNode.ProblemOf("parameter-invalid", 400));
             return;
         }
 

@@ -25,7 +25,9 @@ internal sealed class BatchSender : IAsyncDisposable
 
     private BatchSender(ApiClient client, string batch, InputSource source, string? run)
     {
-        (_client, _batch, _source) = (client, batch, source);
+        _client = client;
+        _batch = batch;
+        _source = source;
         RunQuery = run is null ? "" : $"&run={Uri.EscapeDataString(run)}";
         _heartbeats = SendHeartbeatsAsync();
     }
@@ -38,29 +40,22 @@ internal sealed class BatchSender : IAsyncDisposable
 
     private string Path => PathOf(_batch, _source.Name) + RunQuery;
 
-    public static async Task<BatchSender> BeginAsync(
-        ParseResult parsed, ApiClient client, string batch, InputFiles inputs, CancellationToken cancellation)
+    /// <returns>Null if the jobs have no batch.</returns>
+    /// <exception cref="CliException">The request failed, or the cluster is too old for --replace.</exception>
+    public static async Task<BatchSender?> BeginAsync(
+        ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, CancellationToken cancellation)
     {
-        string path = $"{PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={Lease}";
-        RunView run;
-        try
+        if (options.Batch is not { } batch)
         {
-            run = await PostAsync($"{path}&run={ApiClient.NewKey()}&machine={Machine}");
-        }
-        catch (CliException failure) when (failure.Problem?.Type is "/problems/parameter-invalid" or "/problems/node-outdated")
-        {
-            run = await PostAsync(path) with
-            {
-                Warning = "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.",
-            };
+            return null;
         }
 
-        parsed.WriteNotices(run.Warning is null ? [] : [run.Warning]);
-        return new BatchSender(client, batch, inputs.Source, run.Run);
-
-        async Task<RunView> PostAsync(string target) => ApiClient.Deserialize(
-            await parsed.RetryAsync(() => client.SendAsync(HttpMethod.Post, target, cancellation), cancellation),
-            ApiJson.Default.RunView);
+        string sender = $"{PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={Lease}";
+        RunView begun = await BeginAsync(sender, options, async path => ApiClient.Deserialize(
+            await parsed.RetryAsync(() => client.SendAsync(HttpMethod.Post, path, cancellation), cancellation),
+            ApiJson.Default.RunView));
+        parsed.WriteNotices(begun.Warning is null ? [] : [begun.Warning]);
+        return new BatchSender(client, batch, inputs.Source, begun.Run);
     }
 
     /// <exception cref="CliException">The request failed, or the run's part of the batch is not complete.</exception>
@@ -85,6 +80,47 @@ internal sealed class BatchSender : IAsyncDisposable
         if (!_hasFinished)
         {
             await TryRenewAsync(lease: "0", CancellationToken.None);
+        }
+    }
+
+    /// <summary>Begins a run, or the nearest thing to it that an older cluster offers.</summary>
+    private static async Task<RunView> BeginAsync(string sender, JobOptions options, Func<string, Task<RunView>> postAsync)
+    {
+        string run = $"{sender}&run={ApiClient.NewKey()}&machine={Machine}";
+        if (options.Replaces)
+        {
+            return await TryPostAsync($"{run}&replace=true&ownKeys={(options.Key is null ? "false" : "true")}")
+                ?? throw new CliException(
+                    "--replace needs jobnode 0.22 on every voter and on the node that you ask. Nothing was sent. Upgrade the "
+                    + "cluster, or use a new batch.");
+        }
+
+        if (options.Key is not null)
+        {
+            // Up to 0.21, only a job without a run is safe from being superseded.
+            return await TryPostAsync($"{run}&ownKeys=true") ?? await postAsync(sender);
+        }
+
+        if (options.IsAgain && await TryPostAsync($"{run}&ownKeys=false") is { } again)
+        {
+            return again;
+        }
+
+        return await TryPostAsync(run) ?? (await postAsync(sender) with
+        {
+            Warning = "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.",
+        });
+
+        async Task<RunView?> TryPostAsync(string path)
+        {
+            try
+            {
+                return await postAsync(path);
+            }
+            catch (CliException error) when (error.Problem?.Type is "/problems/parameter-invalid" or "/problems/node-outdated")
+            {
+                return null;
+            }
         }
     }
 

@@ -71,6 +71,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             Description = "Leave out files and directories with this name, such as lost+found or '*.tmp'. A pattern with a slash "
                 + "must match the whole path. May be repeated.",
         });
+        Option<bool> replace = verb.Define(Flags.Switch(
+            "--replace",
+            "Once every file is sent, list only these in the batch: your other jobs in it are superseded, whatever their "
+            + "paths, settings or keys."));
         Option<bool> wait = verb.Define(
             Flags.Switch("--wait", $"Wait for the results and print them in {HashSetting.SumPrograms} format. If you "
             + "interrupt it, repeat the command to continue.").Alias("-w"));
@@ -79,14 +83,24 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             + "\"sent\" is false if the cluster already had the job.");
         return verb.WithApiAction(async (parsed, client, cancellation) =>
         {
-            (bool waits, bool pulls) = (parsed.GetValue(wait), parsed.GetValue(pull));
+            bool waits = parsed.GetValue(wait);
+            bool pulls = parsed.GetValue(pull);
             if (pulls && !waits && !parsed.IsFromVariable(pull))
             {
                 throw new CliException(ExitCode.Usage, "--pull needs --wait. Later, use: jobnode results --pull");
             }
 
-            // On a thread of its own, since a slow disk must not hold up Ctrl-C.
             JobOptions options = readOptions(parsed);
+            if (options.Batch is not null)
+            {
+                options = options with { Replaces = parsed.GetValue(replace) };
+            }
+            else if (parsed.GetValue(replace) && !parsed.IsFromVariable(replace))
+            {
+                throw new CliException(ExitCode.Usage, "--replace needs --batch: name the batch whose list it replaces.");
+            }
+
+            // On a thread of its own, since a slow disk must not hold up Ctrl-C.
             Task<InputFiles> listing = DedicatedThread.RunAsync(
                 () => new InputFiles(parsed.GetRequiredValue(files), parsed.GetValue(exclude) ?? [], cancellation));
             InputFiles inputs = await parsed.WithProgressAsync(
@@ -110,24 +124,38 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         int total = inputs.Files.Count + inputs.Errors.Count + inputs.Special.Count;
         int sent = await parsed.WithProgressAsync(
             $"Sending {HumanFormat.Count(inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
-        WriteFileNotices(total);
+        WriteFileNotices();
         WriteRunNotices();
+        JobView? last = null;
         if (!waits && _fatal is null && sent > 0)
         {
-            JobView? last = await TryReadAsync(Array.FindLast(_run.Jobs, job => job.Exists).Id, cancellation);
-            WriteNextStep(last, sent, isComplete: sent == total && _failures.Count == 0);
+            last = await TryReadAsync(Array.FindLast(_run.Jobs, job => job.Exists).Id, cancellation);
+        }
+
+        WriteSummary(last, sent, total);
+        if (last is { Paused: true })
+        {
+            // A paused batch or client holds new jobs too, so the last job stands for all.
+            parsed.WriteNotice(sent == 1 ? PausedJobs.Describe(last, parsed)
+                : $"the jobs are paused. To resume them, run: {PausedJobs.ResumeCommand(last.Batch, parsed)}");
         }
 
         bool isWhole = inputs.Errors.Count + _failures.Count == 0;
         if (pulls && _fatal is null && isWhole && !_hasLostReader)
         {
-            await ResultsVerb.PullAsync(parsed, client, Sent.Select(file => file.Job.Id.ToString()), cancellation);
+            await PullAsync(cancellation);
         }
 
-        string advice = Advise(sent, total) + (pulls && !isWhole ? " Nothing was pulled." : "");
+        if (_fatal is null && isWhole && inputs.Special.Count == 0)
+        {
+            return 0;
+        }
+
+        string advice = Advise(sent, total)
+            + (options.Replaces && inputs.Errors.Count > 0 ? " Nothing was replaced." : "")
+            + (pulls && !isWhole ? " Nothing was pulled." : "");
         return _fatal switch
         {
-            null when isWhole && inputs.Special.Count == 0 => 0,
             null when advice.Length == 0 => ExitCode.Failed,
             null => throw new CliException(ExitCode.Failed, advice.TrimStart()),
             CliException failure => throw new CliException(failure.Code, $"{failure.Message} {advice}".TrimEnd()),
@@ -135,19 +163,55 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         };
     }
 
+    private async Task PullAsync(CancellationToken cancellation)
+    {
+        await ResultsVerb.PullAsync(parsed, client, Sent.Select(file => file.Job.Id.ToString()), cancellation);
+
+        // Only a run reports this count, and a cluster without runs has no superseded jobs.
+        if (_finished?.Superseded is not null)
+        {
+            await SupersededResults.PullAsync(parsed, client, Batch, cancellation);
+        }
+    }
+
     /// <summary>Says how far the command got, and what would finish it.</summary>
     private string Advise(int sent, int total)
     {
+        if (sent == 0)
+        {
+            return "";
+        }
+
+        bool isBatchUnfinished = options.Batch is not null && _finished is null;
         string count = $"{sent} of {total} files {(sent == 1 ? "is" : "are")} in the cluster";
-        return sent == 0 ? ""
-            : sent < total && _fatal is not null ? $"{count}; repeat the command to send the rest."
-            : sent < total ? $"{count}{(options.Batch is null || _finished is not null ? "" : ", and the batch is incomplete")}. "
-                + "Repeat the command once the others can be read, or with --exclude NAME to leave them out."
-            : _fatal is null ? ""
-            : !waits ? options.Batch is null || _finished is not null ? "" : "Repeat the command to finish the batch."
-            : IsRepeatable ? "The work continues in the cluster; repeat the command to get the results."
-            : "The work continues in the cluster. To get the results, run: "
-                + $"jobnode wait {(sent == 1 ? Sent.First().Job.Id : "ID...")}{ConnectionFlags.Repeat(parsed)}";
+        if (sent < total && _fatal is not null)
+        {
+            return $"{count}; repeat the command to send the rest.";
+        }
+
+        if (sent < total)
+        {
+            return $"{count}{(isBatchUnfinished ? ", and the batch is incomplete" : "")}. "
+                + "Repeat the command once the others can be read, or with --exclude NAME to leave them out.";
+        }
+
+        if (_fatal is null)
+        {
+            return "";
+        }
+
+        if (!waits)
+        {
+            return isBatchUnfinished ? "Repeat the command to finish the batch." : "";
+        }
+
+        if (IsRepeatable)
+        {
+            return "The work continues in the cluster; repeat the command to get the results.";
+        }
+
+        return "The work continues in the cluster. To get the results, run: "
+            + $"jobnode wait {(sent == 1 ? Sent.First().Job.Id : "ID...")}{ConnectionFlags.Repeat(parsed)}";
     }
 
     /// <returns>The number of files that are in the cluster.</returns>
@@ -166,7 +230,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         {
             // On a terminal, the batch's name says more than a screen of IDs.
             bool isQuiet = !waits && !parsed.AsJson && options.Batch is not null && Terminal.IsTerminal(parsed.Out);
-            await (isQuiet ? Task.CompletedTask : PrintAsync(bar, cancellation));
+            if (!isQuiet)
+            {
+                await PrintAsync(bar, cancellation);
+            }
         }
         catch (IOException error) when (!StandardOutput.IsBrokenPipe(error))
         {
@@ -237,15 +304,22 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             OthersCompleted = _run.Jobs.Count(job => job.Result is not null),
         };
         var output = new Sums(parsed);
-        (bool asJson, bool isTerminal) = (parsed.AsJson, Terminal.IsTerminal(parsed.Out));
+        bool asJson = parsed.AsJson;
+        bool isTerminal = Terminal.IsTerminal(parsed.Out);
 
         // After an interruption, IDs stand in for the missing results, unless they would only spoil a list of checksums.
         bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1 || asJson;
         int next = 0;
         foreach ((InputFile file, SentJob job) in inputs.Files.Zip(_run.Jobs).Skip(printed).Where(file => file.Second.Exists))
         {
-            int index = waits && job.Result is null ? next++ : -1;
-            if (output.IsFull || (index >= 0 && waiter.ResultOf(index) is null))
+            bool isPolled = waits && job.Result is null;
+            int index = next;
+            if (isPolled)
+            {
+                next++;
+            }
+
+            if (output.IsFull || (isPolled && waiter.ResultOf(index) is null))
             {
                 output.Flush();
             }
@@ -253,9 +327,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             string? result = job.Result is { } known ? options.Function.Format(known) : null;
             try
             {
-                result ??= index >= 0 && (_fatal is null || waiter.ResultOf(index) is not null)
-                    ? (await waiter.WaitAsync(index, cancellation)).Result
-                    : null;
+                if (isPolled && (_fatal is null || waiter.ResultOf(index) is not null))
+                {
+                    result = (await waiter.WaitAsync(index, cancellation)).Result;
+                }
             }
             catch (CliException failure)
             {
@@ -284,7 +359,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     }
 
     /// <summary>Says what was not sent, or not as it was given.</summary>
-    private void WriteFileNotices(int total)
+    private void WriteFileNotices()
     {
         parsed.WriteNotices(inputs.Skipped);
         parsed.WriteNotices([.. inputs.Special, .. inputs.Errors, .. _failures]);
@@ -295,51 +370,57 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             parsed.WriteNotice($"{HumanFormat.Count(all.Length, "path is", "paths are")} too long to be stored whole, "
                 + $"such as {first.Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
         }
-
-        if (_run.Jobs.Count(job => job.IsReplay) is > 0 and int duplicates)
-        {
-            parsed.WriteNotice(
-                $"the cluster already had {duplicates} of {HumanFormat.Count(total, "file")} with these iterations and this "
-                + "priority. Use --again to create new jobs.");
-        }
     }
 
-    /// <summary>Says what the finished run has changed in its batch.</summary>
+    /// <summary>Says what the batch has besides the finished run.</summary>
     private void WriteRunNotices()
     {
-        string?[] notices =
-        [
-            _finished?.Warning,
-            _finished?.Superseded is not (> 0 and long superseded) ? null
-                : $"{HumanFormat.Count(superseded, "job of an earlier run is", "jobs of earlier runs are")} superseded, and no "
-                    + "longer in the batch's list.",
-            _finished?.SupersededPending is not (> 0 and long pending) ? null
-                : $"{HumanFormat.Count(pending, "superseded job is", "superseded jobs are")} still computing. To stop that, run: "
-                    + $"jobnode cancel --state {JobStates.Superseded}{Batch.AsFlags}",
-            _finished?.LeftInOtherRun is not (> 0 and long left) ? null
-                : $"the batch still lists {HumanFormat.Count(left, "other job")} of an earlier command with other arguments. For "
-                    + "a list of only these files, use a new batch.",
-        ];
-        parsed.WriteNotices([.. notices.OfType<string>()]);
-    }
-
-    /// <summary>Sums up a batch, and names the command that comes next. A paused batch or client holds new jobs too.</summary>
-    /// <param name="last">The last job, which stands for all; null if it could not be read.</param>
-    /// <param name="count">The number of files that are in the cluster.</param>
-    /// <param name="isComplete">Whether those are all.</param>
-    private void WriteNextStep(JobView? last, int count, bool isComplete)
-    {
-        if (options.Batch is { } batch && isComplete && !parsed.AsJson)
+        if (_finished?.Warning is { } warning)
         {
-            parsed.WriteNotice($"sent {HumanFormat.Count(count, "file")} to batch {batch}"
-                + (last?.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "")
-                + $". To get the results, run: jobnode wait{Batch.AsFlags} && jobnode results{Batch.AsFlags}");
+            parsed.WriteNotice(warning);
         }
 
-        if (last is { Paused: true })
+        if (_finished?.SupersededPending is > 0 and long pending)
         {
-            parsed.WriteNotice(count == 1 ? PausedJobs.Describe(last, parsed)
-                : $"the jobs are paused. To resume them, run: {PausedJobs.ResumeCommand(last.Batch, parsed)}");
+            parsed.WriteNotice($"{HumanFormat.Count(pending, "superseded job is", "superseded jobs are")} still computing. To "
+                + $"stop that, run: jobnode cancel --state {JobStates.Superseded}{Batch.AsFlags}");
+        }
+
+        if (_finished?.LeftInOtherRun is > 0 and long left)
+        {
+            parsed.WriteNotice($"the batch still lists {HumanFormat.Count(left, "other job")} from runs of these paths with "
+                + "other files or settings. To list only what this command sends, repeat it with --replace.");
+        }
+    }
+
+    /// <summary>Sums up a finished run, and names the command that comes next. Otherwise, only counts the known files.</summary>
+    /// <param name="last">The last job, for its estimate; null if it was not read.</param>
+    /// <param name="sent">The number of files that are in the cluster.</param>
+    /// <param name="total">The number of files that should be.</param>
+    private void WriteSummary(JobView? last, int sent, int total)
+    {
+        var summary = new RunSummary(sent, Unchanged: _run.Jobs.Count(job => job.IsReplay), _finished?.Superseded ?? 0);
+        if (_finished is null)
+        {
+            if (summary.Unchanged > 0)
+            {
+                parsed.WriteNotice($"the cluster already had {summary.Unchanged} of {HumanFormat.Count(total, "file")} with "
+                    + "these iterations and this priority. Use --again to create new jobs.");
+            }
+
+            return;
+        }
+
+        bool hasNextStep = !waits && !parsed.AsJson && _fatal is null && _failures.Count == 0 && sent == total;
+        if (hasNextStep)
+        {
+            string estimate = last?.EtaSeconds is { } left ? $"; {HumanFormat.Estimate(left)} to go" : "";
+            parsed.WriteNotice(
+                $"{summary}{estimate}. To get the results, run: jobnode wait{Batch.AsFlags} && jobnode results{Batch.AsFlags}");
+        }
+        else if (summary.IsRepeat)
+        {
+            parsed.WriteNotice($"{summary}.");
         }
     }
 

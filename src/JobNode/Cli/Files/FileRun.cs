@@ -36,7 +36,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     /// <summary>Halved whenever a proxy refuses a request as too large.</summary>
     private int _maxRequestFiles = HashOrder.MaxChunkFiles;
 
-    /// <summary>By file, also after a failure.</summary>
+    /// <summary>The job of each input file. Still valid if sending fails.</summary>
     public SentJob[] Jobs { get; } = new SentJob[inputs.Files.Count];
 
     /// <param name="bar">Shows the progress.</param>
@@ -54,16 +54,24 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         try
         {
             await connecting;
-            await using BatchSender? sender = options.Batch is not { } batch ? null
-                : await BatchSender.BeginAsync(parsed, client, batch, inputs, cancellation);
+            await using BatchSender? sender = await BatchSender.BeginAsync(parsed, client, options, inputs, cancellation);
             _query += sender?.RunQuery;
 
             // Only for the bar, since it takes a system call per file.
-            Task<long> sizes = !Terminal.IsTerminal(parsed.Error) ? Task.FromResult(0L)
-                : Task.Run(() => files.TakeWhile(_ => !cancellation.IsCancellationRequested).Sum(file => file.Size), stop.Token);
+            Task<long> sizes = Task.FromResult(0L);
+            if (Terminal.IsTerminal(parsed.Error))
+            {
+                sizes = Task.Run(
+                    () => files.TakeWhile(_ => !cancellation.IsCancellationRequested).Sum(file => file.Size), stop.Token);
+            }
+
             await SubmitAllAsync(chunks, ShowProgress, onLastRequest, cancellation);
-            return sender is null || inputs.Errors.Count > 0 ? null
-                : await parsed.RetryAsync(() => sender.FinishAsync(cancellation), cancellation);
+            if (sender is null || inputs.Errors.Count > 0)
+            {
+                return null;
+            }
+
+            return await parsed.RetryAsync(() => sender.FinishAsync(cancellation), cancellation);
 
             void ShowProgress(long submitted)
             {
@@ -88,7 +96,8 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     {
         Task<RequestLines> sending = Task.FromResult(new RequestLines());
         var spare = new RequestLines();
-        (long submitted, int firstInFlight) = (0, 0);
+        long submitted = 0;
+        int firstInFlight = 0;
         try
         {
             await foreach (List<HashedFile> chunk in chunks.WithCancellation(cancellation))
@@ -97,12 +106,17 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
                 inputs.Errors.AddRange(chunk.Where(file => file.Error is not null)
                     .Select(file => $"{inputs.Files[file.Index].Name} cannot be read: {file.Error!.TrimEnd('.')}."));
                 chunk.RemoveAll(file => file.Error is not null);
-                await (chunk.Count == 0 ? Task.CompletedTask : _legacy.AddAsync(chunk, cancellation));
+                if (chunk.Count > 0)
+                {
+                    await _legacy.AddAsync(chunk, cancellation);
+                }
+
                 RequestLines lines = spare;
                 lines.Write(CollectionsMarshal.AsSpan(chunk), WriteFields);
                 spare = await sending;
                 showProgress(submitted);
-                (sending, submitted) = (SubmitAsync(lines, cancellation), submitted + count);
+                sending = SubmitAsync(lines, cancellation);
+                submitted += count;
                 firstInFlight = chunk.Count == 0 ? Jobs.Length : chunk.Min(file => file.Index);
             }
 

@@ -37,6 +37,9 @@ internal readonly record struct InputFile(byte[] Path, InputRoot Root)
 /// <summary>The files given on the command line, with directories expanded recursively.</summary>
 internal sealed class InputFiles
 {
+    /// <summary>Further links are only counted, since some folders have thousands.</summary>
+    private const int MaxNamedLinks = 3;
+
     /// <summary>The files that this command writes to. Their sums would be wrong as soon as they were printed.</summary>
     private readonly byte[][] _outputs =
         [.. new[] { StandardStream.Output, StandardStream.Error }.Select(FileSystem.Current.Resolve).OfType<byte[]>()];
@@ -45,13 +48,21 @@ internal sealed class InputFiles
     private readonly string[] _excludes;
     private readonly HashSet<string> _usedExcludes = [];
     private readonly CancellationToken _cancellation;
+    private int _links;
 
     /// <exception cref="CliException">A path does not exist, or no files were found.</exception>
     public InputFiles(string[] arguments, string[] excludes, CancellationToken cancellation)
     {
-        (_excludes, _cancellation) = (excludes, cancellation);
+        _excludes = excludes;
+        _cancellation = cancellation;
         List<InputRoot> roots = ToPaths(arguments).ConvertAll(AddArgument);
         Source = new InputSource(roots, IsOutput);
+        if (_links > MaxNamedLinks)
+        {
+            Skipped.Add($"{HumanFormat.Count(_links - MaxNamedLinks, "more symbolic link was", "more symbolic links were")} "
+                + "skipped.");
+        }
+
         Skipped.AddRange(excludes.Except(_usedExcludes).Select(pattern => $"--exclude {Shell.Quote(pattern)} matches nothing."));
         if (Files.Count + Errors.Count + Special.Count == 0)
         {
@@ -76,7 +87,7 @@ internal sealed class InputFiles
     /// <summary>A message for each pipe, socket or device in a directory.</summary>
     public List<string> Special { get; } = [];
 
-    /// <summary>A message for each entry that was left out on purpose.</summary>
+    /// <summary>Messages about the entries that were left out on purpose.</summary>
     public List<string> Skipped { get; } = [];
 
     /// <summary>Returns the escaped absolute path without symbolic links, or null if the path leads to no file.</summary>
@@ -191,7 +202,12 @@ internal sealed class InputFiles
 
             // Links can form cycles, or lead out of the directory.
             case FileType.Link:
-                Skipped.Add($"{entry.Name} is a symbolic link, and was skipped. To follow it, pass it as an argument.");
+                _links++;
+                if (_links <= MaxNamedLinks)
+                {
+                    Skipped.Add($"{entry.Name} is a symbolic link, and was skipped. To follow it, pass it as an argument.");
+                }
+
                 break;
             default:
                 Special.Add($"{entry.Name} is a pipe, socket or device. To read from it, pass it as an argument.");

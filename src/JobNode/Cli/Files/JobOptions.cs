@@ -30,6 +30,9 @@ internal sealed record JobOptions
 
     public bool IsAgain { get; init; }
 
+    /// <summary>Whether the run supersedes all else that the client has in the batch.</summary>
+    public bool Replaces { get; init; }
+
     /// <summary>The fields as query parameters. Defaults are left out, so that a node needs to know only those in use.</summary>
     public string Query => string.Join('&', new[]
     {

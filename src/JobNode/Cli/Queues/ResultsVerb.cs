@@ -31,6 +31,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     private readonly List<string> _missing = [];
     private readonly List<string> _unpulled = [];
     private JobSelection _selection = selection;
+    private string? _firstAmbiguousName;
+    private long _ambiguousNames;
     private long _listed;
     private long _pending;
     private bool _hasCancelled;
@@ -56,7 +58,9 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     }
 
     public static Option<bool> PullFlag() => Flags.Switch(
-        "--pull", "If the list is complete, take its results out of the queue. They stay readable until they expire.");
+        "--pull",
+        "If the list is complete, take its results and the superseded ones out of the queue. They stay readable until they "
+        + "expire.");
 
     /// <summary>Takes results out of the queue. Any that were pulled before are ignored.</summary>
     public static async Task PullAsync(
@@ -97,6 +101,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         }
         while (page.NextCursor is not null);
         parsed.WriteNotices(_warnings);
+        WarnOfMixedRuns(page);
         parsed.WriteNotices(_missing);
 
         // Also fails if there is no such batch, which GET /results lists as empty.
@@ -108,34 +113,78 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             parsed.WriteNotice("other clients have jobs in this batch too; --all-clients would include them.");
         }
 
-        if (DescribeGaps(page).ToArray() is [_, ..] gaps)
+        if (DescribeGaps(page) is [_, ..] gaps)
         {
             throw new CliException($"the list is incomplete{(pulls ? ", so nothing was pulled" : "")}. {string.Join(' ', gaps)}");
         }
 
-        await PullAsync(parsed, client, pulls ? _unpulled : [], cancellation);
+        if (pulls)
+        {
+            await PullAsync(parsed, client, _unpulled, cancellation);
+        }
+
+        if (pulls && whole.Superseded > 0)
+        {
+            await SupersededResults.PullAsync(parsed, client, _selection, cancellation);
+        }
+
         return 0;
     }
 
-    /// <summary>Explains the node's verdict. Nodes up to 0.17 give only its reasons.</summary>
-    private IEnumerable<string> DescribeGaps(ResultPage last)
+    private void WarnOfMixedRuns(ResultPage last)
     {
-        const string Resend = "send those files again or, for jobs without a file, use a new batch.";
-        string?[] gaps =
-        [
-            _pending > 0 ? $"{HumanFormat.Count(_pending, "job is", "jobs are")} not finished yet." : null,
-            _hasCancelled ? $"To replace the cancelled jobs, {Resend}" : null,
-            last.Expired == 0 ? null
-                : $"{HumanFormat.Count(last.Expired, "job has", "jobs have")} expired (--retention): {Resend}",
-            .. Batches.DescribeSenders(last.Senders, _selection.Batch!, _selection),
-            (_pending > 0 || last.Senders?.Count > 0) && last.Senders?.Any(sender => sender.Stopped) != true
-                ? $"To wait for the batch, run: jobnode wait{_selection.AsFlags}"
-                : null,
-        ];
-        return Array.Exists(gaps, gap => gap is not null) ? gaps.OfType<string>()
-            : last.Complete == false ? ["The batch changed while it was read: repeat this command."]
-            : _missing.Count > 0 ? ["Use 'enqueue --wait', or send the folder by a shorter path."]
-            : [];
+        const string Remedy = "For a list of one run, send all that it should have with 'enqueue --replace'.";
+        if (_firstAmbiguousName is not null)
+        {
+            string others = _ambiguousNames > 1 ? $" ({_ambiguousNames} lines repeat a name like this)" : "";
+            parsed.WriteNotice($"{_firstAmbiguousName} has two different results{others}: the list mixes runs with other "
+                + $"settings or contents. The later line was sent last. {Remedy}");
+        }
+        else if (last.Mixed == true)
+        {
+            parsed.WriteNotice(
+                $"the list mixes several runs of the same paths, so it may have files that have since been deleted. {Remedy}");
+        }
+    }
+
+    /// <summary>Explains the node's verdict. Nodes up to 0.17 give only its reasons.</summary>
+    private List<string> DescribeGaps(ResultPage last)
+    {
+        const string Resend = "send those files again or, for jobs without a file, use a new batch or 'enqueue --replace'.";
+        IReadOnlyList<SenderView> senders = last.Changed == true ? [] : last.Senders ?? [];
+        List<string> gaps = [];
+        if (_pending > 0)
+        {
+            gaps.Add($"{HumanFormat.Count(_pending, "job is", "jobs are")} not finished yet.");
+        }
+
+        if (_hasCancelled)
+        {
+            gaps.Add($"To replace the cancelled jobs, {Resend}");
+        }
+
+        if (last.Expired > 0)
+        {
+            gaps.Add($"{HumanFormat.Count(last.Expired, "job has", "jobs have")} expired (--retention): {Resend}");
+        }
+
+        gaps.AddRange(Batches.DescribeSenders(senders, _selection.Batch!, _selection));
+        if ((_pending > 0 || senders.Count > 0) && !senders.Any(sender => sender.Stopped))
+        {
+            gaps.Add($"To wait for the batch, run: jobnode wait{_selection.AsFlags}");
+        }
+
+        if (gaps.Count == 0 && last.Complete == false)
+        {
+            gaps.Add("The batch changed while it was read: repeat this command.");
+        }
+
+        if (gaps.Count == 0 && _missing.Count > 0)
+        {
+            gaps.Add("Use 'enqueue --wait', or send the folder by a shorter path.");
+        }
+
+        return gaps;
     }
 
     private Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation) => client.GetAsync(
@@ -150,7 +199,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         if (job.Result is null)
         {
             bool isCancelled = job.State == JobStates.Cancelled;
-            (_hasCancelled, _pending) = (_hasCancelled || isCancelled, _pending + (isCancelled ? 0 : 1));
+            _hasCancelled |= isCancelled;
+            _pending += isCancelled ? 0 : 1;
             if (isCancelled || _pending <= MaxNamedPending)
             {
                 _missing.Add($"{(job.Name is null ? $"job {job.Id}" : $"{job.Name} (job {job.Id})")} "
@@ -185,8 +235,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         }
         else if (job.Name is not null && HasOtherResult(job.Name, job.Result))
         {
-            _warnings.Add($"{job.Name} has two different results: it was sent with other settings, or by a run that did not "
-                + "supersede the earlier one. The later line was sent last.");
+            _firstAmbiguousName ??= job.Name;
+            _ambiguousNames++;
         }
     }
 

@@ -1,0 +1,44 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>A result stays in the queue, and counts against its client's quota, until it is pulled. So does a superseded one.
+/// </summary>
+internal static class SupersededResults
+{
+    /// <summary>Pulls the superseded results of a batch whose list has been pulled, and says what that leaves behind.</summary>
+    public static async Task PullAsync(
+        ParseResult parsed, ApiClient client, JobSelection batch, CancellationToken cancellation)
+    {
+        JobSelection superseded = batch with { State = JobStates.Superseded };
+        int pulled = 0;
+        int unfinished = 0;
+        string? cursor = null;
+        do
+        {
+            string path = superseded.AppendTo(cursor is null ? "/jobs?limit=1000" : $"/jobs?limit=1000&cursor={cursor}");
+            JobPage page = await parsed.RetryAsync(
+                () => client.GetAsync(path, ApiJson.Default.JobPage, cancellation, superseded.PrefersOwnJobs), cancellation);
+            string[] ids = [.. page.Jobs.Where(job => job.State == JobStates.Completed).Select(job => job.Id)];
+            await ResultsVerb.PullAsync(parsed, client, ids, cancellation);
+            pulled += ids.Length;
+            unfinished += page.Jobs.Count(job => JobStates.Unfinished.Contains(job.State));
+            cursor = page.NextCursor;
+        }
+        while (cursor is not null);
+        if (pulled > 0)
+        {
+            parsed.WriteNotice($"also pulled {HumanFormat.Count(pulled, "superseded result")}, which the list leaves out.");
+        }
+
+        if (unfinished > 0)
+        {
+            parsed.WriteNotice($"{HumanFormat.Count(unfinished, "superseded job is", "superseded jobs are")} unfinished, and "
+                + $"cannot be pulled yet. To cancel that, run: jobnode cancel --state {JobStates.Superseded}{batch.AsFlags}");
+        }
+    }
+}
