@@ -174,12 +174,16 @@ export class Cluster {
   ): Promise<string[]>;
   /**
    * Enqueues files, and directories recursively, as `jobnode enqueue` does. Needs Node.js. A file that cannot be read does not
-   * stop the others, but then an EnqueueError is thrown. `exclude` takes patterns as `--exclude` does.
+   * stop the others, but then an EnqueueError is thrown. `exclude` takes patterns as `--exclude` does. With `replace`, the
+   * batch then lists no other jobs of yours.
    */
   enqueueFiles(
     paths: string | URL | Uint8Array | Iterable<string | URL | Uint8Array>,
     iterations: number | string,
-    options?: { batch?: string | null; priority?: number; proof?: boolean; hash?: Hash; exclude?: string | Iterable<string> },
+    options?: {
+      batch?: string | null; priority?: number; proof?: boolean; hash?: Hash; exclude?: string | Iterable<string>;
+      replace?: boolean;
+    },
   ): Promise<string[]>;
   /** `lease` and `wait` are in seconds. */
   pull(

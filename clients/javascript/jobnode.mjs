@@ -245,8 +245,8 @@ function reportRun({ warning, client, superseded, supersededPending, leftInOther
       + `To stop that, call cancelJobs({ batch: ${name}, state: "superseded"${owner ? `, ${owner}` : ""} }).`);
   }
   if (leftInOtherRun) {
-    warn(`the batch still lists ${count(leftInOtherRun, "other job")} of an earlier run with other paths. `
-      + "For a list of only these files, use a new batch.");
+    warn(`the batch still lists ${count(leftInOtherRun, "other job")} from runs of these paths with other files or settings. `
+      + "To list only what this call sends, repeat it with replace: true.");
   }
 }
 
@@ -1362,14 +1362,19 @@ class SenderLease {
    * `mayBlock` says that the program may keep the event loop busy, as a generator does while it computes the next job. A finished
    * run supersedes the earlier ones of its source.
    */
-  async start(files, { mayBlock = false, isRun = false }) {
+  async start(files, { mayBlock = false, isRun = false, replace = false }) {
     if (!this.#batch) return;
     const query = { lease: "10s", ...files && { files } };
     // By this hash, a cluster without tokens recognizes the machine at a new address.
     const asRun = isRun
       && { run: await newKey(), machine: await shortHash((await load("os")).hostname().split(".")[0].toLowerCase()) };
-    const { run, warning } = await this.#send("POST", { ...query, ...asRun }).catch(async error => {
+    const request = { ...query, ...asRun, ...replace && { replace: "true" } };
+    const { run, warning } = await this.#send("POST", request).catch(async error => {
       if (!isRun || !["parameter-invalid", "node-outdated"].includes(error.kind)) throw error;
+      if (replace) {
+        throw new Error("replace needs jobnode 0.22 on every voter and on the node that you ask. "
+          + "Upgrade the cluster, or use a new batch.", { cause: error });
+      }
       await this.#send("POST", query);
       return { warning: "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed." };
     });
@@ -1505,26 +1510,30 @@ export class Cluster {
    * Node.js.
    *
    * A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed. Once it
-   * succeeds, the `batch` lists these paths as it has sent them, and the other jobs of earlier calls are superseded.
+   * succeeds, the `batch` lists these paths as it has sent them, and the other jobs of earlier calls are superseded. With
+   * `replace`, so are all your other jobs in the batch. If a folder has no files but the batch lists earlier ones, as when its
+   * disk is not mounted, an EnqueueError is thrown.
    *
    * `exclude` leaves out files and directories by name, or by whole path if a pattern has a slash. Only * and ? are special.
    * Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but then
    * an EnqueueError is thrown, and the `batch` is incomplete until a call with the same paths succeeds.
    */
   async enqueueFiles(paths, iterations, options = {}) {
-    const optionError = findOptionError("enqueueFiles", options, [...JOB_SETTINGS, "exclude"]);
+    const optionError = findOptionError("enqueueFiles", options, [...JOB_SETTINGS, "exclude", "replace"]);
     if (optionError) throw new TypeError(optionError);
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
-    const { batch, exclude } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
+    const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
     const { files, errors, source, listSource } = await listFiles(isOne ? [paths] : [...paths], patterns);
+    if (replace && !(batch && source)) throw new TypeError("replace needs a batch, and at least one path to send to it.");
+    if (batch && files.length + errors.length === 0) warn(`there are no files to send, so batch ${batch} stays as it is.`);
     if (!source) return [];
     const submission = new Submission(this.#connection, settingsOf(iterations, options));
     const sender = new SenderLease(this.#connection, batch, source);
     submission.unreadable = errors;
     let isAllSent = false;
     try {
-      await sender.start(new Set(files.map(([, path]) => path)).size, { isRun: true });
+      await sender.start(new Set(files.map(([, path]) => path)).size, { isRun: true, replace });
       submission.origin = sender.origin;
       for (const [file, path] of files) {
         await submission.add(toName(file), fileAt(Buffer.from(file, "latin1")), { isStable: true, path: escapeName(path) });
@@ -1756,18 +1765,23 @@ export class Cluster {
   /**
    * Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
    *
-   * Throws IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue. Warns if a
-   * name has different results or was shortened, and if other clients have jobs in the batch.
+   * Throws IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue, and the
+   * superseded ones with them. Warns if a name has different results or was shortened, if the list mixes runs of the same paths,
+   * and if other clients have jobs in the batch.
    * @param {string} name @param {import("./jobnode.mjs").OwnerFilter & { pull?: boolean }} options
    */
   async batchResults(name, options = {}) {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
     const pages = [], scope = scopeOf(options);
     for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scope)) pages.push(page);
-    const jobs = pages.flatMap(page => page.jobs), { expired, senders, complete } = pages.at(-1);
+    const jobs = pages.flatMap(page => page.jobs), { expired, senders, complete, changed, mixed } = pages.at(-1);
     const results = jobs.filter(job => job.result)
       .map(({ id, name, result, iterations, hash }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
+    if (mixed) {
+      warn("the list mixes several runs of the same paths, so it may have a file twice, or one that has been deleted. "
+        + "For a list of one run, call enqueueFiles with all its paths and replace: true.");
+    }
     // Without a token, a client is its address. If that changes, `enqueueMany` leaves its jobs with two clients.
     const whole = scope.isOwn && await this.batch(name, { allClients: true });
     if (whole && whole.owners.length > 1 && whole.total > jobs.length + expired) {
@@ -1775,7 +1789,8 @@ export class Cluster {
         + "To include all, for example because your address has changed, pass allClients: true.");
     }
     const missing = jobs.filter(job => !job.result);
-    const gaps = senders.map(describeSender);
+    // The sender of a list that has changed is a placeholder for older clients.
+    const gaps = changed ? [] : senders.map(describeSender);
     for (const state of ["unfinished", "cancelled"]) {
       const names = missing.filter(job => (job.state === "cancelled") === (state === "cancelled")).map(job => job.name ?? job.id);
       if (names.length > 0) gaps.push(`${count(names.length, `${state} job`)}: ${enumerate(names)}.`);
@@ -1790,7 +1805,25 @@ export class Cluster {
       throw new IncompleteBatch(`Batch ${name} is incomplete. ${gaps.join(" ")}`, results, missing.map(job => job.id));
     }
     if (options.pull) await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
+    // Nodes up to 0.17 have no superseded jobs.
+    if (options.pull && complete !== undefined) await this.#pullSuperseded({ batch: name, ...query }, scope);
     return results;
+  }
+
+  /**
+   * Superseded results would otherwise stay in the queue for ever, and count against their client's quota.
+   * @param {Record<string, string>} query names the batch @param {Scope} scope
+   */
+  async #pullSuperseded(query, scope) {
+    let unfinished = 0;
+    for await (const { jobs } of this.#pages("/jobs", { ...query, state: "superseded", limit: 1000 }, scope)) {
+      await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
+      unfinished += jobs.filter(job => !["completed", "pulled", "cancelled"].includes(job.state)).length;
+    }
+    if (unfinished > 0) {
+      warn(`could not pull ${count(unfinished, "unfinished superseded job")}. `
+        + `To cancel that work, call cancelJobs({ batch: ${JSON.stringify(query.batch)}, state: "superseded" }).`);
+    }
   }
 
   /**

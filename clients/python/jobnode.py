@@ -626,18 +626,24 @@ class Cluster:
 
     def enqueue_files(
         self, paths: _AnyPath | Iterable[_AnyPath], iterations: int | str, *, batch: str | None = "", priority: int = 0,
-        proof: bool = False, hash: str = _DEFAULT_HASH, exclude: _AnyPath | Iterable[_AnyPath] = (),
+        proof: bool = False, hash: str = _DEFAULT_HASH, exclude: _AnyPath | Iterable[_AnyPath] = (), replace: bool = False,
     ) -> list[str]:
         """Enqueues files, and directories recursively in sorted order, as `jobnode enqueue` does. Returns the IDs in that order.
 
         A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed. Once
         it succeeds, the `batch` lists these paths as it has sent them, and the other jobs of earlier calls are superseded.
+        With `replace`, so are all your other jobs in the batch. If a folder has no files but the batch lists earlier ones, as
+        when its disk is not mounted, EnqueueError is raised.
 
         `exclude` leaves out files and directories by name, or by whole path if a pattern has a slash. Only * and ? are special.
         Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but
         then EnqueueError is raised, and the `batch` is incomplete until a call with the same paths succeeds.
         """
         inputs = _InputFiles(_to_paths(paths), _to_paths(exclude))
+        if replace and not (batch and inputs.source):
+            raise ValueError("replace needs a batch, and at least one path to send to it.")
+        if batch and not inputs.files and not inputs.errors:
+            _warn(f"there are no files to send, so batch {batch} stays as it is.")
         if not inputs.source:
             return []
         submission = _Submission(self._connection, _to_settings(iterations, batch, priority, proof, hash), None)
@@ -645,7 +651,7 @@ class Cluster:
         sender = _SenderLease(self._connection, batch, inputs.source)
         summary = "Stopped after {}"
         try:
-            submission.origin = sender.start(len({path for _, path in inputs.files}), is_run=True)
+            submission.origin = sender.start(len({path for _, path in inputs.files}), is_run=True, replace=replace)
             with submission:
                 for file, path in inputs.files:
                     submission.add(_to_name(file), _RawPath(file), is_stable=True, path=_escape(path))
@@ -814,21 +820,26 @@ class Cluster:
     def batch_results(self, name: str, *, pull: bool = False, client: str = _UNSET, all_clients: bool = False) -> list[Result]:
         """Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
 
-        Raises IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue. Logs a
-        warning if a name has different results or was shortened, and if other clients have jobs in the batch.
+        Raises IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue, and the
+        superseded ones with them. Logs a warning if a name has different results or was shortened, if the list mixes runs of the
+        same paths, and if other clients have jobs in the batch.
         """
         scope = _Scope(self._connection, client, all_clients)
         pages = list(self._pages("/results", _to_query(batch=name), scope))
         jobs, expired = [job for page in pages for job in page["jobs"]], pages[-1]["expired"]
         results = [_to_result(job) for job in jobs if job["result"]]
         _warn_of_names(results)
+        if pages[-1].get("mixed"):
+            _warn("the list mixes several runs of the same paths, so it may have a file twice, or one that has been deleted. "
+                  "For a list of one run, call enqueue_files with all its paths and replace=True.")
         # Without a token, a client is its address. If that changes, `enqueue_many` leaves its jobs with two clients.
         whole = self.batch(name, all_clients=True) if scope.is_own else None
         if whole and len(whole.owners) > 1 and whole.total > len(jobs) + expired:
             _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
                   "To include all, for example because your address has changed, pass all_clients=True.")
         missing = [job for job in jobs if not job["result"]]
-        gaps = [_describe_sender(sender) for sender in _to_senders(pages[-1])]
+        # The sender of a list that has changed is a placeholder for older clients.
+        gaps = [] if pages[-1].get("changed") else [_describe_sender(sender) for sender in _to_senders(pages[-1])]
         for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
             if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
                 gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
@@ -843,7 +854,20 @@ class Cluster:
             raise IncompleteBatch(f"Batch {name} is incomplete. {' '.join(gaps)}", results, (job["id"] for job in missing))
         if pull:
             self.ack(job["id"] for job in jobs if job["state"] == "completed")
+        # Nodes up to 0.17 have no superseded jobs.
+        if pull and "complete" in pages[-1]:
+            self._pull_superseded(name, scope)
         return results
+
+    def _pull_superseded(self, batch: str, scope: _Scope) -> None:
+        """Superseded results would otherwise stay in the queue for ever, and count against their client's quota."""
+        unfinished = 0
+        for page in self._pages("/jobs", _to_query(batch=batch, state="superseded", limit=1000), scope):
+            self.ack(job["id"] for job in page["jobs"] if job["state"] == "completed")
+            unfinished += sum(job["state"] not in ("completed", "pulled", "cancelled") for job in page["jobs"])
+        if unfinished:
+            _warn(f"could not pull {_count(unfinished, 'unfinished superseded job')}. "
+                  f"To cancel that work, call cancel_jobs(batch={batch!r}, state='superseded').")
 
     def dismiss_senders(self, batch: str) -> None:
         """Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's."""
@@ -1207,17 +1231,22 @@ class _SenderLease:
         self._stopped = threading.Event()
         self._heartbeat = threading.Thread(target=self._renew, name="jobnode sender", daemon=True)
 
-    def start(self, files: int, is_run: bool = False) -> dict[str, str]:
+    def start(self, files: int, is_run: bool = False, replace: bool = False) -> dict[str, str]:
         """Returns the parameters that tie a file to this sender. A finished run supersedes the earlier ones of its source."""
         if self._batch:
             query: dict[str, Any] = {"lease": "10s", **({"files": files} if files else {})}
             # By this hash, a cluster without tokens recognizes the machine at a new address.
             run = {"run": uuid.uuid4().hex, "machine": _short_hash(socket.gethostname().split(".")[0].lower())} if is_run else {}
+            if replace:
+                run["replace"] = "true"
             try:
                 begun = self._send("POST", {**query, **run})
             except Refused as rejection:
                 if not is_run or rejection.kind not in ("parameter-invalid", "node-outdated"):
                     raise
+                if replace:
+                    raise RuntimeError("replace needs jobnode 0.22 on every voter and on the node that you ask. "
+                                       "Upgrade the cluster, or use a new batch.") from rejection
                 self._send("POST", query)
                 begun = {"warning": (
                     "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.")}
@@ -1563,8 +1592,8 @@ def _report_run(report: dict[str, Any], batch: str | None) -> None:
         _warn(f"the cluster is still computing {_count(jobs, 'superseded job')}. "
               f"To stop that, call cancel_jobs(batch={batch!r}, state='superseded'{owner}).")
     if jobs := report.get("leftInOtherRun"):
-        _warn(f"the batch still lists {_count(jobs, 'other job')} of an earlier run with other paths. "
-              "For a list of only these files, use a new batch.")
+        _warn(f"the batch still lists {_count(jobs, 'other job')} from runs of these paths with other files or settings. "
+              "To list only what this call sends, repeat it with replace=True.")
 
 
 def _count(number: int, noun: str) -> str:

@@ -65,7 +65,32 @@ public sealed class ClientRunTests : IAsyncLifetime
         Write("a", "b", "c");
         await SendAsync(language, ["/a", "/b"]);
         string output = await SendAsync(language, ["/b", "/c", "/./c"]);
-        Assert.Matches($"^jobnode: the batch still lists 1 other job .*\n{await SumsAsync()}$", output);
+        Assert.Matches(
+            $"^jobnode: the batch still lists 1 other job .*\njobnode: the list mixes .*\n{await SumsAsync()}$", output);
+        Assert.Equal(Superseded("2 jobs") + await SumsAsync("c"), await SendAsync(language, ["/c"], replace: true));
+    }
+
+    [Theory]
+    [MemberData(nameof(Languages))]
+    public async Task A_folder_that_has_become_empty_fails_and_leaves_the_list_as_it_was(string language)
+    {
+        Write("a");
+        string sums = await SendAsync(language);
+        File.Delete($"{_folder}/a");
+        Assert.Matches($"has no files now, but the batch still lists 1 job .*\n{sums}$", await SendAsync(language));
+        Assert.Matches($"has replaced nothing.*\n{sums}$", await SendAsync(language, replace: true));
+    }
+
+    [Theory]
+    [MemberData(nameof(Languages))]
+    public async Task Pulling_a_list_takes_the_superseded_results_out_of_the_queue_too(string language)
+    {
+        Write("a", "b");
+        await CliAsync($"enqueue {_folder} -i 1 -b b");
+        await CliAsync($"enqueue {_folder}/a -i 1 -b b --replace");
+        await RunAsync(
+            language, """cluster.batch_results("b", pull=True)""", """await cluster.batchResults("b", { pull: true });""");
+        Assert.Equal(2, _cluster.JobsOf(0).Read(tables => tables.Queues.Pulled.Count));
     }
 
     [Theory]
@@ -117,7 +142,7 @@ public sealed class ClientRunTests : IAsyncLifetime
         Assert.Contains(Superseded("1 job"), output);
         Assert.Matches("batch_?[rR]esults.*client.*127.0.0.3", output);
         Assert.DoesNotContain("1.jpg", output);
-        Assert.Contains("1 job of an earlier run is superseded", (await EnqueueAsync(DeleteAndExpand("2.jpg"))).Errors);
+        Assert.Contains("1 earlier result left the list", (await EnqueueAsync(DeleteAndExpand("2.jpg"))).Errors);
     }
 
     [Theory]
@@ -173,6 +198,7 @@ public sealed class ClientRunTests : IAsyncLifetime
             "jobnode: until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.\n"
             + await SumsAsync(),
             await SendAsync(language));
+        Assert.StartsWith("Stopped after 0 jobs: replace needs jobnode 0.22", await SendAsync(language, replace: true));
     }
 
     [Theory]
@@ -225,7 +251,8 @@ public sealed class ClientRunTests : IAsyncLifetime
         : ClientProgram.RunAsync(JavaScript, Proxy, javaScript);
 
     /// <summary>Sends the folder, or paths in it, and returns the warnings, the errors and the batch's list.</summary>
-    private Task<string> SendAsync(string language, string[]? paths = null, string count = "1", string[]? exclude = null)
+    private Task<string> SendAsync(
+        string language, string[]? paths = null, string count = "1", string[]? exclude = null, bool replace = false)
     {
         static string List(IEnumerable<string> items) => $"[{string.Join(", ", items.Select(item => $"\"{item}\""))}]";
 
@@ -233,14 +260,15 @@ public sealed class ClientRunTests : IAsyncLifetime
         return RunAsync(
             language,
             $"""
-            try: cluster.enqueue_files({arguments}, batch="b", exclude={List(exclude ?? [])})
+            try: cluster.enqueue_files({arguments}, batch="b", exclude={List(exclude ?? [])}, replace={replace})
             except jobnode.EnqueueError as error: print(error)
             try: print(*(result.sum_line().decode() for result in cluster.batch_results("b")), sep="", end="")
             except jobnode.IncompleteBatch as error: print(error)
             """,
             $$"""
             const log = error => console.log(error.message);
-            await cluster.enqueueFiles({{arguments}}, { batch: "b", exclude: {{List(exclude ?? [])}} }).catch(log);
+            const options = { batch: "b", exclude: {{List(exclude ?? [])}}, replace: {{(replace ? "true" : "false")}} };
+            await cluster.enqueueFiles({{arguments}}, options).catch(log);
             await cluster.batchResults("b").then(results => results.forEach(each => fs.writeSync(1, sumLine(each))), log);
             """);
     }
