@@ -161,6 +161,14 @@ public sealed class DashboardSendTests
         await open.Tab("Superseded 2").ClickAsync();
         await Expect(open.Names).ToHaveTextAsync(["f/deleted", "f/edited"]);
         await Expect(open.Page.Locator("#batch-detail")).ToContainTextAsync("4 pending");
+
+        File.WriteAllText(folder.PathOf("other"), "other");
+        await open.DropAsync([folder.PathOf("other")]);
+        await open.Page.Locator("#batch").FillAsync("f");
+        await open.Page.Locator("#replace").CheckAsync();
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("This replaces all that you had in the batch: 4 jobs are superseded");
+        await Expect(open.Names).ToHaveTextAsync(["other"]);
         open.AssertNoErrors();
 
         async Task DropAsync(params string[] names)

@@ -15,6 +15,8 @@ import { describeSenders, howToFinish } from "./senders.js";
  * @property {number} [expired] the jobs of a batch that can no longer be listed
  * @property {import("./senders.js").Sender[]} [senders]
  * @property {boolean | null} [complete] the node's verdict on a batch; nodes up to 0.17 give none
+ * @property {boolean} [changed] whether the list changed between two pages, in which case its sender is a placeholder
+ * @property {boolean} [mixed] whether the list has several runs of the same paths
  * @typedef {object} Outcome what the user is told about a download
  * @property {string} message
  * @property {HTMLElement[]} [warnings]
@@ -160,12 +162,12 @@ export const describeExpired = jobs => `${plural(jobs, "job has", "jobs have")} 
 export const howToReplace = "To complete the list, send the folder again in the same way. Without a folder, use a new batch.";
 
 /** Says what a batch's listing lacks. @param {Listing} listing */
-const gapsOf = ({ jobs, expired = 0, senders = [], complete }) => {
+const gapsOf = ({ jobs, expired = 0, senders = [], complete, changed }) => {
   const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
   const cancelled = jobs.filter(job => job.state === "cancelled");
   const advice = senders.some(sender => sender.stopped) ? howToFinish : "";
   const gaps = [
-    ...senders.length > 0 ? [el("p", {}, `${describeSenders(senders)}. ${advice}`)] : [],
+    ...senders.length > 0 && !changed ? [el("p", {}, `${describeSenders(senders)}. ${advice}`)] : [],
     ...nameList(`${plural(unfinished.length, "job is", "jobs are")} unfinished`, namesOf(unfinished)),
     ...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)),
     ...expired > 0 ? [el("p", {}, describeExpired(expired))] : [],
@@ -175,7 +177,7 @@ const gapsOf = ({ jobs, expired = 0, senders = [], complete }) => {
 };
 
 /** Warns of the names that a check of these results would fail on. @param {Job[]} jobs */
-const doubtsOf = jobs => {
+const doubtsOf = (jobs, isMixed = false) => {
   const named = jobs.filter(job => job.name && job.result), shortened = namesOf(named).filter(isShortened);
   const ambiguous = [...Map.groupBy(named, job => `${job.hash} ${job.name}`).values()]
     .filter(same => same.some(job => job.result !== same[0].result)).map(([first]) => first);
@@ -183,6 +185,8 @@ const doubtsOf = jobs => {
     ...nameList(`${plural(shortened.length, "name was", "names were")} shortened to 255 bytes`, shortened),
     ...nameList(`${plural(ambiguous.length, "name has", "names have")} different results: the file or the settings changed`,
       namesOf(ambiguous)),
+    ...isMixed ? [el("p", {}, "The list mixes several runs of the same files. For a list of one run, send the folder again "
+      + "with “Replace all that I have”.")] : [],
   ];
 };
 
@@ -223,7 +227,7 @@ const saveListing = (wanted, listing, type) => {
   if (counts.length > 1) {
     warnings.push(...nameList("The iterations differ, so no single check passes. The CSV has those of each job", counts));
   }
-  if (isBatch || isSums) warnings.push(...doubtsOf(saved));
+  if (isBatch || isSums) warnings.push(...doubtsOf(saved, listing.mixed));
   if (isSums && saved.length === 0) return { message: `None of these jobs has a ${type} result.`, warnings };
   if (hasMore) {
     const advice = isBatch ? "use “jobnode results” for a batch of this size" : "filter the list, and save it in parts";

@@ -83,13 +83,15 @@ export class Run {
    * @param {Item[]} items in order. The run records their outcomes, and skips those that keep one from an earlier attempt.
    * @param {Record<string, string>} fields the settings of all jobs
    * @param {string} source what is being sent
+   * @param {boolean} replaces whether the batch should then list nothing else of this client's
    */
-  constructor(items, fields, source) {
+  constructor(items, fields, source, replaces) {
     this.items = items;
     this.fields = fields;
     this.source = source;
+    this.replaces = replaces;
     // The node finishes only a run that has itself sent every file.
-    if (fields.batch) for (const item of items.filter(isInFolder)) item.outcome = undefined;
+    if (fields.batch) for (const item of items.filter(each => this.#isInRun(each))) item.outcome = undefined;
   }
 
   get isStopped() { return this.#stop.signal.aborted; }
@@ -127,16 +129,26 @@ export class Run {
     return `senders?${new URLSearchParams({ batch: this.fields.batch, source: this.source, ...run && { run }, ...extra })}`;
   }
 
+  /** A replace would supersede whatever was sent beside its run. @param {Item} item */
+  #isInRun(item) { return this.replaces || isInFolder(item); }
+
   /** Tells the batch that more is coming. Typed text has no folder to resume from. */
   async #register() {
-    if (!this.fields.batch || this.items.every(item => item.body && !(item.body instanceof File))) return;
-    const files = new Set(this.items.filter(isInFolder).map(item => item.path)).size;
+    const isText = this.items.every(item => item.body && !(item.body instanceof File));
+    if (!this.fields.batch || (isText && !this.replaces)) return;
+    const files = new Set(this.items.filter(item => this.#isInRun(item)).map(item => item.path)).size;
     const machine = localStorage[machineKey] ??= newKey();
     try {
-      const path = this.#senderPath({ files: String(files), lease, run: this.#id, machine });
+      const query = { files: String(files), lease, run: this.#id, machine };
+      const path = this.#senderPath(this.replaces ? { ...query, replace: "true" } : query);
       if (files > 0) this.start = JSON.parse(await request("POST", path));
     } catch (error) {
       if (!(error instanceof ApiError) || !/(parameter-invalid|node-outdated)$/.test(error.type)) throw error;
+      if (this.replaces) {
+        this.error = "Replacing a list needs jobnode 0.22 on every voter. Nothing was sent: upgrade them, or use a new batch.";
+        this.isInvalid = true;
+        return this.stop();
+      }
       this.start = { warning: "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or changed." };
     }
     if (!this.start.run) await request("POST", this.#senderPath({ files: String(this.items.length), lease }));
@@ -197,7 +209,7 @@ export class Run {
   #isLarge(item) { return sizeOf(item) > (this.#hashes ? Math.min(maxChunk.hashedBytes, maxHashedBytes) : maxLineBytes); }
 
   /** Whether it is sent beside the node's run, which must not supersede it later. @param {Item} item */
-  #isLoose(item) { return Boolean(this.start.run) && !isInFolder(item); }
+  #isLoose(item) { return Boolean(this.start.run) && !this.#isInRun(item); }
 
   /** Yields consecutive small files together, unless only some are in a folder, and each large one alone. */
   * #chunks() {
@@ -260,7 +272,7 @@ export class Run {
   /** @param {Item} item one of the request's @param {Record<string, string>} [extra] */
   #query(item, extra) {
     const { run } = this.start, source = this.#isLoose(item) ? looseSource : this.source;
-    return new URLSearchParams({ ...this.fields, source, ...run && isInFolder(item) && { run }, ...extra });
+    return new URLSearchParams({ ...this.fields, source, ...run && this.#isInRun(item) && { run }, ...extra });
   }
 
   /** Submits those of the files that still lack a job. @param {Map<Item, Content>} contents */

@@ -30,6 +30,7 @@ const dialog = byId("send-dialog", HTMLDialogElement), form = byId("send", HTMLF
 const textInput = byId("text", HTMLTextAreaElement), proof = byId("proof", HTMLInputElement);
 const batch = byId("batch", HTMLInputElement), hash = byId("hash", HTMLSelectElement);
 const iterations = byId("iterations", HTMLInputElement), priority = byId("priority", HTMLInputElement);
+const replace = byId("replace", HTMLInputElement);
 
 /** The files, held until the form is submitted. @type {Item[]} */
 let chosen = [];
@@ -92,6 +93,7 @@ const reset = () => {
   if (isPrefilled) form.reset();
   if (batch.value === folder) batch.value = "";
   chosen = [];
+  replace.checked = false;
   isAgain = isPrefilled = false;
   generation++;
 };
@@ -118,9 +120,10 @@ onChosen((items, name) => {
   const interrupted = !isAgain && settingsOfInterrupted(sourceOfFiles(chosen));
   if (interrupted) prefill(interrupted);
   const roots = new Set(chosen.map(file => file.path.split("/")[0]));
-  open(`${roots.size === 1 ? `${[...roots][0]}: ` : ""}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.`
-    + (interrupted ? " With the settings of the interrupted run, below, only the missing files get jobs."
-      : !isAgain && chosen.some(isInFolder) ? " In its batch, a folder replaces an earlier one with the same name." : ""));
+  let hint = "";
+  if (interrupted) hint = " With the settings of the interrupted run, below, only the missing files get jobs.";
+  else if (!isAgain && chosen.some(isInFolder)) hint = " In its batch, a folder replaces an earlier one with the same name.";
+  open(`${roots.size === 1 ? `${[...roots][0]}: ` : ""}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.${hint}`);
 });
 
 /** @param {Job} job */
@@ -142,6 +145,10 @@ form.onsubmit = async event => {
   const text = chosen.length > 0 ? "" : textInput.value;
   setText(byId("send-error"), chosen.length === 0 && text === "" ? "Choose a folder or files, or enter some text." : "");
   if (chosen.length === 0 && text === "") return;
+  if (replace.checked && batch.value.trim() === "") {
+    setText(byId("send-error"), "Name the batch whose list these jobs should replace.");
+    return batch.focus();
+  }
   const count = await estimate();
   if (count === null) return iterations.focus();
 
@@ -153,7 +160,7 @@ form.onsubmit = async event => {
     iterations: count, hash: hash.value, priority: priority.value, batch: batch.value.trim().normalize(),
     ...proof.checked && { proof: "true" },
   };
-  const sent = upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]));
+  const sent = upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]), replace.checked);
   localStorage.setItem(hasSentKey, "1");
   textInput.value = "";
   reset();

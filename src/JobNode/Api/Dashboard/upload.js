@@ -50,17 +50,18 @@ const outcomeOf = items => {
 };
 
 /** What a finished run has changed about its batch's list. @param {Run} run */
-const changesOf = ({ source, fields: { batch }, start: { client }, finish }) => {
+const changesOf = ({ source, replaces, fields: { batch }, start: { client }, finish }) => {
   const { superseded = 0, supersededPending = 0, leftInOtherRun = 0 } = finish;
   const onclick = () => confirmBulk("cancel", [{ state: "superseded", batch, client }]);
+  const loss = `${plural(superseded, "job is", "jobs are")} superseded, and no longer in the batch's list.`;
   return [
-    superseded > 0 && el("p", {}, `This replaces what was sent as ${source} before: ${plural(superseded, "job is", "jobs are")} `
-      + "superseded, and no longer in the batch's list. If that was a different folder, send it to another batch. ",
+    superseded > 0 && el("p", {}, replaces ? `This replaces all that you had in the batch: ${loss} `
+      : `This replaces what was sent as ${source} before: ${loss} If that was a different folder, send it to another batch. `,
     el("a", { href: hrefOf({ view: "superseded", batch, client }) }, "Show superseded jobs")),
     supersededPending > 0 && el("p", {}, `${plural(supersededPending, "superseded job is", "superseded jobs are")} unfinished. `,
       el("button", { type: "button", className: "link", "data-needs": "cancel", onclick }, "Cancel superseded jobs")),
-    leftInOtherRun > 0 && el("p", {}, `The batch still lists ${plural(leftInOtherRun, "other job")} from another choice of `
-      + "folders. For a list of only these files, use a new batch."),
+    leftInOtherRun > 0 && el("p", {}, `The batch still lists ${plural(leftInOtherRun, "other job")} from runs of these `
+      + "folders with other files or settings. To list only these files, send them again with “Replace all that I have”."),
   ].filter(note => note !== false);
 };
 
@@ -82,9 +83,12 @@ const follow = (batch, owner, client) => {
   if (route().batch === batch && route().client !== client) navigate({ client }, true);
 };
 
-/** Starts a run. @param {Item[]} items @param {Record<string, string>} fields @param {string} source */
-export const upload = async (items, fields, source) => {
-  const run = new Run(items, fields, source), key = newKey(), startedAt = Date.now(), before = progressOf(items);
+/**
+ * Starts a run.
+ * @param {Item[]} items @param {Record<string, string>} fields @param {string} source @param {boolean} replaces
+ */
+export const upload = async (items, fields, source, replaces) => {
+  const run = new Run(items, fields, source, replaces), key = newKey(), startedAt = Date.now(), before = progressOf(items);
   const bar = el("progress", { value: before, ariaLabel: `Sending ${source}` }), label = el("span", { className: "soft" });
   const error = el("p", { className: "bad" }), method = el("p", { className: "soft" }), warning = el("p");
   const stop = el("button", { type: "button", ariaLabel: `Stop sending ${source}`, onclick: () => run.stop() }, "Stop");
@@ -114,7 +118,7 @@ export const upload = async (items, fields, source) => {
   if (items.every(item => !item.key)) localStorage.setItem(settingsKey(source), JSON.stringify(fields));
   running.add(run);
   await run.send(owner => follow(fields.batch, owner, owner));
-  if (fields.batch && !run.isStopped && !items.every(isInFolder)) {
+  if (fields.batch && !run.isStopped && !replaces && !items.every(isInFolder)) {
     // Loose files belong to the address that sent them. If that has changed, only the whole batch has them all.
     const name = await request("GET", "caller").then(text => JSON.parse(text).name, () => "");
     if (name && name !== (run.start.client ?? caller.name)) follow(fields.batch, name, "");
@@ -127,7 +131,7 @@ export const upload = async (items, fields, source) => {
   if (isComplete || run.isInvalid) localStorage.removeItem(settingsKey(source));
   const outcome = `${run.isStopped ? "Stopped: " : ""}${outcomeOf(items)}`;
   const dismiss = el("button", { type: "button", ariaLabel: `Dismiss: ${source}`, onclick: () => row.remove() }, "Dismiss");
-  const again = el("button", { type: "button", onclick: () => upload(items, fields, source) }, "Try again");
+  const again = el("button", { type: "button", onclick: () => upload(items, fields, source, replaces) }, "Try again");
   bar.remove();
   setText(label, outcome);
   label.className = "";
