@@ -104,7 +104,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             Task<InputFiles> listing = DedicatedThread.RunAsync(
                 () => new InputFiles(parsed.GetRequiredValue(files), parsed.GetValue(exclude) ?? [], cancellation));
             InputFiles inputs = await parsed.WithProgressAsync(
-                "Listing the files", 1, _ => listing.WaitAsync(cancellation), showEta: false);
+                "Listing the files",
+                1,
+                _ => SlowListing.WaitAsync(listing, client.ConnectAsync, client.Time, cancellation),
+                showEta: false);
             return await new EnqueueVerb(parsed, client, options, inputs, waits).RunAsync(pulls && waits, cancellation);
         });
     }
