@@ -23,6 +23,7 @@ bash scripts/portable.sh "$dist"
 bash scripts/tool.sh "$dist" linux-x64 artifacts/jobnode
 bash scripts/tool.sh "$dist" linux-arm64 artifacts/jobnode-arm64
 bash scripts/clients.sh "$dist"
+dotnet pack src/JobNode.Client -c Release -o "$dist" -v quiet --nologo
 
 # A packaged chart is a plain archive of its folder, so this needs no Helm.
 version=$(artifacts/jobnode version | sed 's/jobnode \([^+]*\).*/\1/')

@@ -93,11 +93,11 @@ jobs:
           skopeo copy --all oci:$image "docker://ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" artifacts/dist/* --generate-notes
         env: {GH_TOKEN: "${{ github.token }}"}
-      - name: Publish the .NET tool
+      - name: Publish the .NET tool and client library
         env: {NUGET_API_KEY: "${{ secrets.NUGET_API_KEY }}"}
         if: env.NUGET_API_KEY != ''
         run: |
           # The package that names the others comes last: an installation fails while one of them is missing.
-          for package in artifacts/dist/jobnode.[a-z]*.nupkg artifacts/dist/jobnode.[0-9]*.nupkg; do
+          for package in artifacts/dist/{JobNode.Client.*,jobnode.[a-z]*,jobnode.[0-9]*}.nupkg; do
             dotnet nuget push "$package" --source https://api.nuget.org/v3/index.json --api-key "$NUGET_API_KEY" --skip-duplicate
           done

@@ -148,7 +148,8 @@ public sealed class JobNodeClient : IDisposable
     /// <returns>The text that <c>jobnode verify --proof-file</c> reads.</returns>
     /// <exception cref="JobNodeException">The job has no proof or no result, or the cluster did not answer.</exception>
     public Task<string> GetProofAsync(string id, CancellationToken cancellationToken = default) =>
-        _cluster.SendAsync(Request.Get($"{PathOf(id)}/proof") with { IsTransfer = true }, cancellationToken);
+        _cluster.SendAsync(
+            Request.Get($"{PathOf(id)}/proof") with { IsTransfer = true, Timeout = TimeSpan.FromMinutes(5) }, cancellationToken);
 
     /// <summary>Waits until every job of a batch is sent and completed. That leaves their results in the queue.</summary>
     /// <param name="batch">The batch's name. If you have jobs in it, those of other clients are left out.</param>

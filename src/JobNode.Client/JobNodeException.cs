@@ -47,7 +47,7 @@ public sealed class JobNodeException : Exception
     internal TimeSpan? RetryAfter { get; init; }
 
     /// <summary>Whether a proxy or load balancer has answered in place of a node, and may reach one next time.</summary>
-    internal bool IsGatewayError => Problem is null && Status is 408 or 429 or 502 or 503 or 504;
+    internal bool IsGatewayError => Problem is null && Status is 408 or 429 or (>= 500 and not 501);
 
     /// <summary>Whether the node does not know the route or one of the parameters.</summary>
     internal bool IsUnsupported => Kind is "parameter-invalid" or "method-not-allowed" or "path-unknown";
@@ -58,6 +58,9 @@ public sealed class JobNodeException : Exception
         HttpRequestError: HttpRequestError.NameResolutionError or HttpRequestError.ConnectionError
             or HttpRequestError.SecureConnectionError,
     };
+
+    /// <summary>Whether the connection broke before the response was complete.</summary>
+    internal bool WasCutOff => InnerException is HttpRequestException && !WasNotSent;
 
     /// <summary>Whether the next request should go to another node.</summary>
     internal bool NeedsFailover => Kind == Unreachable || Status == 503;

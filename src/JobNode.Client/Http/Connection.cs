@@ -21,6 +21,9 @@ internal sealed class Connection : IDisposable
     /// <summary>A request that takes longer than this triggers a check for a missing leader.</summary>
     private static readonly TimeSpan SlowRequestThreshold = TimeSpan.FromSeconds(1);
 
+    /// <summary>A longer delay is for the caller's policy to decide on, and to report.</summary>
+    private static readonly TimeSpan MaxGatewayDelay = TimeSpan.FromSeconds(5);
+
     private readonly HttpTransport _transport;
     private int _hasCheckedLeader;
 
@@ -125,14 +128,29 @@ internal sealed class Connection : IDisposable
             await SendToAsync(node, StatusRequest, Responses.ReadTextAsync, cancellation).ConfigureAwait(false));
         Failures.ThrowIfTooOld(status);
         bool hasMixedVersions = status.Nodes.Where(each => each.Alive).DistinctBy(each => each.Version).Skip(1).Any();
-        bool isOneNode = status.Nodes.Any(each => each.ApiAddress == node.Authority);
+        bool isOneNode = status.Nodes.Count(each => each.ApiAddress == node.Authority) == 1;
         return hasMixedVersions && !isOneNode;
     }
 
     /// <summary>Repeats a request that a proxy could not deliver, since the proxy itself is evidently up.</summary>
     private Task<T> SendToAsync<T>(Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation) =>
         new RequestRetries(Time) { Attempts = request.IsRepeatable ? GatewayAttempts : 1 }.RunAsync(
-            () => _transport.SendAsync(node, request, read, cancellation), cancellation, failure => !failure.IsGatewayError);
+            () => SendOrResendAsync(node, request, read, cancellation),
+            cancellation,
+            isFinal: failure => !failure.IsGatewayError || failure.RetryAfter > MaxGatewayDelay);
+
+    /// <summary>Repeats a read whose connection broke, at once. If the node is dead, connecting fails just as quickly.</summary>
+    private async Task<T> SendOrResendAsync<T>(Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation)
+    {
+        try
+        {
+            return await _transport.SendAsync(node, request, read, cancellation).ConfigureAwait(false);
+        }
+        catch (JobNodeException failure) when (failure.WasCutOff && request.Method == HttpMethod.Get && !request.IsTransfer)
+        {
+            return await _transport.SendAsync(node, request, read, cancellation).ConfigureAwait(false);
+        }
+    }
 
     /// <returns>Null if the address gives no status in time.</returns>
     private async Task<StatusResponse?> ProbeAsync(Uri node)

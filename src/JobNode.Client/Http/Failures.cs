@@ -107,7 +107,7 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
                 + $"({HostPort.DefaultApiPort} by default).",
             _ when hasNoNode =>
                 $"{name} returned {status}: the proxy there got no answer from a node. Check that one is running.",
-            413 => $"{name} returned 413: the proxy there refuses a request of this size. Raise its limit.",
+            413 => $"{name} returned 413: the request is too large for the proxy there. Raise its limit.",
             429 => $"{name} returned 429: the proxy there limits the rate of requests. Try again later.",
             _ => $"{name} returned {status} without details. Is it running jobnode?",
         };
@@ -119,10 +119,10 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
         };
     }
 
-    /// <summary>A proxy may name a date, or no delay at all, which must not make a wait spin.</summary>
+    /// <summary>A proxy may name a date, or a delay that would make a wait spin or seem to hang.</summary>
     private TimeSpan? RetryAfterOf(HttpResponseMessage response)
     {
         TimeSpan? delay = response.Headers.RetryAfter?.Delta ?? response.Headers.RetryAfter?.Date - time.GetUtcNow();
-        return delay is null ? null : TimeSpan.FromSeconds(Math.Clamp(delay.Value.TotalSeconds, 0.1, 3600));
+        return delay is null ? null : TimeSpan.FromSeconds(Math.Clamp(delay.Value.TotalSeconds, 0.1, 60));
     }
 }

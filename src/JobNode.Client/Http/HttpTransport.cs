@@ -11,9 +11,6 @@ internal delegate Task<T> ResponseReader<T>(HttpResponseMessage response, Cancel
 /// <summary>Sends one request to one address, once. It owns the connections and the token.</summary>
 internal sealed class HttpTransport : IDisposable
 {
-    /// <summary>Applies to everything but transfers. It is longer than any long poll that a client makes.</summary>
-    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
-
     private readonly ConnectionSettings _settings;
     private readonly Failures _failures;
     private readonly HttpClient _http;
@@ -109,17 +106,15 @@ internal sealed class HttpTransport : IDisposable
     private async Task<T> SendWithTimeoutAsync<T>(
         Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation)
     {
+        using var timeout = new TimeoutTokenSource(request.Timeout, _settings.Time, cancellation);
         try
         {
-            if (request.IsTransfer)
-            {
-                return await UploadWatchdog.RunAsync(
-                    stop => ExchangeAsync(node, request, read, stop), _http, new Uri(node, "livez"), _settings.Time, cancellation)
-                    .ConfigureAwait(false);
-            }
-
-            using var timeout = new TimeoutTokenSource(RequestTimeout, _settings.Time, cancellation);
-            return await ExchangeAsync(node, request, read, timeout.Token).ConfigureAwait(false);
+            Task<T> exchange = request.IsTransfer
+                ? UploadWatchdog.RunAsync(
+                    stop => ExchangeAsync(node, request, read, stop),
+                        _http, new Uri(node, "livez"), _settings.Time, timeout.Token)
+                : ExchangeAsync(node, request, read, timeout.Token);
+            return await exchange.ConfigureAwait(false);
         }
         catch (HttpRequestException error)
         {
@@ -131,7 +126,9 @@ internal sealed class HttpTransport : IDisposable
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            throw Failures.Unreachable(node, $"no answer from {NodeAddress.NameOf(node)} within {RequestTimeout.Seconds} s.");
+            // The caller's own HttpClient may have a shorter timeout.
+            string limit = timeout.IsCancellationRequested ? $"within {(long)request.Timeout.TotalSeconds} s" : "in time";
+            throw Failures.Unreachable(node, $"no answer from {NodeAddress.NameOf(node)} {limit}.");
         }
     }
 

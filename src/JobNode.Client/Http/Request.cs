@@ -13,7 +13,10 @@ internal sealed record Request(HttpMethod Method, string Path)
     /// <summary>The value of the header <c>Prefer</c>.</summary>
     public string? Preference { get; init; }
 
-    /// <summary>Whether this is an upload or download, which has no timeout as long as its node responds to probes.</summary>
+    /// <summary>The time for the whole exchange. The default is longer than any long poll that a client makes.</summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(15);
+
+    /// <summary>Whether this is an upload or download. Its timeout is long, so its node is probed meanwhile.</summary>
     public bool IsTransfer { get; init; }
 
     /// <summary>Whether to close the connection afterwards, so that a load balancer picks a node again.</summary>

@@ -10,9 +10,6 @@ internal abstract class RetryPolicy<TFailure>(TimeProvider time)
 {
     private static readonly TimeSpan DefaultDelay = TimeSpan.FromSeconds(1);
 
-    /// <summary>A node asks for more only if somebody must make room first, so the user should see its message at once.</summary>
-    private static readonly TimeSpan MaxDelayOfCountedAttempts = TimeSpan.FromSeconds(10);
-
     private readonly long _startedAt = time.GetTimestamp();
 
     public bool HasTimedOut => TimeLeft < TimeSpan.Zero;
@@ -66,10 +63,6 @@ internal abstract class RetryPolicy<TFailure>(TimeProvider time)
         }
 
         TimeSpan delay = RetryAfterOf(failure) ?? DefaultDelay;
-        if (Attempts is not null && delay > MaxDelayOfCountedAttempts)
-        {
-            return null;
-        }
 
         // The last attempt comes just after the timeout.
         TimeSpan? left = TimeLeft;

@@ -3,8 +3,8 @@ using JobNode.Runtime;
 namespace JobNode.Client.Http;
 
 /// <summary>
-/// Detects a dead node during an upload or download. Transfers have no timeout, so this probes <c>/livez</c> while one is in
-/// flight.
+/// Detects a dead node during an upload or download. A transfer may take long, so this probes <c>/livez</c> while one is
+/// in flight.
 /// </summary>
 internal static class UploadWatchdog
 {

@@ -15,6 +15,12 @@ internal static class BulkRequest
     /// <summary>Holds any line of a response.</summary>
     private const int BufferBytes = 64 << 10;
 
+    /// <summary>The slowest link on which a request does not time out.</summary>
+    private const int MinBytesPerSecond = 2000;
+
+    /// <summary>A proxy may lose a request and still pass the probes of its node, so even a transfer needs a timeout.</summary>
+    private static readonly TimeSpan MinTimeout = TimeSpan.FromMinutes(1);
+
     /// <param name="connection">The cluster.</param>
     /// <param name="query">The settings of all jobs.</param>
     /// <param name="lines">NDJSON, with a newline after each job.</param>
@@ -32,7 +38,13 @@ internal static class BulkRequest
     {
         var body = new ReadOnlyMemoryContent(lines);
         body.Headers.ContentType = new MediaTypeHeaderValue("application/x-ndjson");
-        var request = new Request(HttpMethod.Post, $"/jobs?{query}") { Body = body, Preference = preference, IsTransfer = true };
+        var request = new Request(HttpMethod.Post, $"/jobs?{query}")
+        {
+            Body = body,
+            Preference = preference,
+            IsTransfer = true,
+            Timeout = MinTimeout + TimeSpan.FromSeconds(lines.Length / MinBytesPerSecond),
+        };
         int count = lines.Span.Count((byte)'\n');
         return connection.SendAsync(
             request,

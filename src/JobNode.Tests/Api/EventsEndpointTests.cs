@@ -2,9 +2,11 @@ using System.Net.Http.Headers;
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Legacy;
 using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
+using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Api;
 
@@ -96,6 +98,20 @@ public sealed class EventsEndpointTests
         await cluster.StopAsync(1);
 
         await UntilListedAsync(cluster, "New jobs are refused. There is no leader.");
+    }
+
+    [Theory]
+    [InlineData("?last=12h", null, false)]
+    [InlineData("", "*/*", false)]
+    [InlineData("", null, true)]
+    [InlineData("?last=12h", "text/event-stream", true)]
+    public void Only_a_request_that_an_old_client_could_send_gets_the_stream(string query, string? accept, bool isStream)
+    {
+        HttpRequest request = new DefaultHttpContext().Request;
+        request.QueryString = new QueryString(query);
+        request.Headers.Accept = accept;
+
+        Assert.Equal(isStream, LegacyEndpoints.WantsStatusStream(request));
     }
 
     private static long MinutesAgo(int minutes) => (DateTimeOffset.UtcNow.ToUnixTimeSeconds() / 60) - minutes;

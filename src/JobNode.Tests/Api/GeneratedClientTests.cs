@@ -2,7 +2,6 @@ using System.Reflection;
 using System.Text.Json;
 using JobNode.Tests.Support;
 using Microsoft.CodeAnalysis;
-using Microsoft.CodeAnalysis.CSharp;
 using NSwag;
 using NSwag.CodeGeneration.CSharp;
 
@@ -61,7 +60,8 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         settings.CSharpGeneratorSettings.JsonLibrary = NJsonSchema.CodeGeneration.CSharp.CSharpJsonLibrary.SystemTextJson;
         string client = new CSharpClientGenerator(description, settings).GenerateFile();
 
-        var output = (Task<string>)Compile(client, Program).GetType("Program")!.GetMethod("RunAsync")!.Invoke(null, [node.Http])!;
+        Assembly assembly = CSharpProgram.Compile(OutputKind.DynamicallyLinkedLibrary, client, Program);
+        var output = (Task<string>)assembly.GetType("Program")!.GetMethod("RunAsync")!.Invoke(null, [node.Http])!;
         Assert.Equal("first completed True 1 /problems/already-finished", await output);
     }
 
@@ -83,20 +83,5 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
             .GetProperty("properties").GetProperty("health");
         Assert.Equal("string", health.GetProperty("type").GetString());
         Assert.False(health.TryGetProperty("enum", out _));
-    }
-
-    private static Assembly Compile(params string[] sources)
-    {
-        string[] libraries = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator);
-        var compilation = CSharpCompilation.Create(
-            "generated",
-            sources.Select(source => CSharpSyntaxTree.ParseText(source)),
-            libraries.Select(library => MetadataReference.CreateFromFile(library)),
-            new CSharpCompilationOptions(OutputKind.DynamicallyLinkedLibrary));
-        using var assembly = new MemoryStream();
-        Microsoft.CodeAnalysis.Emit.EmitResult result = compilation.Emit(assembly);
-        Assert.True(result.Success, string.Join(
-            '\n', result.Diagnostics.Where(found => found.Severity == DiagnosticSeverity.Error)));
-        return Assembly.Load(assembly.ToArray());
     }
 }

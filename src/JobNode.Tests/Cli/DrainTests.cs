@@ -24,6 +24,18 @@ public sealed class DrainTests
     }
 
     [Fact]
+    public async Task With_several_addresses_no_node_is_stopped()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
+
+        CliRun run = await CliRun.OfAsync("drain", ("JOBNODE_NODE", $"{node.Address},127.0.0.1:1"));
+
+        Assert.Equal(2, run.Code);
+        Assert.Contains("drain stops one node", run.Errors, StringComparison.Ordinal);
+        Assert.Empty(node.Calls);
+    }
+
+    [Fact]
     public async Task A_voter_that_the_others_still_list_is_a_failure_that_names_the_remedy()
     {
         await using FakeNode leaving = await StartLeavingAsync();

@@ -46,6 +46,29 @@ public sealed class LostReaderTests
     }
 
     [Fact]
+    public async Task Ctrl_C_ends_the_script_that_runs_the_command()
+    {
+        var called = new TaskCompletionSource();
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            called.TrySetResult();
+            http.RequestAborted.WaitHandle.WaitOne();
+            return null;
+        });
+        using Process script = Start(
+            "env", ["--default-signal=INT", "setsid", "bash", "-c", $"'{Binary}' wait a --node {node.Address}; echo next >&2"]);
+        await called.Task;
+
+        await Shell.RunAsync($"kill -INT -- -{script.Id}");
+
+        string errors = await script.StandardError.ReadToEndAsync();
+        await script.WaitForExitAsync();
+        Assert.Contains("jobnode wait a", errors, StringComparison.Ordinal);
+        Assert.DoesNotContain("next\n", errors, StringComparison.Ordinal);
+        Assert.Equal(130, script.ExitCode);
+    }
+
+    [Fact]
     public async Task A_command_that_is_killed_leaves_the_terminal_as_it_was()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "{\"jobs\":[]}");

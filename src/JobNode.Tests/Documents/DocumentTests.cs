@@ -14,6 +14,7 @@ public sealed partial class DocumentTests
     private static readonly Dictionary<string, string> Pages = Directory
         .GetFiles(Repository.PathOf("."), "*.md")
         .Concat(Directory.GetFiles(Repository.PathOf("docs"), "*.md"))
+        .Concat(Directory.GetFiles(Repository.PathOf("clients"), "*.md"))
         .Where(path => !path.EndsWith("CHANGELOG.md", StringComparison.Ordinal))
         .ToDictionary(Path.GetFullPath, File.ReadAllText);
 

@@ -54,6 +54,7 @@ public sealed partial class PromiseTests
             .Concat(ProblemTypes().Matches(System.IO.File.ReadAllText(Repository.PathOf("docs/http.md")))
                 .Select(problem => $"problem {problem.Value}"))
             .Concat(RoutesOf(cluster))
+            .Concat(LibrarySurface.Members)
             .Concat(Lines.SelectMany(line => line.Json.Properties
                 .Select(field => $"field jobnode {line.Verb} --json {field.Name}")))
             .Concat(await FieldsAsync(cluster))];

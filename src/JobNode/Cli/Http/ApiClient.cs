@@ -81,7 +81,8 @@ internal sealed class ApiClient(Connection connection) : IDisposable
     /// <exception cref="IOException">The destination cannot be written.</exception>
     public Task<HttpResponseHeaders> DownloadAsync(string path, Stream destination, CancellationToken cancellation)
     {
-        return connection.SendAsync(Request.Get(path) with { IsTransfer = true }, CopyAsync, cancellation).WithExitCodeAsync();
+        Request request = Request.Get(path) with { IsTransfer = true, Timeout = Timeout.InfiniteTimeSpan };
+        return connection.SendAsync(request, CopyAsync, cancellation).WithExitCodeAsync();
 
         async Task<HttpResponseHeaders> CopyAsync(HttpResponseMessage response, CancellationToken token)
         {

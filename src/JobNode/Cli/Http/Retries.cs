@@ -13,6 +13,9 @@ internal sealed class Retries : RetryPolicy<CliException>
     /// <summary>A consumer may make room at any moment, so the delay that the node asks for is ignored.</summary>
     private static readonly TimeSpan RoomPollInterval = TimeSpan.FromSeconds(2);
 
+    /// <summary>A node asks for more only if somebody must make room first, so the user should see its message at once.</summary>
+    private static readonly TimeSpan MaxSilentDelay = TimeSpan.FromSeconds(10);
+
     private Retries(ParseResult parsed)
         : base(parsed.Time)
     {
@@ -20,7 +23,11 @@ internal sealed class Retries : RetryPolicy<CliException>
 
     private bool WaitsForRoom { get; init; }
 
-    public static Retries ForRequest(ParseResult parsed, int attempts = DefaultAttempts) => new(parsed) { Attempts = attempts };
+    public static Retries ForRequest(ParseResult parsed, int attempts = DefaultAttempts) => new(parsed)
+    {
+        Attempts = attempts,
+        OnOutage = failure => AnnounceLongDelay(parsed, failure),
+    };
 
     /// <summary>Keeps a wait going across node restarts and elections, because accepted jobs are durable.</summary>
     /// <param name="parsed">The command line.</param>
@@ -45,9 +52,26 @@ internal sealed class Retries : RetryPolicy<CliException>
         OnOutage = failure => parsed.WriteNotice($"no answer from {failure.Node}; trying {client.Node}. No result is lost."),
     };
 
-    protected override bool IsTransient(CliException failure) => failure.IsTransient || (WaitsForRoom && failure.NeedsRoom);
+    protected override bool IsTransient(CliException failure)
+    {
+        bool asksForLongDelay = failure.Problem is not null && failure.RetryAfter > MaxSilentDelay;
+        if (asksForLongDelay && Attempts is not null)
+        {
+            return false;
+        }
+
+        return failure.IsTransient || (WaitsForRoom && failure.NeedsRoom);
+    }
 
     protected override TimeSpan? RetryAfterOf(CliException failure) => WaitsForRoom ? RoomPollInterval : failure.RetryAfter;
+
+    private static void AnnounceLongDelay(ParseResult parsed, CliException failure)
+    {
+        if (failure.RetryAfter is { } delay && delay > MaxSilentDelay)
+        {
+            parsed.WriteNotice($"{failure.Message} Retrying in {delay.TotalSeconds:F0} s, as it asks.");
+        }
+    }
 }
 
 internal static class RetryExtensions

@@ -1,0 +1,24 @@
+using JobNode.Tests.Api;
+using JobNode.Tests.Cli;
+
+namespace JobNode.Tests.Clients;
+
+public sealed class CliNetworkTests(OneNode node) : NetworkScenarios(node)
+{
+    private protected override ClientDriver Driver => RunCommandAsync;
+
+    private static async Task<ClientOutcome> RunCommandAsync(ClientSetup setup, ClientOperation operation)
+    {
+        string[] words = operation switch
+        {
+            ClientOperation.EnqueueFolder folder => ["enqueue", folder.Path, "--iterations=1", $"--batch={folder.Batch}"],
+            ClientOperation.EnqueueOne one => ["enqueue", one.Path, "--iterations=1", $"--batch={one.Batch}"],
+            ClientOperation.Wait wait => ["wait", wait.Id],
+            ClientOperation.Consume all => ["pull", "--follow", $"--count={all.Count}", $"--batch={all.Batch}", "--exec=exit 0"],
+            _ => ["status"],
+        };
+        CliRun run = await CliRun.OfAsync(
+            new PacedClock(setup.Pace), words, ("JOBNODE_NODE", setup.Nodes), ("JOBNODE_TOKEN_FILE", setup.TokenFile));
+        return new ClientOutcome(run.Code == 0, run.Errors);
+    }
+}

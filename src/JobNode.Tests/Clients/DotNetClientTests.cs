@@ -1,0 +1,257 @@
+using System.Collections.Concurrent;
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using JobNode.Client;
+using JobNode.Client.Http;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Clients;
+
+/// <summary>The public calls of <see cref="JobNodeClient"/>. Their node finishes only jobs of one iteration.</summary>
+public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
+{
+    private const int Long = 1_000_000;
+
+    private readonly OneNode _node;
+    private readonly JobNodeClient _client;
+    private readonly ConcurrentQueue<string> _warnings = new();
+    private readonly string _batch = $"night/{Guid.NewGuid():N} &";
+    private readonly string _file = Path.GetTempFileName();
+
+    public DotNetClientTests(OneNode node)
+    {
+        _node = node;
+        _client = new JobNodeClient(new JobNodeClientOptions
+        {
+            Nodes = node.Url,
+            Token = "",
+            OnWarning = _warnings.Enqueue,
+            TimeProvider = new LenientClock(keepsLongDelays: true),
+        });
+    }
+
+    private EnqueueOptions InBatch => new() { Batch = _batch };
+
+    public void Dispose()
+    {
+        _client.Dispose();
+        File.Delete(_file);
+    }
+
+    [Theory]
+    [InlineData(HashAlgorithmKind.Sha512)]
+    [InlineData(HashAlgorithmKind.Sha256)]
+    public async Task Bytes_streams_and_files_give_the_platforms_result(HashAlgorithmKind hash)
+    {
+        byte[] data = "some bytes"u8.ToArray();
+        await File.WriteAllBytesAsync(_file, data);
+        using var stream = new MemoryStream([0, .. data]) { Position = 1 };
+        EnqueueOptions options = InBatch with { Hash = hash };
+
+        string[] ids =
+        [
+            await _client.EnqueueAsync(data, 1, options with { Name = "größe" }),
+            await _client.EnqueueAsync(stream, 1, options),
+            await _client.EnqueueAsync(JobInput.FromFile(_file), 1, options),
+        ];
+        Job[] jobs = await Task.WhenAll(ids.Select(id => _client.WaitAsync(id)));
+
+        string expected =
+            Convert.ToHexStringLower(hash == HashAlgorithmKind.Sha512 ? SHA512.HashData(data) : SHA256.HashData(data));
+        Assert.All(jobs, job => Assert.Equal(
+            (expected, JobStatus.Completed, hash, _batch, 1UL), (job.Result, job.State, job.Hash, job.Batch, job.Iterations)));
+        Assert.Equal(["größe", null, Path.GetFileName(_file)], jobs.Select(job => job.Name));
+    }
+
+    [Fact]
+    public async Task A_batch_of_several_requests_and_pages_is_listed_in_the_order_sent()
+    {
+        IReadOnlyList<string> ids = await _client.EnqueueManyAsync(Inputs(2100), 1, InBatch);
+
+        IReadOnlyList<JobResult> results = await _client.WaitForBatchAsync(_batch);
+
+        Assert.Equal(ids, results.Select(result => result.Id));
+        Assert.Equal(Enumerable.Range(0, 2100).Select(number => $"{number}"), results.Select(result => result.Name));
+        Assert.Equal(Convert.ToHexStringLower(SHA512.HashData("2099"u8)), results[^1].Result);
+    }
+
+    [Fact]
+    public async Task After_an_unreadable_file_the_batch_is_incomplete_until_the_call_is_repeated_with_its_key()
+    {
+        File.Delete(_file);
+        JobInput[] inputs = [.. Inputs(2), JobInput.FromFile(_file)];
+
+        var failure = await Assert.ThrowsAsync<JobNodeException>(() => _client.EnqueueManyAsync(inputs, 1, InBatch));
+        Assert.Equal("input-unreadable", failure.Kind);
+        Assert.Contains("accepted 2 of the jobs", failure.Message);
+        await AssertFailsAsync("batch-incomplete", _client.WaitForBatchAsync(_batch));
+
+        await File.WriteAllTextAsync(_file, "now");
+        await _client.EnqueueManyAsync(inputs, 1, InBatch with { IdempotencyKey = failure.IdempotencyKey });
+        Assert.Equal(3, (await _client.WaitForBatchAsync(_batch)).Count);
+    }
+
+    [Fact]
+    public async Task A_call_that_is_refused_from_its_first_job_on_leaves_no_batch()
+    {
+        await AssertFailsAsync("priority-invalid", _client.EnqueueManyAsync(Inputs(2), 1, InBatch with { Priority = 10 }));
+
+        await AssertFailsAsync("batch-unknown", _client.WaitForBatchAsync(_batch));
+    }
+
+    [Fact]
+    public async Task A_cancelled_job_ends_a_wait_without_a_result_and_leaves_its_batch_incomplete()
+    {
+        string id = await _client.EnqueueAsync(new byte[1], Long, InBatch);
+        Assert.Equal(JobStatus.Pending, (await _client.GetAsync(id)).State);
+        Task<Job> waiting = _client.WaitAsync(id);
+
+        await _client.CancelAsync(id);
+        await _client.CancelAsync(id);
+
+        Job job = await waiting;
+        Assert.Equal((JobStatus.Cancelled, null), (job.State, job.Result));
+        await AssertFailsAsync("batch-incomplete", _client.WaitForBatchAsync(_batch));
+    }
+
+    [Fact]
+    public async Task A_wait_warns_of_a_pause_and_ends_with_its_token()
+    {
+        string id = await _client.EnqueueAsync(new byte[1], Long, InBatch);
+        (await _node.Http.PostAsync($"/jobs/pause?id={id}", null)).EnsureSuccessStatusCode();
+        using var stop = new CancellationTokenSource();
+
+        Task[] waits = [_client.WaitAsync(id, stop.Token), _client.WaitForBatchAsync(_batch, stop.Token)];
+        await ClusterUnderTest.UntilAsync(() => _warnings.Count(text => text.Contains("is paused")) == 2, "both waits warn");
+        await stop.CancelAsync();
+
+        await Assert.AllAsync(waits, wait => Assert.ThrowsAnyAsync<OperationCanceledException>(() => wait));
+    }
+
+    [Fact]
+    public async Task A_refusal_has_the_kind_of_its_problem()
+    {
+        string id = await _client.EnqueueAsync(new byte[1], 1, InBatch with { IdempotencyKey = _batch });
+
+        Assert.Equal(id, await _client.EnqueueAsync(new byte[1], 1, InBatch with { IdempotencyKey = _batch }));
+        await AssertFailsAsync("idempotency-key-reused", _client.EnqueueAsync(new byte[2], 1, new() { IdempotencyKey = _batch }));
+        await AssertFailsAsync("already-finished", _client.CancelAsync(id));
+        await AssertFailsAsync("proof-unknown", _client.GetProofAsync(id));
+        await AssertFailsAsync("job-unknown", _client.GetAsync($"{Guid.CreateVersion7()}"));
+    }
+
+    [Fact]
+    public void An_empty_filter_never_means_all_results()
+    {
+        Assert.Throws<ArgumentException>(() => _client.ConsumeAsync(new() { Batch = "" }));
+        Assert.Throws<ArgumentException>(() => _client.ConsumeAsync(new() { Client = " " }));
+    }
+
+    [Fact]
+    public async Task A_result_that_is_not_acknowledged_comes_back_and_is_named()
+    {
+        await _client.EnqueueManyAsync(Inputs(3), 1, InBatch);
+        List<string> acknowledged = [];
+
+        await foreach (Delivery delivery in _client.ConsumeAsync(new() { Batch = _batch, Lease = TimeSpan.FromSeconds(1) }))
+        {
+            if (delivery is { Job.Name: "0", Count: 1 })
+            {
+                continue;
+            }
+
+            await delivery.AcknowledgeAsync();
+            acknowledged.Add(delivery.Job.Name!);
+            if (acknowledged.Distinct().Count() == 3)
+            {
+                break;
+            }
+        }
+
+        Assert.Contains("the result of 0 was not acknowledged, so it is delivered again.", _warnings);
+        Assert.Contains("\"pulled\":3", await _node.Http.GetStringAsync($"/batches/{Uri.EscapeDataString(_batch)}"));
+    }
+
+    [Fact]
+    public async Task A_loop_that_ends_releases_what_it_has_not_acknowledged()
+    {
+        string id = await _client.EnqueueAsync(new byte[1], 1, InBatch);
+        var options = new ConsumeOptions { Batch = _batch, Lease = TimeSpan.FromHours(1) };
+
+        Delivery first = await _client.ConsumeAsync(options).FirstAsync();
+        Delivery second = await _client.ConsumeAsync(options).FirstAsync();
+
+        Assert.Equal([(id, 1), (id, 2)], new[] { first, second }.Select(delivery => (delivery.Job.Id, delivery.Count)));
+    }
+
+    [Fact]
+    public async Task The_callers_HttpClient_gives_the_address_and_outlives_the_client()
+    {
+        using (var client = new JobNodeClient(new JobNodeClientOptions { HttpClient = _node.Http, Token = "" }))
+        {
+            ClusterSummary status = await client.GetStatusAsync();
+            Assert.Equal(new Uri(_node.Url).Authority, status.Leader);
+            Assert.Equal(1, status.LiveNodes);
+            Assert.NotEmpty(status.Description);
+        }
+
+        (await _node.Http.GetAsync("/livez")).EnsureSuccessStatusCode();
+    }
+
+    [Fact]
+    public async Task A_wrong_address_is_reported_at_once_and_fails_after_the_retry_timeout()
+    {
+        var time = new ManualClock();
+        string address = $"127.0.0.1:{FreePorts.Take(1)[0]}";
+        using var client = new JobNodeClient(new JobNodeClientOptions
+        {
+            Nodes = address,
+            RetryTimeout = TimeSpan.FromMilliseconds(500),
+            OnWarning = _warnings.Enqueue,
+            TimeProvider = time,
+        });
+
+        Task<ClusterSummary> call = client.GetStatusAsync();
+        await time.FireAsync(TimeSpan.FromMilliseconds(501));
+
+        await AssertFailsAsync("unreachable", call);
+        Assert.StartsWith($"no answer from {address}", Assert.Single(_warnings));
+    }
+
+    [Theory]
+    [InlineData("JOBNODE_NODE=\"a, b:1\"", "http://a:5000/ http://b:1/", null)]
+    [InlineData("JOBNODE_NODE=https://a/prefix;JOBNODE_TOKEN=Bearer abc", "https://a/prefix/", "abc")]
+    [InlineData("JOBNODE_NODE=;JOBNODE_TOKEN=abc;JOBNODE_TOKEN_FILE=FILE", "http://127.0.0.1:5000/", "mine")]
+    public void The_variables_of_the_command_line_are_the_defaults(string variables, string nodes, string? token)
+    {
+        File.WriteAllText(_file, "# a comment\r\n* pull\r\nmine pull ana\r\n", Encoding.Unicode);
+        Dictionary<string, string> values = variables.Split(';').Select(pair => pair.Split('='))
+            .ToDictionary(pair => pair[0], pair => pair[1].Replace("FILE", _file));
+
+        ConnectionSettings settings = new OptionsParser(values.GetValueOrDefault).Parse(new());
+
+        Assert.Equal((nodes, token), (string.Join(' ', settings.Nodes), settings.Token));
+    }
+
+    [Theory]
+    [InlineData("", "is not a node's address")]
+    [InlineData("a:5000,b:port", "is not a node's address")]
+    [InlineData("http://ana:secret@a", "cannot have a user or password")]
+    public void A_bad_address_is_refused_without_quoting_a_password(string nodes, string advice)
+    {
+        string message = Assert.Throws<ArgumentException>(() => new JobNodeClient(nodes)).Message;
+
+        Assert.Contains(advice, message);
+        Assert.DoesNotContain("secret", message);
+    }
+
+    private static IEnumerable<JobInput> Inputs(int count) => Enumerable.Range(0, count)
+        .Select(number => number.ToString(CultureInfo.InvariantCulture))
+        .Select(text => JobInput.FromBytes(Encoding.UTF8.GetBytes(text), text));
+
+    private static async Task AssertFailsAsync(string kind, Task call) =>
+        Assert.Equal(kind, (await Assert.ThrowsAsync<JobNodeException>(() => call)).Kind);
+}
