@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Client.Http;
+using JobNode.Protocol;
 
 namespace JobNode.Client.Consuming;
 
@@ -30,7 +31,7 @@ internal sealed class Consumer(RetryingConnection cluster, ConsumeOptions option
         int top = 1;
         while (true)
         {
-            var pull = new Pull(ApiHeaders.OncePrefix + RetryingConnection.NewKey(), top);
+            var pull = new Pull(PullKeys.OncePrefix + RetryingConnection.NewKey(), top);
             List<PulledJob> jobs = await SendAsync(pull, options.Lease, LongPoll, cancellation).ConfigureAwait(false);
             if (jobs.Count == 0)
             {

@@ -104,7 +104,7 @@ public sealed class LateChangeTests
             async () =>
             {
                 using var request = new HttpRequestMessage(new(call.Split(' ')[0]), cluster.Api(node, call.Split(' ')[1]));
-                request.Headers.Add(JobEndpoints.KeyHeader, key is null ? [] : [key]);
+                request.Headers.Add(ApiHeaders.IdempotencyKey, key is null ? [] : [key]);
                 response = await cluster.Http.SendAsync(request);
                 return response.StatusCode != HttpStatusCode.ServiceUnavailable;
             },

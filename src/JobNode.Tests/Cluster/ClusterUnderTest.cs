@@ -378,7 +378,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         for (int left = 10; ; left--)
         {
             using var request = new HttpRequestMessage(method, Api(node, path));
-            request.Headers.Add(JobEndpoints.KeyHeader, key);
+            request.Headers.Add(ApiHeaders.IdempotencyKey, key);
             request.Content = new StringContent(body);
             using HttpResponseMessage response = await SendAsync(request, token);
             if (failures != Volatile.Read(ref _powerFailures))

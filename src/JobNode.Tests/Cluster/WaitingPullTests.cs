@@ -97,7 +97,7 @@ public sealed class WaitingPullTests
         ClusterUnderTest cluster, int node, string query, string? key = null)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, cluster.Api(node, $"/pullCompleted?top=10&{query}"));
-        request.Headers.Add(JobEndpoints.KeyHeader, key is null ? [] : [key]);
+        request.Headers.Add(ApiHeaders.IdempotencyKey, key is null ? [] : [key]);
         return (await cluster.Http.SendAsync(request)).Read(ApiJson.Default.ListPulledJob);
     }
 }

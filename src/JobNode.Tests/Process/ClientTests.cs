@@ -3,7 +3,6 @@ using System.Net.Http.Json;
 using System.Security.Cryptography;
 using System.Xml.Linq;
 using JobNode.Api;
-using JobNode.Cli.Output;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;

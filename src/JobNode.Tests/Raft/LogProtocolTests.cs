@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net;
+using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Hashing;
 using JobNode.Jobs;
@@ -121,7 +122,7 @@ public sealed class LogProtocolTests
         async Task<string> PullAsync(string query, string key = "polls")
         {
             using var request = new HttpRequestMessage(HttpMethod.Post, cluster.Api(0, $"/pullCompleted?{query}"));
-            request.Headers.Add(JobEndpoints.KeyHeader, key);
+            request.Headers.Add(ApiHeaders.IdempotencyKey, key);
             using HttpResponseMessage response = await cluster.Http.SendAsync(request);
             string text = (await response.Content.ReadAsStringAsync()).TrimEnd();
             Assert.True(response.IsSuccessStatusCode, text);

@@ -25,7 +25,8 @@ internal static class ApiServices
             .SetIsOriginAllowed(origin => ApiTokens.IsAllowed(origin, options))
             .AllowAnyMethod()
             .AllowAnyHeader()
-            .WithExposedHeaders(ClusterHeaders.Node, JobEndpoints.ReplayedHeader, Ownership.AppliedHeader, HeaderNames.RetryAfter)
+            .WithExposedHeaders(
+                ClusterHeaders.Node, JobEndpoints.ReplayedHeader, ApiHeaders.PreferenceApplied, HeaderNames.RetryAfter)
             .SetPreflightMaxAge(TimeSpan.FromHours(1))));
         services.ConfigureHttpJsonOptions(json =>
         {

@@ -83,7 +83,7 @@ public sealed class LegacyFieldsTests : IDisposable
     private static async Task<NewJob> ParseKeyedEnqueueAsync(ClusterUnderTest cluster, int node)
     {
         var http = new DefaultHttpContext();
-        (http.Request.QueryString, http.Request.Headers[JobEndpoints.KeyHeader]) = (new QueryString("?iterations=3"), "put-0");
+        (http.Request.QueryString, http.Request.Headers[ApiHeaders.IdempotencyKey]) = (new QueryString("?iterations=3"), "put-0");
         return (await cluster.Get<Enqueuer>(node).ReadFieldsAsync(http, Places.Query)).ToJob(maxIterations: 3);
     }
 }

@@ -109,7 +109,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
     private async Task<string[]> PullAsync(string query, string? key = null)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, $"/pullCompleted?top=1&{query}");
-        request.Headers.TryAddWithoutValidation(JobEndpoints.KeyHeader, key);
+        request.Headers.TryAddWithoutValidation(ApiHeaders.IdempotencyKey, key);
         return [.. (await node.Http.SendAsync(request)).Read(ApiJson.Default.ListPulledJob).Select(job => job.Id)];
     }
 

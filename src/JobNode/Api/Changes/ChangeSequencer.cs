@@ -39,7 +39,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
 
         // The key is scoped to the caller, path and query, so that the same one may stand for different requests.
         string request = $"{http.Request.Path}{http.Request.QueryString}";
-        string? keyText = http.Request.Headers[JobEndpoints.KeyHeader];
+        string? keyText = http.Request.Headers[ApiHeaders.IdempotencyKey];
         UInt128 key = Query.ParseKey(keyText, $"change by {caller.Name}\0{request}");
         http.ThrowIfDisconnected();
         string? ticket = caller.IsForwarded ? http.Request.Headers[TicketHeader] : default;

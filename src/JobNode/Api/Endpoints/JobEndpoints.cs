@@ -20,7 +20,6 @@ namespace JobNode.Api.Endpoints;
 
 internal static class JobEndpoints
 {
-    public const string KeyHeader = "Idempotency-Key";
     public const string ReplayedHeader = "Idempotent-Replayed";
 
     public static void MapJobs(this IEndpointRouteBuilder routes)

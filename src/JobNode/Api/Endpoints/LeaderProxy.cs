@@ -41,8 +41,8 @@ internal sealed class LeaderProxy(
         http.Request.Path = rest;
 
         // The forwarding node percent-encoded the key, because headers between nodes are ASCII.
-        http.Request.Headers[JobEndpoints.KeyHeader] =
-            Uri.UnescapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString());
+        http.Request.Headers[ApiHeaders.IdempotencyKey] =
+            Uri.UnescapeDataString(http.Request.Headers[ApiHeaders.IdempotencyKey].ToString());
     }
 
     /// <summary>Endpoint filter: runs the request if this node is the leader, and forwards it otherwise.</summary>
@@ -183,14 +183,14 @@ internal sealed class LeaderProxy(
             Version = System.Net.HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };
-        foreach (string header in (string[])["Accept", "Authorization", Ownership.PreferHeader])
+        foreach (string header in (string[])["Accept", "Authorization", ApiHeaders.Prefer])
         {
             request.Headers.TryAddWithoutValidation(header, (IEnumerable<string?>)http.Request.Headers[header]);
         }
 
         request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(Caller.Of(http).Name));
         request.Headers.TryAddWithoutValidation(
-            JobEndpoints.KeyHeader, Uri.EscapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString()));
+            ApiHeaders.IdempotencyKey, Uri.EscapeDataString(http.Request.Headers[ApiHeaders.IdempotencyKey].ToString()));
         request.Headers.TryAddWithoutValidation(ChangeSequencer.TicketHeader, ticket);
         if (progress is null)
         {
@@ -233,7 +233,7 @@ internal sealed class LeaderProxy(
         response.Headers.Remove(WriteProgress.Header);
         foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
             header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
-                || header.Key.Equals(Ownership.AppliedHeader, StringComparison.OrdinalIgnoreCase)
+                || header.Key.Equals(ApiHeaders.PreferenceApplied, StringComparison.OrdinalIgnoreCase)
                 || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
         {
             http.Response.Headers[name] = values.ToArray();

@@ -28,11 +28,6 @@ internal enum JobAction
 /// </remarks>
 internal static class Ownership
 {
-    /// <summary>A preference as in RFC 7240.</summary>
-    public const string PreferHeader = "Prefer";
-    public const string AppliedHeader = "Preference-Applied";
-    public const string OwnJobs = "own-jobs";
-
     /// <summary>The one rule of permission.</summary>
     public static bool MayReachOthers(Caller caller, JobAction action) =>
         !caller.IsConfined && (action != JobAction.Change || caller.IsOperator);
@@ -83,16 +78,16 @@ internal static class Ownership
         // The header suggests that the request could be widened, which a confined caller's cannot.
         if (client is not null && asked!.IsPreference && !Caller.Of(http).IsConfined)
         {
-            http.Response.Headers[AppliedHeader] = OwnJobs;
+            http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.OwnJobs;
         }
 
         return client;
     }
 
-    public static bool PrefersOwnJobs(HttpRequest request) => Prefers(request, OwnJobs);
+    public static bool PrefersOwnJobs(HttpRequest request) => Prefers(request, ApiHeaders.OwnJobs);
 
     public static bool Prefers(HttpRequest request, string preference) =>
-        request.Headers.GetCommaSeparatedValues(PreferHeader).Contains(preference, StringComparer.OrdinalIgnoreCase);
+        request.Headers.GetCommaSeparatedValues(ApiHeaders.Prefer).Contains(preference, StringComparer.OrdinalIgnoreCase);
 
     private static Owner? Parse(HttpContext http, string? client, bool ignorePreference) =>
         !string.IsNullOrEmpty(client) ? new Owner { Name = ClientAccount.Normalize(client) }

@@ -28,7 +28,7 @@ internal static class ResultEndpoints
             .WithName("PullCompleted")
             .WithSummary("Pull results")
             .WithDescription("With a lease, each result returns to the queue unless it is acknowledged in time. To retry safely, "
-                + $"send a new Idempotency-Key that begins with \"{PullOperation.OncePrefix}\".")
+                + $"send a new Idempotency-Key that begins with \"{PullKeys.OncePrefix}\".")
             .Produces<List<PulledJob>>();
         routes.MapPost("/ack", AcknowledgeAsync).RequireScope("pull")
             .WithName("Acknowledge")
@@ -44,7 +44,7 @@ internal static class ResultEndpoints
         string? top,
         string? order,
         string? batch,
-        [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
+        [FromHeader(Name = ApiHeaders.IdempotencyKey)] string? key,
         string? lease,
         string? wait,
         string? client,
@@ -77,7 +77,7 @@ internal static class ResultEndpoints
         };
         UInt128[] batches = legacy.AddTo(pull, caller, key, batch);
         var call = new PullOperation(pull, leaseMs, clientKey == 0 ? PullKeyKind.None
-            : Query.Unquote(key)!.StartsWith(PullOperation.OncePrefix, StringComparison.Ordinal) ? PullKeyKind.Once
+            : Query.Unquote(key)!.StartsWith(PullKeys.OncePrefix, StringComparison.Ordinal) ? PullKeyKind.Once
             : PullKeyKind.Reusable);
         while (true)
         {
@@ -124,7 +124,7 @@ internal static class ResultEndpoints
 
     private static async Task<IResult> AcknowledgeAsync(
         HttpContext http,
-        [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
+        [FromHeader(Name = ApiHeaders.IdempotencyKey)] string? key,
         CommandRouter router,
         ProtocolGate gate,
         LegacyFields legacy,

@@ -47,7 +47,7 @@ internal static class GeneratedClients
     private static void MoveNewerParametersAfterData(OpenApiOperation enqueue)
     {
         foreach ((int index, OpenApiParameter parameter) in enqueue.Parameters!.Cast<OpenApiParameter>()
-            .SkipWhile(parameter => parameter.Name != JobEndpoints.KeyHeader).Skip(1).Index())
+            .SkipWhile(parameter => parameter.Name != ApiHeaders.IdempotencyKey).Skip(1).Index())
         {
             parameter.Extensions =
                 new Dictionary<string, IOpenApiExtension> { ["x-position"] = new JsonNodeExtension(PositionAfterData + index) };

@@ -62,7 +62,7 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
         new("name", FieldType.Text, Places.Anywhere, "A name to find the job by."),
         new("batch", FieldType.Text, Places.Anywhere, "The name of a batch."),
         new("idempotencyKey", FieldType.Text, Places.Anywhere,
-            "Makes retries safe: send the same key with each attempt.") { Header = JobEndpoints.KeyHeader },
+            "Makes retries safe: send the same key with each attempt.") { Header = ApiHeaders.IdempotencyKey },
         new("proof", FieldType.Boolean, Places.Anywhere, "Keep points along the chain, so that anyone can verify the result."),
         new("hash", FieldType.Text, Places.Anywhere, $"The function: {HashSetting.Choices}."),
         new("source", FieldType.Text, Places.Query | Places.BulkQuery,

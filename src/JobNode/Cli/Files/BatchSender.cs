@@ -2,26 +2,18 @@ using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client.Sending;
 using JobNode.Hashing;
-using JobNode.Runtime;
 
 namespace JobNode.Cli.Files;
 
 /// <summary>Keeps a batch from being done while a run sends its files. Unless it finishes, the batch stays incomplete.</summary>
 internal sealed class BatchSender : IAsyncDisposable
 {
-    private const string Lease = "10s";
-    private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(2);
-
-    /// <summary>Short, so that a frozen node is left before the lease runs out, and Ctrl-C does not wait long.</summary>
-    private static readonly TimeSpan HeartbeatTimeout = TimeSpan.FromSeconds(3);
-
     private readonly ApiClient _client;
     private readonly string _batch;
     private readonly InputSource _source;
-    private readonly CancellationTokenSource _ended = new();
-    private readonly Task _heartbeats;
-    private bool _hasFinished;
+    private readonly SenderLease _lease;
 
     private BatchSender(ApiClient client, string batch, InputSource source, string? run)
     {
@@ -29,7 +21,7 @@ internal sealed class BatchSender : IAsyncDisposable
         _batch = batch;
         _source = source;
         RunQuery = run is null ? "" : $"&run={Uri.EscapeDataString(run)}";
-        _heartbeats = SendHeartbeatsAsync();
+        _lease = new SenderLease(client.Connection, Path);
     }
 
     /// <summary>The parameter for the run's other requests. Empty if the cluster is too old for runs.</summary>
@@ -38,7 +30,7 @@ internal sealed class BatchSender : IAsyncDisposable
     /// <summary>A hash of the host name, by which a cluster without tokens recognizes this machine at a new address.</summary>
     private static string Machine => $"{(uint)TextKey.Of(Environment.MachineName.ToLowerInvariant()):x8}";
 
-    private string Path => PathOf(_batch, _source.Name) + RunQuery;
+    private string Path => SenderLease.PathOf(_batch, _source.Name) + RunQuery;
 
     /// <returns>Null if the jobs have no batch.</returns>
     /// <exception cref="CliException">The request failed, or the cluster is too old for --replace.</exception>
@@ -50,7 +42,8 @@ internal sealed class BatchSender : IAsyncDisposable
             return null;
         }
 
-        string sender = $"{PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={Lease}";
+        string sender =
+            $"{SenderLease.PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={SenderLease.Duration}";
         RunView begun = await BeginAsync(sender, options, async path => ApiClient.Deserialize(
             await parsed.RetryAsync(() => client.SendAsync(HttpMethod.Post, path, cancellation), cancellation),
             ApiJson.Default.RunView));
@@ -64,24 +57,15 @@ internal sealed class BatchSender : IAsyncDisposable
         // Up to 0.17, a wildcard's sender was named after its arguments.
         if (_source.ListName != _source.Name)
         {
-            await _client.SendAsync(HttpMethod.Delete, PathOf(_batch, _source.ListName), cancellation);
+            await _client.SendAsync(HttpMethod.Delete, SenderLease.PathOf(_batch, _source.ListName), cancellation);
         }
 
         string response = await _client.SendAsync(HttpMethod.Delete, Path, cancellation);
-        _hasFinished = true;
+        _lease.HasFinished = true;
         return ApiClient.Deserialize(response, ApiJson.Default.RunView);
     }
 
-    public async ValueTask DisposeAsync()
-    {
-        await _ended.CancelAsync();
-        await _heartbeats.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _ended.Dispose();
-        if (!_hasFinished)
-        {
-            await TryRenewAsync(lease: "0", CancellationToken.None);
-        }
-    }
+    public ValueTask DisposeAsync() => _lease.DisposeAsync();
 
     /// <summary>Begins a run, or the nearest thing to it that an older cluster offers.</summary>
     private static async Task<RunView> BeginAsync(string sender, JobOptions options, Func<string, Task<RunView>> postAsync)
@@ -121,30 +105,6 @@ internal sealed class BatchSender : IAsyncDisposable
             {
                 return null;
             }
-        }
-    }
-
-    private static string PathOf(string batch, string source) =>
-        $"/senders?batch={Uri.EscapeDataString(batch)}&source={Uri.EscapeDataString(source)}";
-
-    private async Task SendHeartbeatsAsync()
-    {
-        while (true)
-        {
-            await Task.Delay(HeartbeatInterval, _client.Time, _ended.Token);
-            await TryRenewAsync(Lease, _ended.Token);
-        }
-    }
-
-    /// <summary>A lost renewal is harmless: at worst, the batch is reported as incomplete until the next one.</summary>
-    private async Task TryRenewAsync(string lease, CancellationToken cancellation)
-    {
-        using var timeout = new TimeoutTokenSource(HeartbeatTimeout, _client.Time, cancellation);
-        Task renewal = _client.SendAsync(HttpMethod.Put, $"{Path}&lease={lease}", timeout.Token);
-        await renewal.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (renewal.IsCanceled && !cancellation.IsCancellationRequested)
-        {
-            _client.FailOver();
         }
     }
 }

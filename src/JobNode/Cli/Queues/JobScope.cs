@@ -34,7 +34,7 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
                 new JobSelection { State = JobStates.Running, Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
                 cancellation,
                 ownJobs: true,
-                onHeaders: headers => hasJobs = headers.Contains(Ownership.AppliedHeader));
+                onHeaders: headers => hasJobs = headers.Contains(ApiHeaders.PreferenceApplied));
             CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
             Selection = caller.OwnJobsOnly ? Selection
                 : Selection with { Client = hasJobs ? caller.Name : null, IsAllClients = !hasJobs, IsDefaultScope = true };

@@ -6,6 +6,7 @@ using JobNode.Cli.Output;
 using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
+using JobNode.Protocol;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
@@ -229,7 +230,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     }
 
     /// <summary>Creates a key whose first response is final, so that a delayed duplicate request consumes nothing.</summary>
-    public static string NewKey() => PullOperation.OncePrefix + ApiClient.NewKey();
+    public static string NewKey() => PullKeys.OncePrefix + ApiClient.NewKey();
 
     /// <returns>The number of results.</returns>
     private int Print(string json, string key, bool raw)

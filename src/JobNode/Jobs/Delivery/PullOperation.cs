@@ -46,8 +46,6 @@ internal enum PullStep
 /// <param name="keyKind">The retry semantics of the idempotency key.</param>
 internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind)
 {
-    public const string OncePrefix = "once:";
-
     /// <summary>A duplicate lease only delays results, so fencing a lease is worth a log entry only for a "once:" key.</summary>
     private readonly bool _isFenced = keyKind == PullKeyKind.Once || (keyKind == PullKeyKind.Reusable && leaseMs == 0);
 
