@@ -41,6 +41,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.14")]
     [InlineData("0.18")]
     [InlineData("0.19")]
+    [InlineData("0.22")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -58,6 +59,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.14")]
     [InlineData("0.18")]
     [InlineData("0.19")]
+    [InlineData("0.22")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -97,6 +99,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.14")]
     [InlineData("0.18")]
     [InlineData("0.19")]
+    [InlineData("0.22")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -156,6 +159,23 @@ public sealed class FormatTests : IDisposable
             ["first/a", "first/a", "second/a", "second/a"],
             JobStateMachineTests.ListAll(tables).Where(job => tables.Labels.IsSuperseded(job.Id))
                 .Select(job => tables.Labels.NameOf(job.Id)).Order());
+    }
+
+    /// <summary>Each folder replaced its run with other iterations. One file was then sent under two keys of its own.</summary>
+    [Fact]
+    public async Task The_replaced_runs_and_own_keys_of_version_0_22_are_kept()
+    {
+        Unpack("0.22");
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        JobTables tables = ReadState();
+        foreach (string batch in (string[])["first", "second"])
+        {
+            var listed = new JobFilter(Batches: [StoredKeys.OfBatch(batch)], IsSuperseded: false);
+            Assert.Equal(
+                [$"{batch}/b", $"{batch}/c", $"{batch}/b", $"{batch}/b"],
+                JobStateMachineTests.ListAll(tables, listed).Select(job => tables.Labels.NameOf(job.Id)));
+            Assert.Equal(3, tables.ListingsOf(StoredKeys.OfBatch(batch), client: null).Single().Superseded.Retained);
+        }
     }
 
     /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>
