@@ -221,6 +221,7 @@ public sealed class ClientRunTests : IAsyncLifetime
     [MemberData(nameof(Languages))]
     public async Task The_verdict_of_the_node_is_reported_without_another_reason(string language)
     {
+        Write("a");
         Answer(
             request => request.StartsWith("GET /results", StringComparison.Ordinal),
             status: 200,
