@@ -103,6 +103,25 @@ public sealed class PublishTests
     }
 
     [Fact]
+    public async Task A_failure_that_the_adapter_of_xunit_drops_is_counted_and_named()
+    {
+        const string Dropped = """{"$type":"test-failed","TestCaseUniqueID":"1f","Messages":["a\u0000b"],"StackTraces":[]}""";
+        Shell run = await Shell.TryAsync($"""
+            {Folder}
+            {Checkout}
+            cat >"$folder/output" <<'END'
+            [xUnit.net 00:00:01.00] a: Discovered [execution] test case 'A' (ID = '1f')
+            [xUnit.net 00:00:02.00] Received unparseable output from test process: {Dropped}
+                 Passed: 1
+            END
+            program dotnet "cat $folder/output"
+            bash scripts/test.sh
+            """);
+        Assert.Equal(1, run.Code);
+        Assert.EndsWith("\n  Failed A: \"a\\u0000b\"\n1 passed, 1 failed, 0 skipped\n", run.Output);
+    }
+
+    [Fact]
     public async Task Only_the_system_tests_install_programs_and_they_go_on_without_apt_get()
     {
         string output = await Shell.RunAsync($"""
