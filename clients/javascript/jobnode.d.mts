@@ -115,7 +115,14 @@ export interface Change {
 }
 
 export interface Status {
-  verdict: { health: "well" | "concern" | "down"; headline: string; detail: string; findings: string[]; urgent?: boolean };
+  verdict: {
+    health: "well" | "concern" | "down";
+    headline: string;
+    headlineParts?: { summary: string; work: string | null; remark: string | null };
+    detail: string;
+    findings: string[];
+    urgent?: boolean;
+  };
   [field: string]: unknown;
 }
 

@@ -79,7 +79,19 @@ internal sealed class BatchWaiter(RetryingConnection cluster, string name)
 
         // Nodes up to 0.17 do not say whether a list is complete.
         bool isComplete = page is { Complete: not false, Senders: null or [] } && jobs.TrueForAll(job => job.Result is not null);
-        return isComplete ? jobs.ConvertAll(ToResult) : null;
+        if (!isComplete)
+        {
+            return null;
+        }
+
+        if (page.Mixed == true)
+        {
+            cluster.Connection.Warn(
+                $"batch {name} mixes several runs of the same paths, so it may list a file twice, or one that has been deleted. "
+                + "For a list of one run, send the files with 'jobnode enqueue --replace'.");
+        }
+
+        return jobs.ConvertAll(ToResult);
     }
 
     private static JobResult ToResult(ListedResult job) => new()

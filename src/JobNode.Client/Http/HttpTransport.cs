@@ -1,4 +1,5 @@
 using System.Net.Http.Headers;
+using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Api;
 using JobNode.Runtime;
@@ -119,6 +120,11 @@ internal sealed class HttpTransport : IDisposable
         catch (HttpRequestException error)
         {
             throw _failures.OfNetwork(node, error);
+        }
+        catch (SocketException error)
+        {
+            // HttpClient lets this through if a connection is reset just after it was made, as when a node dies.
+            throw _failures.OfNetwork(node, new HttpRequestException(HttpRequestError.ConnectionError, error.Message, error));
         }
         catch (TimeoutException)
         {

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using JobNode.Runtime;
 
 namespace JobNode.Client.Http;
@@ -46,7 +47,7 @@ internal static class UploadWatchdog
                 await http.GetAsync(livez, HttpCompletionOption.ResponseHeadersRead, timeout.Token).ConfigureAwait(false);
             return true;
         }
-        catch (Exception error) when (error is HttpRequestException or OperationCanceledException)
+        catch (Exception error) when (error is HttpRequestException or SocketException or OperationCanceledException)
         {
             return false;
         }

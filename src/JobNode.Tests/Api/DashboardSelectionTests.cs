@@ -61,7 +61,7 @@ public sealed class DashboardSelectionTests : IAsyncLifetime
         await using OpenPage open = await Browser.OpenAsync($"{_cluster.Api(0, "/")}");
         await open.Button("New job").ClickAsync();
         await open.Field("or text").FillAsync("oops");
-        await open.Dialog.GetByLabel("Batch").FillAsync("mistake");
+        await open.Dialog.GetByLabel("Batch", new() { Exact = true }).FillAsync("mistake");
         await open.Button("Send").ClickAsync();
         await open.Button("Sign in to cancel").ClickAsync();
         await open.Field("Token").FillAsync(TokenOf("bob"));

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Client;
@@ -202,6 +203,18 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
     }
 
     [Fact]
+    public async Task A_reset_that_HttpClient_does_not_wrap_is_retried_too()
+    {
+        using var handler = new FirstConnectionIsReset();
+        using var http = new HttpClient(handler) { BaseAddress = _node.Http.BaseAddress };
+        using var client = new JobNodeClient(
+            new JobNodeClientOptions { HttpClient = http, OnWarning = _warnings.Enqueue, TimeProvider = new LenientClock() });
+
+        Assert.Equal(1, (await client.GetStatusAsync()).LiveNodes);
+        Assert.StartsWith("no answer from", Assert.Single(_warnings));
+    }
+
+    [Fact]
     public async Task A_wrong_address_is_reported_at_once_and_fails_after_the_retry_timeout()
     {
         var time = new ManualClock();
@@ -254,4 +267,14 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
 
     private static async Task AssertFailsAsync(string kind, Task call) =>
         Assert.Equal(kind, (await Assert.ThrowsAsync<JobNodeException>(() => call)).Kind);
+
+    private sealed class FirstConnectionIsReset() : DelegatingHandler(new SocketsHttpHandler())
+    {
+        private int _requests;
+
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
+            Interlocked.Increment(ref _requests) == 1
+                ? throw new SocketException((int)SocketError.NotConnected)
+                : base.SendAsync(request, cancellationToken);
+    }
 }

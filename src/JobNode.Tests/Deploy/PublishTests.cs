@@ -18,7 +18,7 @@ public sealed class PublishTests
 
     /// <summary>Enters a copy of the build scripts, where dotnet builds a program that prints how it was built.</summary>
     private const string Checkout = """
-        mkdir -p "$folder"/checkout/{docs,src/JobNode,src/JobNode.Kernel512}
+        mkdir -p "$folder"/checkout/{docs,src/JobNode,src/JobNode.Client,src/JobNode.Kernel512}
         cp -r --parents Makefile scripts docs/http.md *.props global.json "$folder/checkout"
         cd "$folder/checkout"
         program dotnet '[ $1 = --version ] && exit

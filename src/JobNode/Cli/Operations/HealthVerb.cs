@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Net.Sockets;
 using JobNode.Cli.Output;
 using JobNode.Settings;
 
@@ -38,7 +39,7 @@ internal static class HealthVerb
                 throw new CliException(
                     ExitCode.Unreachable, $"the TLS handshake with {node} failed. If the node has no --api-cert, omit it here.");
             }
-            catch (Exception error) when (error is HttpRequestException or TaskCanceledException)
+            catch (Exception error) when (error is HttpRequestException or SocketException or TaskCanceledException)
             {
                 throw new CliException(ExitCode.Unreachable, $"no answer from {node}: {error.Message}");
             }
