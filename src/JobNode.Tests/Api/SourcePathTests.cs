@@ -6,10 +6,10 @@ namespace JobNode.Tests.Api;
 public sealed class SourcePathTests
 {
     [Theory]
-    [InlineData("/home/ana/inbox/*", true)]
+    [InlineData("/data/ana/inbox/*", true)]
     [InlineData("C:/inbox/*.pdf", true)]
     [InlineData("/*", true)]
-    [InlineData("/home/ana/inbox", false)]
+    [InlineData("/data/ana/inbox", false)]
     [InlineData("/home/*/inbox", false)]
     [InlineData("photos", false)]
     public void A_wildcard_is_a_path_whose_last_segment_begins_with_a_star(string source, bool isWildcard) =>
@@ -20,11 +20,11 @@ public sealed class SourcePathTests
     [InlineData("./a", "a")]
     [InlineData("inbox/a", "a")]
     [InlineData("../ana/inbox/./a", "a")]
-    [InlineData("/home/ana/inbox/monday/a", "monday/a")]
+    [InlineData("/data/ana/inbox/monday/a", "monday/a")]
     [InlineData("link/a", "link/a")]
     [InlineData("box/a", "box/a")]
     public void A_name_is_the_same_however_its_directory_was_spelled(string name, string relative) =>
-        Assert.Equal(relative, new SourcePath("/home/ana/inbox/*").RelativeName(name).ToString());
+        Assert.Equal(relative, new SourcePath("/data/ana/inbox/*").RelativeName(name).ToString());
 
     [Theory]
     [InlineData("/p/1.jpg", "/p/*.jpg / /* /p /p/*")]

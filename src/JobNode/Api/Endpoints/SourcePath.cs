@@ -33,7 +33,7 @@ internal sealed class SourcePath(string source)
     }
 
     /// <summary>
-    /// Removes the directory from the name of one of a wildcard's files, so that inbox/a, ./a and /home/ana/inbox/a are all a. A
+    /// Removes the directory from the name of one of a wildcard's files, so that inbox/a, ./a and /data/ana/inbox/a are all a. A
     /// name that leads there through a symbolic link keeps its directory.
     /// </summary>
     public ReadOnlySpan<char> RelativeName(ReadOnlySpan<char> name)
