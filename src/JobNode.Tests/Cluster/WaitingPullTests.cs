@@ -1,5 +1,4 @@
 using JobNode.Api;
-using JobNode.Api.Endpoints;
 using JobNode.Tests.Api;
 
 namespace JobNode.Tests.Cluster;

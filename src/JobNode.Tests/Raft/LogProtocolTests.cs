@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Net;
 using JobNode.Api;
-using JobNode.Api.Endpoints;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;

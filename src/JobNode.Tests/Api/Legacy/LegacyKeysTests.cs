@@ -1,7 +1,6 @@
 using System.Net.Http.Json;
 using Google.Protobuf;
 using JobNode.Api;
-using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;

@@ -1,6 +1,5 @@
 using System.Collections.Frozen;
 using System.Text;
-using JobNode.Api.Endpoints;
 using JobNode.Settings;
 
 namespace JobNode.Api.Parsing;

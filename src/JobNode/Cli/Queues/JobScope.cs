@@ -1,6 +1,5 @@
 using System.CommandLine;
 using JobNode.Api;
-using JobNode.Api.Endpoints;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 

@@ -3,7 +3,6 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
-using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
 using JobNode.Protocol;
