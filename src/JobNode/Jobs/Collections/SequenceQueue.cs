@@ -109,15 +109,18 @@ internal sealed class SequenceQueue
         Count--;
         if (_counts[chunk] == 0)
         {
-            (_spare, _chunks[chunk]) = (_chunks[chunk], null);
+            _spare = _chunks[chunk];
+            _chunks[chunk] = null;
         }
 
         if (Count == 0)
         {
-            _firstHint = _endHint = Next;
+            _firstHint = Next;
+            _endHint = Next;
             if (_chunks.Length > MinDirectorySize)
             {
-                (_chunks, _counts) = (new int[MinDirectorySize][], new ulong[MinDirectorySize]);
+                _chunks = new int[MinDirectorySize][];
+                _counts = new ulong[MinDirectorySize];
             }
         }
     }
@@ -180,8 +183,11 @@ internal sealed class SequenceQueue
     /// </summary>
     private ulong DirectoryEnd => (_directoryBase + (ulong)_chunks.Length) << ChunkShift;
 
-    private static int ItemAt(int[]? slots, ulong sequence) =>
-        ((int)sequence & (ChunkSlots - 1)) is var index && index < slots?.Length ? slots[index] : 0;
+    private static int ItemAt(int[]? slots, ulong sequence)
+    {
+        int index = (int)sequence & (ChunkSlots - 1);
+        return slots is not null && index < slots.Length ? slots[index] : 0;
+    }
 
     private static JobState StateOf(int item) => (JobState)(item >> StateShift);
 
@@ -210,39 +216,49 @@ internal sealed class SequenceQueue
         ulong mask = StateMask(state, skipHidden);
         ulong first = isBackward ? _firstHint : Math.Max(from, _firstHint);
         ulong end = isBackward ? Math.Min(from, _endHint) : _endHint;
-        (sequence, slot) = (Next, -1);
+        sequence = Next;
+        slot = -1;
         while (slot < 0 && first < end)
         {
             ScanSteps++;
             ulong current = isBackward ? end - 1 : first;
             int[]? slots = ChunkOf(current, mask);
-            if (ItemAt(slots, current) is var found && Matches(mask, found))
+            int item = ItemAt(slots, current);
+            if (Matches(mask, item))
             {
-                (sequence, slot) = (current, SlotOf(found));
+                sequence = current;
+                slot = SlotOf(item);
             }
             else if (isBackward)
             {
-                end = slots is null ? Math.Min(current >> ChunkShift << ChunkShift, DirectoryEnd) : current;
+                end = slots is null ? SkipChunkBackward(current) : current;
             }
             else
             {
-                first = slots is not null ? current + 1
-                    : current >= DirectoryEnd ? end
-                    : ((current >> ChunkShift) + 1) << ChunkShift;
+                first = slots is null ? SkipChunkForward(current, end) : current + 1;
             }
         }
 
-        if (mask == ulong.MaxValue && !isBackward && from <= _firstHint)
+        // Only an unfiltered scan from one end of the queue finds the item at that end.
+        bool isUnfiltered = mask == ulong.MaxValue;
+        if (isUnfiltered && !isBackward && from <= _firstHint)
         {
             _firstHint = sequence;
         }
-        else if (mask == ulong.MaxValue && isBackward && from >= _endHint)
+        else if (isUnfiltered && isBackward && from >= _endHint)
         {
             _endHint = slot >= 0 ? sequence + 1 : Next;
         }
 
         return slot >= 0;
     }
+
+    /// <summary>Returns the start of the next chunk, or the end of the scan if that has left the directory.</summary>
+    private ulong SkipChunkForward(ulong sequence, ulong end) =>
+        sequence >= DirectoryEnd ? end : ((sequence >> ChunkShift) + 1) << ChunkShift;
+
+    /// <summary>Returns the end of the previous chunk in the directory.</summary>
+    private ulong SkipChunkBackward(ulong sequence) => Math.Min((sequence >> ChunkShift) << ChunkShift, DirectoryEnd);
 
     /// <summary>Returns the chunk for a sequence number, or null if none of its items match the mask.</summary>
     private int[]? ChunkOf(ulong sequence, ulong mask)
@@ -258,7 +274,8 @@ internal sealed class SequenceQueue
         ref int[]? slots = ref _chunks[chunk];
         if (slots is null)
         {
-            (slots, _spare) = (_spare ?? [], null);
+            slots = _spare ?? [];
+            _spare = null;
         }
 
         if (index >= slots.Length)

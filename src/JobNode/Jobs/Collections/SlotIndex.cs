@@ -29,7 +29,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     private readonly uint[]?[] _partitions = new uint[1 << PartitionBits][];
     private readonly int[] _counts = new int[1 << PartitionBits];
 
-    /// <summary>The compiler would drop a load whose value is unused, even a volatile one.</summary>
+    /// <summary>Receives what a prefetch loads. The compiler would drop an unused load, even a volatile one.</summary>
     private uint _prefetched;
 
     /// <summary>The total number of buckets, at four bytes each.</summary>
@@ -91,15 +91,18 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         uint[] table = _partitions[partition] ??= new uint[MinPartitionCapacity];
         if (4 * (_counts[partition] + 1) > 3 * table.Length)
         {
-            table = _partitions[partition] = Resize(table, (table.Length < SmallPartitionCapacity ? 4 : 2) * table.Length);
+            int growth = table.Length < SmallPartitionCapacity ? 4 : 2;
+            table = Resize(table, growth * table.Length);
+            _partitions[partition] = table;
         }
 
         int mask = table.Length - 1;
         int bucket = HomeOf(hash) & mask;
-        for (; table[bucket] != 0; bucket = (bucket + 1) & mask)
+        while (table[bucket] != 0)
         {
-            Invariant.That(
-                !HasTag(table[bucket], hash) || keyAt(SlotOf(table[bucket])) != keyAt(slot), "a key is indexed once");
+            bool isSameKey = HasTag(table[bucket], hash) && keyAt(SlotOf(table[bucket])) == keyAt(slot);
+            Invariant.That(!isSameKey, "a key is indexed once");
+            bucket = (bucket + 1) & mask;
         }
 
         table[bucket] = ((uint)hash & ~SlotMask) | ((uint)slot + 1);
@@ -139,7 +142,9 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
             }
 
             int home = HomeOf(StateHash.HashKey(keyAt(SlotOf(table[next])))) & mask;
-            if (((next - home) & mask) >= ((next - hole) & mask))
+            int distanceFromHome = (next - home) & mask;
+            int distanceFromHole = (next - hole) & mask;
+            if (distanceFromHome >= distanceFromHole)
             {
                 table[hole] = table[next];
                 hole = next;
@@ -157,6 +162,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
             int count = 0;
             for (; next < table.Length && count < batch.Length; next++)
             {
+                // An empty bucket is copied too, but not counted, so the next one overwrites it.
                 batch[count].Entry = table[next];
                 count += table[next] != 0 ? 1 : 0;
             }
@@ -186,8 +192,13 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     {
         int mask = table.Length - 1;
         int bucket = HomeOf(hash) & mask;
-        while (table[bucket] != 0 && (!HasTag(table[bucket], hash) || keyAt(SlotOf(table[bucket])) != key))
+        while (table[bucket] != 0)
         {
+            if (HasTag(table[bucket], hash) && keyAt(SlotOf(table[bucket])) == key)
+            {
+                break;
+            }
+
             bucket = (bucket + 1) & mask;
         }
 

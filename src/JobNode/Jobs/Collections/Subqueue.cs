@@ -24,8 +24,10 @@ internal sealed class Subqueue
     /// </summary>
     public ulong Seek(Table<JobRecord> jobs, ulong position)
     {
-        (ulong low, ulong high) = (Queue.First, Queue.Next);
-        for (ulong probe = Math.Max(low, Math.Min(_hint, high - 1)); low < high; probe = low + ((high - low) / 2))
+        ulong low = Queue.First;
+        ulong high = Queue.Next;
+        ulong probe = Math.Max(low, Math.Min(_hint, high - 1));
+        while (low < high)
         {
             bool isFound = Queue.TryNext(probe, out ulong sequence, out int slot);
             if (isFound && jobs[slot].Sequence == position)
@@ -34,7 +36,16 @@ internal sealed class Subqueue
                 return sequence;
             }
 
-            (low, high) = isFound && jobs[slot].Sequence < position ? (sequence + 1, high) : (low, probe);
+            if (isFound && jobs[slot].Sequence < position)
+            {
+                low = sequence + 1;
+            }
+            else
+            {
+                high = probe;
+            }
+
+            probe = low + ((high - low) / 2);
         }
 
         return low;

@@ -47,7 +47,9 @@ internal sealed class Table<T>
     /// <summary>Bitmap of occupied slots.</summary>
     private ulong[] _usedBits = [];
 
-    /// <summary>Leaves out the item that was replaced last, since that tends to be replaced again, like a batch is for each job.
+    /// <summary>
+    /// The sum of the hashes of all items but <see cref="_lastReplaced"/>. That item tends to be replaced again, as a batch is
+    /// for each of its jobs.
     /// </summary>
     private UInt128 _checksum;
     private int _lastReplaced = -1;
@@ -81,6 +83,13 @@ internal sealed class Table<T>
     /// <summary>Returns the item's slot, or -1.</summary>
     public int Find(UInt128 key) => Count == 0 ? -1 : _index.Find(key);
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public bool TryFind(UInt128 key, out int slot)
+    {
+        slot = Find(key);
+        return slot >= 0;
+    }
+
     /// <inheritdoc cref="SlotIndex.Prefetch"/>
     public void Prefetch(UInt128 key) => _index.Prefetch(key);
 
@@ -88,8 +97,12 @@ internal sealed class Table<T>
     /// Like <see cref="Find"/>, but first tries slot + step, where slot is the previous hit and step is 1 or -1. Related items
     /// usually have the same order in their tables, so this tends to avoid a cache miss.
     /// </summary>
-    public int FindAdjacent(int slot, int step, UInt128 key) =>
-        (uint)(slot + step) < (uint)SlotCount && this[slot + step].Key == key ? slot + step : Find(key);
+    public int FindAdjacent(int slot, int step, UInt128 key)
+    {
+        int adjacent = slot + step;
+        bool isHit = (uint)adjacent < (uint)SlotCount && this[adjacent].Key == key;
+        return isHit ? adjacent : Find(key);
+    }
 
     public int Add(in T item)
     {
@@ -113,7 +126,8 @@ internal sealed class Table<T>
         int bit = BitOperations.TrailingZeroCount(~_usedBits[word]);
         _usedBits[word] |= 1UL << bit;
         Count++;
-        if (++_chunkCounts[chunk] == ChunkSlots)
+        _chunkCounts[chunk]++;
+        if (_chunkCounts[chunk] == ChunkSlots)
         {
             _nonFullChunks.Pop();
         }
@@ -132,7 +146,8 @@ internal sealed class Table<T>
         Invariant.That(current.Key == item.Key, "an item keeps its key");
         if (slot != _lastReplaced)
         {
-            (_checksum, _lastReplaced) = (Checksum - current.Hash(), slot);
+            _checksum = Checksum - current.Hash();
+            _lastReplaced = slot;
         }
 
         current = item;
@@ -142,19 +157,22 @@ internal sealed class Table<T>
     {
         ref readonly T item = ref this[slot];
         Invariant.That(item.Key != UInt128.Zero, "a removed item is in the table");
-        (_checksum, _lastReplaced) = (Checksum - item.Hash(), -1);
+        _checksum = Checksum - item.Hash();
+        _lastReplaced = -1;
         _index.Remove(item.Key);
         _usedBits[slot / SlotsPerWord] &= ~(1UL << slot);
         Count--;
         int chunk = slot >> _shift;
-        if (_chunkCounts[chunk]-- == ChunkSlots)
+        if (_chunkCounts[chunk] == ChunkSlots)
         {
             _nonFullChunks.Push(chunk);
         }
 
+        _chunkCounts[chunk]--;
         if (_chunkCounts[chunk] == 0)
         {
-            (_chunks[chunk], _chunkGenerations[chunk]) = (_empty, 0);
+            _chunks[chunk] = _empty;
+            _chunkGenerations[chunk] = 0;
         }
         else
         {
@@ -176,7 +194,10 @@ internal sealed class Table<T>
         UInt128 sum = 0;
         for (int slot = 0; slot < SlotCount; slot++)
         {
-            sum += this[slot].Key == UInt128.Zero ? 0 : this[slot].Hash();
+            if (this[slot].Key != UInt128.Zero)
+            {
+                sum += this[slot].Hash();
+            }
         }
 
         return sum;
@@ -192,7 +213,15 @@ internal sealed class Table<T>
         if (_chunkGenerations[chunk] != _generation)
         {
             T[] items = _chunks[chunk];
-            _chunks[chunk] = items == _empty ? new T[ChunkSlots] : Volatile.Read(ref _views) > 0 ? [.. items] : items;
+            if (items == _empty)
+            {
+                _chunks[chunk] = new T[ChunkSlots];
+            }
+            else if (Volatile.Read(ref _views) > 0)
+            {
+                _chunks[chunk] = [.. items];
+            }
+
             _chunkGenerations[chunk] = _generation;
         }
 

@@ -40,7 +40,8 @@ internal static partial class UnicodeNfc
         {
             if (!IsAccent(c))
             {
-                text[length++] = char.IsAscii(c) ? c : _baseLetters.GetValueOrDefault(c, c);
+                text[length] = char.IsAscii(c) ? c : _baseLetters.GetValueOrDefault(c, c);
+                length++;
             }
         }
 
@@ -61,13 +62,18 @@ internal static partial class UnicodeNfc
         foreach (char c in decomposed)
         {
             int currentClass = CombiningClass(c);
-            if (starter >= 0 && (lastClass == 0 || lastClass < currentClass) && TryCompose(composed[starter], c) is { } composite)
+            bool reachesStarter = starter >= 0 && (lastClass == 0 || lastClass < currentClass);
+            if (reachesStarter && TryCompose(composed[starter], c) is { } composite)
             {
                 composed[starter] = composite;
                 continue;
             }
 
-            starter = currentClass == 0 ? composed.Count : starter;
+            if (currentClass == 0)
+            {
+                starter = composed.Count;
+            }
+
             lastClass = currentClass;
             composed.Add(c);
         }
@@ -118,9 +124,11 @@ internal static partial class UnicodeNfc
     /// <summary>Canonical ordering: stably sorts each run of combining marks by combining class.</summary>
     private static void SortMarks(List<char> decomposed)
     {
-        for (int start = 0, end; start < decomposed.Count; start = end + 1)
+        int start = 0;
+        while (start < decomposed.Count)
         {
-            for (end = start; end < decomposed.Count && CombiningClass(decomposed[end]) > 0;)
+            int end = start;
+            while (end < decomposed.Count && CombiningClass(decomposed[end]) > 0)
             {
                 end++;
             }
@@ -130,6 +138,8 @@ internal static partial class UnicodeNfc
                 char[] sorted = [.. decomposed.Slice(start, end - start).OrderBy(CombiningClass)];
                 sorted.CopyTo(CollectionsMarshal.AsSpan(decomposed)[start..]);
             }
+
+            start = end + 1;
         }
     }
 
@@ -137,14 +147,20 @@ internal static partial class UnicodeNfc
     {
         int lead = first - HangulLead;
         int vowel = second - HangulVowel;
-        int tail = second - HangulTail;
+        if (lead is >= 0 and < LeadCount && vowel is >= 0 and < VowelCount)
+        {
+            return (char)(HangulSyllable + (((lead * VowelCount) + vowel) * TailCount));
+        }
+
         int syllable = first - HangulSyllable;
-        return lead is >= 0 and < LeadCount && vowel is >= 0 and < VowelCount
-            ? (char)(HangulSyllable + (((lead * VowelCount) + vowel) * TailCount))
-            : syllable is >= 0 and < LeadCount * VowelCount * TailCount
-                && syllable % TailCount == 0 && tail is > 0 and < TailCount
-            ? (char)(first + tail)
-            : _compositions.TryGetValue((first, second), out char composite) ? composite : null;
+        int tail = second - HangulTail;
+        bool isSyllableWithoutTail = syllable is >= 0 and < LeadCount * VowelCount * TailCount && syllable % TailCount == 0;
+        if (isSyllableWithoutTail && tail is > 0 and < TailCount)
+        {
+            return (char)(first + tail);
+        }
+
+        return _compositions.TryGetValue((first, second), out char composite) ? composite : null;
     }
 
     private static int CombiningClass(char c)
