@@ -3,8 +3,8 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// Who cancelled which jobs, as runs of sequence numbers in <see cref="JobQueues.Cancelled"/>. Only displayed, so excluded from
-/// the state checksum.
+/// Records who cancelled which jobs, as runs of sequence numbers in <see cref="JobQueues.Cancelled"/>. The names are only
+/// displayed, so they are excluded from the state checksum.
 /// </summary>
 internal sealed class Cancellations
 {
@@ -16,16 +16,19 @@ internal sealed class Cancellations
 
     public IEnumerable<CancelledRun> All => _runs;
 
-    /// <summary>Records who cancelled the job with this sequence number and those after it; empty if unknown.</summary>
+    /// <summary>Records who cancelled the jobs from this sequence number on. The caller is empty if unknown.</summary>
     public void Add(ulong sequence, string caller)
     {
-        if (caller != _last)
+        if (caller == _last)
         {
-            _runs.Enqueue(new CancelledRun { First = sequence, Caller = _last = caller });
-            if (_runs.Count > MaxRuns)
-            {
-                _runs.Dequeue();
-            }
+            return;
+        }
+
+        _last = caller;
+        _runs.Enqueue(new CancelledRun { First = sequence, Caller = caller });
+        if (_runs.Count > MaxRuns)
+        {
+            _runs.Dequeue();
         }
     }
 

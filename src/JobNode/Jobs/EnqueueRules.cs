@@ -11,14 +11,15 @@ namespace JobNode.Jobs;
 /// <param name="emit">Receives the event and the ID of each new job.</param>
 internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEventKind, UInt128> emit)
 {
-    /// <summary>With more, the first would leave the CPU cache before it is used.</summary>
+    /// <summary>The rows prefetched at a time. With more, the first would leave the CPU cache before it is used.</summary>
     private const int PrefetchRows = 16;
 
     /// <summary>The usual outcomes, shared by all jobs.</summary>
     private static readonly Outcome Added = new();
     private static readonly Outcome AddedWithResult = new() { HasRowResult = true };
 
-    /// <summary>Once a file is refused for lack of room, so is the rest of its run in this entry. A retry thus keeps the order.
+    /// <summary>
+    /// The refusal of each run that has found no room in this entry. Its later files are refused too, so a retry keeps the order.
     /// </summary>
     private Dictionary<ByteString, Outcome>? _refusedRuns;
 
@@ -84,7 +85,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             HasProof = hasProof,
             Function = function,
         };
-        if (tables.Jobs.Records.Find(job.Id) >= 0)
+        if (tables.Jobs.Records.TryFind(job.Id, out _))
         {
             return new Outcome { Code = Code.Duplicate, Id = job.Id.ToBytes() };
         }
@@ -108,11 +109,13 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             return outcome;
         }
 
+        bool isFile = source != 0 && name.Length > 0;
         if (outcome.Code is Code.ClientFull or Code.QueueFull)
         {
-            (_refusedRuns ??= [])[command.Run] = outcome;
+            _refusedRuns ??= [];
+            _refusedRuns[command.Run] = outcome;
         }
-        else if (outcome.Code is Code.Ok or Code.Duplicate && (source == 0 || name.Length == 0))
+        else if (!isFile && outcome.Code is Code.Ok or Code.Duplicate)
         {
             OnOtherThanFileSent(command.Run.ToUInt128(), label);
         }
@@ -145,17 +148,17 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
     private Outcome AddOrRepeat(Job command, in JobRow row, in JobRecord job, in NewLabel label, string owner)
     {
-        var key = new KeyRecord(row.Key, row.Key == UInt128.Zero ? 0 : KeyRecord.FingerprintOf(job), job.Id);
-        int known = row.Key == UInt128.Zero ? -1 : tables.Jobs.Keys.Find(key.Key);
+        bool hasKey = row.Key != UInt128.Zero;
+        var key = new KeyRecord(row.Key, hasKey ? KeyRecord.FingerprintOf(job) : 0, job.Id);
         int replaced = -1;
-        if (known >= 0)
+        if (hasKey && tables.Jobs.Keys.TryFind(key.Key, out int keySlot))
         {
-            if (tables.Jobs.Keys[known].Fingerprint != key.Fingerprint)
+            if (tables.Jobs.Keys[keySlot].Fingerprint != key.Fingerprint)
             {
                 return new Outcome { Code = Code.KeyReused };
             }
 
-            replaced = tables.Jobs.Records.Find(tables.Jobs.Keys[known].Job);
+            replaced = tables.Jobs.Records.Find(tables.Jobs.Keys[keySlot].Job);
             ref readonly JobRecord original = ref tables.Jobs[replaced];
             bool isCancelledFile = label.Source != 0 && original.State == JobState.Cancelled;
             if (!isCancelledFile || Runs.IsOvertaken(label.Run, tables.Labels.RunOf(original.Id)))
@@ -214,11 +217,16 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
     private Outcome Add(Job command, in JobRow row, JobRecord job, KeyRecord key, in NewLabel label, PauseLevel pause)
     {
         bool hasResult = row.HasResult && pause == PauseLevel.None && !tables.Quarantines.Contains(command.ComputedBy);
-        job = hasResult || job.Iterations == 1
-            ? job with { State = JobState.Completed, Done = job.Iterations, FinishedMs = tables.LastTimeMs }
-            : job with { PauseLevel = pause };
+        if (hasResult || job.Iterations == 1)
+        {
+            job = job with { State = JobState.Completed, Done = job.Iterations, FinishedMs = tables.LastTimeMs };
+        }
+        else
+        {
+            job = job with { PauseLevel = pause };
+        }
 
-        // Only now, because an eviction may have removed the client.
+        // The client is registered only now, because an eviction may have removed it.
         job = job with
         {
             Client = (ushort)tables.Clients.Register(command),
@@ -277,7 +285,9 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
     private bool HasOwnKeys(Job command) => Runs.TryFind(command.Run.ToUInt128(), out RunSlot run) && Runs[run].HasOwnKeys;
 
-    /// <summary>A key of the client's own choice may lead to a job of any batch and client.</summary>
+    /// <summary>
+    /// Whether a job is in the owner's part of the label's batch. A key that the client chose may lead to any other job.
+    /// </summary>
     private bool IsInPart(in JobRecord job, in NewLabel label, string owner) =>
         tables.Labels.BatchOf(job.Id) == label.BatchKey && !tables.Clients.IsForeign(job, owner);
 

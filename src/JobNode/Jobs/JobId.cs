@@ -47,10 +47,13 @@ internal readonly record struct JobId(UInt128 Value) : IComparable<JobId>
     {
         const int MinDigits = 6, MaxDigits = 32, BitsPerDigit = 4;
         string digits = text.Trim().Replace("-", "", StringComparison.Ordinal);
-        return digits.Length is >= MinDigits and <= MaxDigits
-            && UInt128.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out UInt128 suffix)
-                ? (suffix, UInt128.MaxValue >> (BitsPerDigit * (MaxDigits - digits.Length)))
-                : default;
+        if (digits.Length is < MinDigits or > MaxDigits
+            || !UInt128.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out UInt128 suffix))
+        {
+            return default;
+        }
+
+        return (suffix, UInt128.MaxValue >> (BitsPerDigit * (MaxDigits - digits.Length)));
     }
 
     public int CompareTo(JobId other) => Value.CompareTo(other.Value);

@@ -93,23 +93,29 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     {
         foreach (SequenceQueue queue in (ReadOnlySpan<SequenceQueue>)[Completed, Pulled, Cancelled])
         {
-            for (ulong cursor = 0; queue.TryStep(isBackward: false, ref cursor, out int slot, JobState.None);)
+            ulong cursor = 0;
+            while (queue.TryStep(isBackward: false, ref cursor, out int slot, JobState.None))
             {
                 clients[jobs[slot].Client].Results.Append(slot, jobs[slot].State, BatchOfResult(jobs[slot]));
             }
         }
     }
 
-    /// <summary>Returns the slot of the first job in this state if it finished before a time; otherwise -1.</summary>
-    public int FindExpired(JobState state, long beforeMs) =>
-        QueueOf(state).TryNext(0, out _, out int slot) && jobs[slot].FinishedMs < beforeMs ? slot : -1;
+    /// <summary>Finds the first job in this state, provided that it finished before a time.</summary>
+    public bool TryFindExpired(JobState state, long beforeMs, out int slot) =>
+        QueueOf(state).TryNext(0, out _, out slot) && jobs[slot].FinishedMs < beforeMs;
 
     /// <summary>Lazily enumerates the slots of unleased results. The caller may claim each before it takes the next.</summary>
     public IEnumerable<int> FindResults(ResultFilter filter, bool isNewestFirst)
     {
         (SequenceQueue? queue, JobState state) = QueueOf(filter);
-        ulong cursor = queue is null ? 0 : isNewestFirst ? queue.End : queue.First;
-        while (queue?.TryStep(isNewestFirst, ref cursor, out int slot, state, skipHidden: true) == true)
+        if (queue is null)
+        {
+            yield break;
+        }
+
+        ulong cursor = isNewestFirst ? queue.End : queue.First;
+        while (queue.TryStep(isNewestFirst, ref cursor, out int slot, state, skipHidden: true))
         {
             yield return slot;
         }
@@ -118,7 +124,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     public bool HasResults(ResultFilter filter)
     {
         (SequenceQueue? queue, JobState state) = QueueOf(filter);
-        return queue?.TryNext(queue.First, out _, out _, state, skipHidden: true) == true;
+        return queue is not null && queue.TryNext(queue.First, out _, out _, state, skipHidden: true);
     }
 
     /// <summary>
@@ -147,7 +153,8 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
         long? oldest = null;
         for (int priority = 0; priority <= Limits.MaxPriority; priority++)
         {
-            if (Pending[PendingQueue.IndexOf(client.Number, priority)]?.TryNext(0, out _, out int slot) == true)
+            SequenceQueue? queue = Pending[PendingQueue.IndexOf(client.Number, priority)];
+            if (queue is not null && queue.TryNext(0, out _, out int slot))
             {
                 oldest = Math.Min(oldest ?? long.MaxValue, jobs[slot].EnqueuedMs);
             }
@@ -170,17 +177,26 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     /// </summary>
     private (SequenceQueue? Queue, JobState State) QueueOf(ResultFilter filter)
     {
-        ClientAccount? client = filter.Client is null ? null : clients.Find(filter.Client);
-        if (filter.Batch == UInt128.Zero)
+        bool isAnyBatch = filter.Batch == UInt128.Zero;
+        if (filter.Client is null)
         {
-            return (filter.Client is null ? Completed : client?.Results.Queue, JobState.None);
+            return isAnyBatch ? (Completed, JobState.None) : (batches.Find(filter.Batch)?.Jobs, JobState.Completed);
         }
 
-        Batch? batch = batches.Find(filter.Batch);
-        SequenceQueue? own = client?.Results.InBatch(filter.Batch);
-        return filter.Client is null || (own is not null && own.Count == batch!.Totals[JobState.Completed])
-            ? (batch?.Jobs, JobState.Completed)
-            : (own, JobState.None);
+        ClientAccount? client = clients.Find(filter.Client);
+        if (isAnyBatch)
+        {
+            return (client?.Results.Queue, JobState.None);
+        }
+
+        if (client?.Results.InBatch(filter.Batch) is not { } own)
+        {
+            return (null, JobState.None);
+        }
+
+        Batch batch = batches.Find(filter.Batch)!;
+        bool ownsAllResults = own.Count == batch.Totals[JobState.Completed];
+        return ownsAllResults ? (batch.Jobs, JobState.Completed) : (own, JobState.None);
     }
 
     private void MarkPaused(in JobRecord job, ulong sequence) =>

@@ -94,10 +94,22 @@ internal readonly record struct JobRecord : ITableItem
 
     public PauseLevel PauseLevel
     {
-        get => !IsPaused ? PauseLevel.None : (PriorityByte & OperatorBit) == 0 ? PauseLevel.Owner : PauseLevel.Operator;
-        init => PriorityByte = (byte)((PriorityByte & ~(PausedBit | OperatorBit))
-            | (value == PauseLevel.None ? 0 : PausedBit)
-            | (value == PauseLevel.Operator ? OperatorBit : 0));
+        get => (PriorityByte & (PausedBit | OperatorBit)) switch
+        {
+            PausedBit | OperatorBit => PauseLevel.Operator,
+            PausedBit => PauseLevel.Owner,
+            _ => PauseLevel.None,
+        };
+        init
+        {
+            int flags = value switch
+            {
+                PauseLevel.None => 0,
+                PauseLevel.Owner => PausedBit,
+                PauseLevel.Operator => PausedBit | OperatorBit,
+            };
+            PriorityByte = (byte)((PriorityByte & ~(PausedBit | OperatorBit)) | flags);
+        }
     }
 
     public int MaxProofPoints => (int)Math.Clamp(Iterations / IterationsPerPoint, 4, Limits.MaxProofPoints);

@@ -36,8 +36,18 @@ internal readonly record struct JobRow
 
     public void CopyTo(Job job)
     {
-        (job.Id, job.Key, job.Digest) = (Id.ToBytes(), Key.ToBytes(), Digest.ToBytes());
-        (job.Result, job.ComputedBy) = HasResult ? (Result.ToBytes(), job.ComputedBy) : (ByteString.Empty, "");
+        job.Id = Id.ToBytes();
+        job.Key = Key.ToBytes();
+        job.Digest = Digest.ToBytes();
+        if (HasResult)
+        {
+            job.Result = Result.ToBytes();
+        }
+        else
+        {
+            job.Result = ByteString.Empty;
+            job.ComputedBy = "";
+        }
     }
 }
 

@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -19,7 +20,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
 
-    /// <summary>Set for the entry being applied.</summary>
+    /// <summary>The enqueue rules of the entry being applied.</summary>
     private EnqueueRules _enqueues = null!;
     private Action<JobEventKind, UInt128>? _emit;
 
@@ -30,7 +31,8 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     {
         var outcomes = new Outcome[entry.Commands.Count];
         _events = new List<JobEvent>(outcomes.Length);
-        _enqueues = new EnqueueRules(Tables, maxJobs, _emit ??= Emit);
+        _emit ??= Emit;
+        _enqueues = new EnqueueRules(Tables, maxJobs, _emit);
         PrefetchJobs(entry);
         for (int i = 0; i < outcomes.Length; i++)
         {
@@ -112,8 +114,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// </summary>
     private Code Complete(ChainState command)
     {
-        int slot = Tables.Jobs.Records.Find(command.Id.ToUInt128());
-        if (slot < 0)
+        if (!Tables.Jobs.Records.TryFind(command.Id.ToUInt128(), out int slot))
         {
             return Code.UnknownJob;
         }
@@ -145,8 +146,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>Sets a pending job's progress. A checkpoint may only move it forward, and a recall only backward.</summary>
     private Code SetProgress(ChainState command, bool isRecall)
     {
-        int slot = Tables.Jobs.Records.Find(command.Id.ToUInt128());
-        if (slot < 0)
+        if (!Tables.Jobs.Records.TryFind(command.Id.ToUInt128(), out int slot))
         {
             return Code.UnknownJob;
         }
@@ -157,7 +157,10 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return Code.AlreadyFinished;
         }
 
-        if (isRecall ? command.Done >= job.Done : command.Done <= job.Done || command.Done >= job.Iterations)
+        bool movesBackward = command.Done < job.Done;
+        bool movesForward = command.Done > job.Done && command.Done < job.Iterations;
+        bool isAllowed = isRecall ? movesBackward : movesForward;
+        if (!isAllowed)
         {
             return Code.Stale;
         }
@@ -203,10 +206,11 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         }
 
         var outcome = new Outcome();
-        for (ulong sequence = 0; outcome.Changed < command.Max
-            && batch.Jobs.TryNext(sequence, out sequence, out int slot, JobState.Pending); outcome.Changed++)
+        ulong sequence = 0;
+        while (outcome.Changed < command.Max && batch.Jobs.TryNext(sequence, out sequence, out int slot, JobState.Pending))
         {
             Cancel(new JobId(Tables.Jobs[slot].Id), request);
+            outcome.Changed++;
         }
 
         return outcome;
@@ -219,9 +223,19 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     {
         Invariant.That(request.Change.Jobs.Count <= Limits.MaxJobsPerCommand, "a change is within its limit");
         Invariant.That(request.Change.Priority <= Limits.MaxPriority, "the priority is within bounds");
-        return new Outcome { Changed = (uint)request.Change.Jobs.Count(id => Change(request, JobId.From(id))) };
+        var outcome = new Outcome();
+        foreach (ByteString id in request.Change.Jobs)
+        {
+            if (Change(request, JobId.From(id)))
+            {
+                outcome.Changed++;
+            }
+        }
+
+        return outcome;
     }
 
+    /// <returns>Whether the job is now in the requested state.</returns>
     private bool Change(Command request, JobId id)
     {
         Change command = request.Change;
@@ -230,8 +244,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return Cancel(id, request) == Code.Ok;
         }
 
-        int slot = Tables.Jobs.Records.Find(id.Value);
-        if (slot < 0 || Tables.Jobs[slot].State != JobState.Pending)
+        if (!Tables.Jobs.Records.TryFind(id.Value, out int slot) || Tables.Jobs[slot].State != JobState.Pending)
         {
             return false;
         }
@@ -240,7 +253,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         PauseLevel level = command.ByOperator ? PauseLevel.Operator : PauseLevel.Owner;
         if (command.Kind == ChangeKind.Priority)
         {
-            if ((job.Priority, job.IsGlobalPriority) == ((int)command.Priority, command.IsGlobalPriority))
+            if (job.Priority == (int)command.Priority && job.IsGlobalPriority == command.IsGlobalPriority)
             {
                 return true;
             }
@@ -263,8 +276,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>Cancels a pending job. Idempotent: cancelling it again also returns Ok.</summary>
     private Code Cancel(JobId id, Command request)
     {
-        int slot = Tables.Jobs.FindSlot(id.Value, request);
-        if (slot < 0)
+        if (!Tables.Jobs.TryFindSlot(id.Value, request, out int slot))
         {
             return Code.UnknownJob;
         }
@@ -283,18 +295,20 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
     private Outcome OnQuarantine(bool isChanged)
     {
-        if (isChanged)
+        if (!isChanged)
         {
-            Emit(JobEventKind.QuarantineChanged, default);
+            return Result(Code.Duplicate);
         }
 
-        return Result(isChanged ? Code.Ok : Code.Duplicate);
+        Emit(JobEventKind.QuarantineChanged, default);
+        return Result(Code.Ok);
     }
 
     private void Emit(JobEventKind kind, UInt128 id)
     {
         // Subscribers read new jobs through a cursor, so consecutive Added events are coalesced.
-        if (kind != JobEventKind.Added || _events.Count == 0 || _events[^1].Kind != JobEventKind.Added)
+        bool isCoalesced = kind == JobEventKind.Added && _events.Count > 0 && _events[^1].Kind == JobEventKind.Added;
+        if (!isCoalesced)
         {
             _events.Add(new JobEvent(kind, new JobId(id)));
         }

@@ -42,15 +42,20 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
         records.RecomputeChecksum() + Keys.RecomputeChecksum() + Proofs.Points.RecomputeChecksum();
 
     /// <summary>Returns null if the job never existed or has been evicted.</summary>
-    public JobRecord? Find(JobId id) => records.Find(id.Value) is >= 0 and int slot ? records[slot] : null;
+    public JobRecord? Find(JobId id) => records.TryFind(id.Value, out int slot) ? records[slot] : null;
 
-    public JobRecord? FindByKey(UInt128 key) => Keys.Find(key) is >= 0 and int slot ? Find(new JobId(Keys[slot].Job)) : null;
+    public JobRecord? FindByKey(UInt128 key) => Keys.TryFind(key, out int slot) ? Find(new JobId(Keys[slot].Job)) : null;
 
-    /// <summary>Returns -1 if the job does not exist, or if the request is confined to another client.</summary>
-    public int FindSlot(UInt128 id, Command request) =>
-        records.Find(id) is >= 0 and int slot && !(request.IsConfined && clients.IsForeign(records[slot], request.Caller))
-            ? slot
-            : -1;
+    /// <summary>Returns false if the job does not exist, or if the request is confined to another client.</summary>
+    public bool TryFindSlot(UInt128 id, Command request, out int slot)
+    {
+        if (!records.TryFind(id, out slot))
+        {
+            return false;
+        }
+
+        return !request.IsConfined || !clients.IsForeign(records[slot], request.Caller);
+    }
 
     /// <summary>Returns the name of the client that enqueued a batch's last job, or null if unknown.</summary>
     public string? LastClientOf(Batch batch) =>
@@ -64,7 +69,13 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     /// <summary>Adds a new job, which is pending or already completed.</summary>
     public void Add(JobRecord job, KeyRecord key, NewLabel label)
     {
-        job = job with { KeySlot = key.Key == UInt128.Zero ? 0 : Keys.Add(key) + 1, Sequence = queues.QueueOf(job).Next };
+        int keySlot = 0;
+        if (key.Key != UInt128.Zero)
+        {
+            keySlot = Keys.Add(key) + 1;
+        }
+
+        job = job with { KeySlot = keySlot, Sequence = queues.QueueOf(job).Next };
         int slot = records.Add(job);
         Index(slot, job);
         if (job.HasProof)
@@ -162,7 +173,8 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     {
         if (key != UInt128.Zero)
         {
-            job = job with { KeySlot = Keys.Restore(new KeyRecord(key, fingerprint, job.Id)) + 1 };
+            int keySlot = Keys.Restore(new KeyRecord(key, fingerprint, job.Id)) + 1;
+            job = job with { KeySlot = keySlot };
         }
 
         int slot = records.Restore(job);
@@ -199,7 +211,8 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     private void Move(int slot, in JobRecord job)
     {
         queues.Remove(slot, records[slot]);
-        records.Replace(slot, job with { Sequence = queues.Append(slot, job) });
+        ulong sequence = queues.Append(slot, job);
+        records.Replace(slot, job with { Sequence = sequence });
     }
 
     /// <summary>Stores a pending job that keeps its position.</summary>

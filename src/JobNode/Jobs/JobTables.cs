@@ -73,10 +73,10 @@ internal sealed class JobTables
     {
         get
         {
-            int pull = Deliveries.Pulls.FindExpired(long.MaxValue);
-            int cancelled = Queues.FindExpired(JobState.Cancelled, long.MaxValue);
-            long pulledMs = pull >= 0 ? Deliveries.Pulls.Records[pull].TimeMs : LastTimeMs;
-            long cancelledMs = cancelled >= 0 ? Jobs[cancelled].FinishedMs : LastTimeMs;
+            bool hasPull = Deliveries.Pulls.TryFindExpired(long.MaxValue, out int pull);
+            bool hasCancelled = Queues.TryFindExpired(JobState.Cancelled, long.MaxValue, out int cancelled);
+            long pulledMs = hasPull ? Deliveries.Pulls.Records[pull].TimeMs : LastTimeMs;
+            long cancelledMs = hasCancelled ? Jobs[cancelled].FinishedMs : LastTimeMs;
             return LastTimeMs - Math.Min(pulledMs, cancelledMs);
         }
     }
@@ -130,10 +130,17 @@ internal sealed class JobTables
     /// <summary>Reads a page of the keys of the batches that have jobs or senders: a client's, or all if that is null.</summary>
     public (UInt128[] Keys, UInt128? Next) ReadBatchKeys(string? client, UInt128 first, int limit)
     {
-        IEnumerable<UInt128>[] indexes = client is null
-            ? [Batches.Index.From(first), Senders.Batches.From(first)]
-            : [.. Clients.NumbersOf(client).Select(number => Batches.Index.From(first, number)),
-                Senders.Batches.From(first, client)];
+        IEnumerable<UInt128>[] indexes;
+        if (client is null)
+        {
+            indexes = [Batches.Index.From(first), Senders.Batches.From(first)];
+        }
+        else
+        {
+            int[] numbers = Clients.NumbersOf(client);
+            indexes = [.. numbers.Select(number => Batches.Index.From(first, number)), Senders.Batches.From(first, client)];
+        }
+
         UInt128[] keys = [.. indexes.SelectMany(index => index.Take(limit + 1)).Distinct().Order()];
         return keys.Length > limit ? (keys[..limit], keys[limit]) : (keys, null);
     }
@@ -143,9 +150,10 @@ internal sealed class JobTables
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "an expiry is within its limit");
         int budget = Deliveries.ExpirePulled(command.FinishedBeforeMs, (int)command.Max);
-        for (; budget > 0 && Queues.FindExpired(JobState.Cancelled, command.FinishedBeforeMs) is >= 0 and int slot; budget--)
+        while (budget > 0 && Queues.TryFindExpired(JobState.Cancelled, command.FinishedBeforeMs, out int slot))
         {
             Jobs.Evict(slot);
+            budget--;
         }
 
         Deliveries.ExpireUnpulled(command.UnpulledBeforeMs, budget);
@@ -164,9 +172,9 @@ internal sealed class JobTables
         return new Outcome();
     }
 
-    public bool HasExpired(Expire command) => Deliveries.Pulls.FindExpired(command.FinishedBeforeMs) >= 0
-        || Queues.FindExpired(JobState.Cancelled, command.FinishedBeforeMs) >= 0
-        || Queues.FindExpired(JobState.Completed, command.UnpulledBeforeMs) >= 0;
+    public bool HasExpired(Expire command) => Deliveries.Pulls.TryFindExpired(command.FinishedBeforeMs, out _)
+        || Queues.TryFindExpired(JobState.Cancelled, command.FinishedBeforeMs, out _)
+        || Queues.TryFindExpired(JobState.Completed, command.UnpulledBeforeMs, out _);
 
     /// <summary>Sets the clock back and clamps all timestamps to the new time. Leases keep their remaining duration.</summary>
     public Outcome RewindClock(long timeMs)
@@ -182,7 +190,12 @@ internal sealed class JobTables
     private UInt128 HashScalars()
     {
         StateHash hash = new StateHash(StateHash.ItemKind.Scalars).Add((ulong)LastTimeMs).Add(DifferentResults);
-        hash = Quarantines.AddTo(Runs.LastNumber == 0 ? hash : hash.Add(Runs.LastNumber));
+        if (Runs.LastNumber != 0)
+        {
+            hash = hash.Add(Runs.LastNumber);
+        }
+
+        hash = Quarantines.AddTo(hash);
         return LegacyRules.FinishScalars(hash) ?? hash.Add(Queues.Pending.FirstSequence).Add(Pauses.Checksum).Finish();
     }
 

@@ -16,7 +16,7 @@ internal sealed class PendingQueue
 
     private readonly List<LinkedListNode<Entry>?> _byIndex = [];
 
-    /// <summary>Ordered by <see cref="Entry.Version"/>, so that a reader finds new jobs without visiting every queue.</summary>
+    /// <summary>The queues by <see cref="Entry.Version"/>, so that a reader finds new jobs without visiting all.</summary>
     private readonly LinkedList<Entry> _byVersion = [];
 
     /// <summary>The sum of <see cref="Entry.Hash"/>, and the <see cref="Version"/> up to which those are current.</summary>
@@ -36,7 +36,7 @@ internal sealed class PendingQueue
     /// </summary>
     public ulong FirstSequence { get; set; }
 
-    /// <summary>Counts appends on this node. Not replicated.</summary>
+    /// <summary>Counts appends on this node. It is not replicated.</summary>
     public long Version { get; private set; }
 
     /// <summary>The indexes of all queues that exist, in no particular order.</summary>
@@ -45,7 +45,7 @@ internal sealed class PendingQueue
     /// <summary>No queue has this index or a higher one.</summary>
     public int IndexLimit => _byIndex.Count;
 
-    /// <summary>Null if the queue does not exist.</summary>
+    /// <summary>The queue at an index, or null if it does not exist.</summary>
     public SequenceQueue? this[int queue] => queue < _byIndex.Count ? _byIndex[queue]?.Value.Jobs : null;
 
     public static int IndexOf(int client, int priority) => (client * QueuesPerClient) + Limits.MaxPriority - priority;
@@ -70,7 +70,8 @@ internal sealed class PendingQueue
         {
             ref Entry entry = ref _byIndex[queue]!.ValueRef;
             UInt128 hash = QueueIndex.Hash(queue, entry.Jobs);
-            (_checksum.Sum, entry.Hash) = (_checksum.Sum + hash - entry.Hash, hash);
+            _checksum.Sum += hash - entry.Hash;
+            entry.Hash = hash;
         }
 
         _checksum.Version = Version;
@@ -86,7 +87,8 @@ internal sealed class PendingQueue
 
         if (_byIndex[queue] is null)
         {
-            _byIndex[queue] = _byVersion.AddLast(new Entry(queue, new SequenceQueue(), ++Version));
+            Version++;
+            _byIndex[queue] = _byVersion.AddLast(new Entry(queue, new SequenceQueue(), Version));
             this[queue]!.BeginRestore(FirstSequence, FirstSequence);
         }
 
@@ -99,7 +101,8 @@ internal sealed class PendingQueue
     public void OnAppended(in JobRecord job)
     {
         LinkedListNode<Entry> node = _byIndex[IndexOf(job)]!;
-        node.ValueRef.Version = ++Version;
+        Version++;
+        node.ValueRef.Version = Version;
         _byVersion.Remove(node);
         _byVersion.AddLast(node);
     }
@@ -124,8 +127,15 @@ internal sealed class PendingQueue
     {
         Invariant.That(job.Done < job.Iterations, "a pending job has work left");
         Count += delta;
-        PausedCount += job.IsPaused ? delta : 0;
-        IterationsLeft += job.IsPaused ? 0 : delta * (Int128)(job.Iterations - job.Done);
+        if (job.IsPaused)
+        {
+            PausedCount += delta;
+        }
+        else
+        {
+            IterationsLeft += delta * (Int128)(job.Iterations - job.Done);
+        }
+
         Invariant.That(Count > 0 || IterationsLeft == 0, "without jobs, there is no work left");
     }
 

@@ -45,12 +45,13 @@ internal sealed class Proofs
             previous = Drop(job.Id, previous);
         }
 
-        if (previous > 1 && previous - Find(job.Id, previous).Previous < job.Done / (ulong)job.MaxProofPoints)
+        bool isTooClose = previous > 1 && previous - Find(job.Id, previous).Previous < job.Done / (ulong)job.MaxProofPoints;
+        if (isTooClose)
         {
             previous = Drop(job.Id, previous);
         }
 
-        int count = 1 + (previous == 0 ? 0 : Find(job.Id, previous).Count);
+        int count = previous == 0 ? 1 : Find(job.Id, previous).Count + 1;
         Points.Add(new ProofPoint(job.Id, job.Done, previous, job.Digest, count));
         if (count > job.MaxProofPoints)
         {
@@ -62,9 +63,12 @@ internal sealed class Proofs
     public List<ProofPoint> Read(in JobRecord job)
     {
         var points = new List<ProofPoint>();
-        for (ulong position = job.HasProof ? job.Done : 0; position > 0; position = points[^1].Previous)
+        ulong position = job.HasProof ? job.Done : 0;
+        while (position > 0)
         {
-            points.Add(Find(job.Id, position));
+            ProofPoint point = Find(job.Id, position);
+            points.Add(point);
+            position = point.Previous;
         }
 
         points.Reverse();
@@ -73,7 +77,8 @@ internal sealed class Proofs
 
     public void Remove(in JobRecord job)
     {
-        for (ulong position = job.Done; position > 0;)
+        ulong position = job.Done;
+        while (position > 0)
         {
             position = Drop(job.Id, position);
         }
@@ -99,9 +104,11 @@ internal sealed class Proofs
         for (int i = 0; i < points.Count; i++)
         {
             int slot = Points.Find(KeyOf(job.Id, points[i].Position));
-            if (i == 0 || (points.Count - 1 - i) % 2 == 0)
+            bool isKept = i == 0 || (points.Count - 1 - i) % 2 == 0;
+            if (isKept)
             {
-                Points.Replace(slot, points[i] with { Previous = previous, Count = ++count });
+                count++;
+                Points.Replace(slot, points[i] with { Previous = previous, Count = count });
                 previous = points[i].Position;
             }
             else

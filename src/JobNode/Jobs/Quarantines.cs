@@ -10,7 +10,7 @@ internal sealed class Quarantines
     /// <summary>The messages are never modified, so a snapshot may share them.</summary>
     private readonly List<Quarantine> _nodes = [];
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>The quarantined nodes, oldest first.</summary>
     public IReadOnlyList<Quarantine> All => _nodes;
 
     public bool Contains(string node) => _nodes.Count > 0 && _nodes.Exists(existing => existing.Node == node);

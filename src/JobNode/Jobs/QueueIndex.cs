@@ -24,11 +24,17 @@ internal static class QueueIndex
         new StateHash(StateHash.ItemKind.Queue).Add((ulong)ToNumber(index)).Add(queue.Next).Finish();
 
     /// <summary>Converts an index to the number that is stored.</summary>
-    public static int ToNumber(int index) => index < FirstSharedNumber ? index
-        : index < PendingQueue.QueueCount ? index + SharedCount
-        : index - PendingQueue.QueueCount + FirstSharedNumber;
+    public static int ToNumber(int index) => index switch
+    {
+        < FirstSharedNumber => index,
+        < PendingQueue.QueueCount => index + SharedCount,
+        _ => index - PendingQueue.QueueCount + FirstSharedNumber,
+    };
 
-    public static int FromNumber(int number) => number < FirstSharedNumber ? number
-        : number < FirstSharedNumber + SharedCount ? number - FirstSharedNumber + PendingQueue.QueueCount
-        : number - SharedCount;
+    public static int FromNumber(int number) => number switch
+    {
+        < FirstSharedNumber => number,
+        < FirstSharedNumber + SharedCount => number - FirstSharedNumber + PendingQueue.QueueCount,
+        _ => number - SharedCount,
+    };
 }

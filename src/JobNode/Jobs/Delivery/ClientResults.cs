@@ -32,7 +32,9 @@ internal sealed class ClientResults
         this[state].Queue.Append(slot);
         if (batch != UInt128.Zero)
         {
-            (CollectionsMarshal.GetValueRefOrAddDefault(_byBatch, batch, out _) ??= new()).Queue.Append(slot);
+            ref Subqueue? results = ref CollectionsMarshal.GetValueRefOrAddDefault(_byBatch, batch, out _);
+            results ??= new();
+            results.Queue.Append(slot);
         }
     }
 

@@ -4,8 +4,8 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Delivery;
 
 /// <summary>
-/// The names of the clients that received results, interned for <see cref="PullRecord.Client"/>. Only displayed, so the numbers
-/// may differ between nodes.
+/// The names of the clients that received results, interned for <see cref="PullRecord.Client"/>. They are only displayed, so
+/// the numbers may differ between nodes.
 /// </summary>
 internal sealed class Consumers
 {
@@ -48,15 +48,18 @@ internal sealed class Consumers
 
     public void Release(ushort number)
     {
-        if (number > 0)
+        if (number == 0)
         {
-            (string name, int references) = _entries[number - 1];
-            _entries[number - 1] = (name, references - 1);
-            if (references == 1)
-            {
-                _indexes.Remove(name);
-                _free.Push(number - 1);
-            }
+            return;
+        }
+
+        int index = number - 1;
+        (string name, int references) = _entries[index];
+        _entries[index] = (name, references - 1);
+        if (references == 1)
+        {
+            _indexes.Remove(name);
+            _free.Push(index);
         }
     }
 }

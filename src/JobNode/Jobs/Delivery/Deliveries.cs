@@ -8,9 +8,9 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Delivery;
 
 /// <summary>
-/// Who has received which results. A pull dequeues results; a lease hides them until they are acknowledged or the lease expires.
-/// Every request carries an idempotency key, so it can be retried. A result leaves the completed queue only through this class,
-/// so no lease outlives its job.
+/// Records who has received which results. A pull dequeues results; a lease hides them until they are acknowledged or the lease
+/// expires. Every request carries an idempotency key, so it can be retried. A result leaves the completed queue only through this
+/// class, so no lease outlives its job.
 /// </summary>
 internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore batches, Labels labels)
 {
@@ -34,10 +34,21 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     /// Finds the pull or acknowledgement that dequeued a result, or the lease that covers it. Returns null if there is none or it
     /// has been evicted.
     /// </summary>
-    public PullRecord? FindPull(in JobRecord job) => job.State == JobState.Pulled ? Pulls.FindByPulled(job.Sequence)
-        : Leases.Records.Find(job.Id) is >= 0 and int lease && Leases.Records[lease].Sequence is > 0 and ulong sequence
-            ? Pulls.Records[Pulls.FindByLease(sequence - 1)]
-            : null;
+    public PullRecord? FindPull(in JobRecord job)
+    {
+        if (job.State == JobState.Pulled)
+        {
+            return Pulls.FindByPulled(job.Sequence);
+        }
+
+        if (!Leases.Records.TryFind(job.Id, out int leaseSlot))
+        {
+            return null;
+        }
+
+        ulong sequence = Leases.Records[leaseSlot].Sequence;
+        return sequence > 0 ? Pulls.Records[Pulls.FindByLease(sequence - 1)] : null;
+    }
 
     /// <summary>
     /// Applies a pull, or a lease if <paramref name="leaseMs"/> is set. A known key replays the original results, ignoring the
@@ -50,11 +61,11 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     {
         UInt128 key = command.Key.ToUInt128();
         long timeMs = nowMs + (leaseMs ?? 0);
-        int pullSlot = Pulls.Records.Find(key);
-        ulong emptyPull = pullSlot < 0 ? 0 : Pulls.Records[pullSlot].EmptyPullId;
-        if (pullSlot >= 0 && (emptyPull == 0 || (leaseMs is null && command.Fence != emptyPull)))
+        bool isLease = leaseMs is not null;
+        bool isKnownKey = Pulls.Records.TryFind(key, out int pullSlot);
+        if (isKnownKey && !PassesFence(Pulls.Records[pullSlot], command, isLease))
         {
-            if (leaseMs is not null && Pulls.Records[pullSlot].Kind == PullKind.Leased)
+            if (isLease && Pulls.Records[pullSlot].Kind == PullKind.Leased)
             {
                 Pulls.Renew(pullSlot, timeMs);
             }
@@ -62,43 +73,52 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
             return Replay(Pulls.Records[pullSlot]);
         }
 
-        ulong firstJob = (leaseMs is null ? queues.Pulled : Leases.Active).Next;
+        ulong firstJob = isLease ? Leases.Active.Next : queues.Pulled.Next;
         var outcome = new Outcome();
         ResultFilter filter = FilterOf(command.BatchKey.ToUInt128(), command.Owner);
         foreach (int slot in queues.FindResults(filter, command.Newest).Take((int)command.Top))
         {
-            if (leaseMs is null)
-            {
-                MarkPulled(slot);
-            }
-            else
+            if (isLease)
             {
                 Leases.Acquire(slot, jobs[slot].Id);
                 queues.MarkLeased(slot, isLeased: true);
+            }
+            else
+            {
+                MarkPulled(slot);
             }
 
             outcome.Jobs.Add(ToResult(jobs[slot]));
         }
 
-        if (leaseMs is null || outcome.Jobs.Count > 0)
+        // An empty lease leaves no record.
+        bool isEmpty = outcome.Jobs.Count == 0;
+        if (isLease && isEmpty)
         {
-            if (pullSlot >= 0)
-            {
-                Pulls.Remove(pullSlot);
-            }
-
-            Pulls.Add(new PullRecord
-            {
-                Key = key,
-                TimeMs = timeMs,
-                FirstJob = firstJob,
-                JobCount = (uint)outcome.Jobs.Count,
-                Kind = leaseMs is null ? PullKind.Taken : PullKind.Leased,
-                Client = outcome.Jobs.Count == 0 ? default : Pulls.Consumers.Acquire(command.Client?.Name),
-            });
-            outcome.OwnEmptyPull = outcome.Jobs.Count == 0 ? Pulls.Empty.Next : 0;
+            return outcome;
         }
 
+        if (isKnownKey)
+        {
+            Pulls.Remove(pullSlot);
+        }
+
+        ushort consumer = 0;
+        if (!isEmpty)
+        {
+            consumer = Pulls.Consumers.Acquire(command.Client?.Name);
+        }
+
+        Pulls.Add(new PullRecord
+        {
+            Key = key,
+            TimeMs = timeMs,
+            FirstJob = firstJob,
+            JobCount = (uint)outcome.Jobs.Count,
+            Kind = isLease ? PullKind.Leased : PullKind.Taken,
+            Client = consumer,
+        });
+        outcome.OwnEmptyPull = isEmpty ? Pulls.Empty.Next : 0;
         return outcome;
     }
 
@@ -109,8 +129,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
         Invariant.That(command.Jobs.Count is >= 1 and <= Limits.MaxJobsPerCommand, "an acknowledgement is within its limit");
         UInt128 key = command.Key.ToUInt128();
         Invariant.That(key != UInt128.Zero, "an acknowledgement has a key");
-        int pullSlot = Pulls.Records.Find(key);
-        if (pullSlot >= 0)
+        if (Pulls.Records.TryFind(key, out int pullSlot))
         {
             return Replay(Pulls.Records[pullSlot]);
         }
@@ -119,8 +138,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
         var outcome = new Outcome();
         foreach (ByteString id in command.Jobs)
         {
-            int slot = jobs.FindSlot(id.ToUInt128(), request);
-            if (slot >= 0 && jobs[slot].State == JobState.Completed)
+            if (jobs.TryFindSlot(id.ToUInt128(), request, out int slot) && jobs[slot].State == JobState.Completed)
             {
                 MarkPulled(slot);
                 outcome.Jobs.Add(new Job { Id = id });
@@ -156,7 +174,8 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
             PullRecord pull = Pulls.Records[pullSlot];
             for (ulong sequence = pull.FirstJob; sequence < pull.EndJob; sequence++)
             {
-                if (Leases.Active.SlotAt(sequence) is >= 0 and int slot)
+                int slot = Leases.Active.SlotAt(sequence);
+                if (slot >= 0)
                 {
                     Leases.Release(slot, jobs[slot].Id);
                     queues.MarkLeased(slot, isLeased: false);
@@ -174,12 +193,13 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     /// <returns>What is left of the budget, which counts jobs and records.</returns>
     public int ExpirePulled(long beforeMs, int budget)
     {
-        while (budget > 0 && Pulls.FindExpired(beforeMs) is >= 0 and int pullSlot)
+        while (budget > 0 && Pulls.TryFindExpired(beforeMs, out int pullSlot))
         {
             ulong end = Pulls.Records[pullSlot].EndJob;
-            for (; budget > 0 && queues.Pulled.TryNext(0, out ulong sequence, out int slot) && sequence < end; budget--)
+            while (budget > 0 && queues.Pulled.TryNext(0, out ulong sequence, out int slot) && sequence < end)
             {
                 jobs.Evict(slot);
+                budget--;
             }
 
             if (budget > 0)
@@ -195,10 +215,11 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     /// <summary>Evicts up to <paramref name="budget"/> results that were completed before a time, leased or not.</summary>
     public void ExpireUnpulled(long beforeMs, int budget)
     {
-        for (; budget > 0 && queues.FindExpired(JobState.Completed, beforeMs) is >= 0 and int slot; budget--)
+        while (budget > 0 && queues.TryFindExpired(JobState.Completed, beforeMs, out int slot))
         {
             DropLease(slot);
             jobs.Evict(slot);
+            budget--;
         }
     }
 
@@ -214,11 +235,12 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
         for (ulong cursor = 0; queues.Completed.TryNext(cursor, out cursor, out int slot, SequenceQueue.Hidden); cursor++)
         {
             ref readonly JobRecord job = ref jobs[slot];
-            if (job.FinishedMs >= beforeMs || budget-- == 0)
+            if (job.FinishedMs >= beforeMs || budget == 0)
             {
                 break;
             }
 
+            budget--;
             if (FindPull(job)?.TimeMs > nowMs)
             {
                 return job.FinishedMs;
@@ -233,21 +255,29 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     /// </summary>
     public bool RestoreLease(LeaseRecord lease)
     {
-        int slot = jobs.Records.Find(lease.Job);
-        if (slot < 0 || jobs[slot].State != JobState.Completed)
+        if (!jobs.Records.TryFind(lease.Job, out int slot) || jobs[slot].State != JobState.Completed)
         {
             return false;
         }
 
         Leases.Records.Add(lease);
-        bool isLeased = lease.Sequence > 0 && Leases.Active.Restore(lease.Sequence - 1, slot);
-        if (isLeased)
+        if (lease.Sequence == 0)
         {
-            queues.MarkLeased(slot, isLeased);
+            return true;
         }
 
-        return isLeased || lease.Sequence == 0;
+        if (!Leases.Active.Restore(lease.Sequence - 1, slot))
+        {
+            return false;
+        }
+
+        queues.MarkLeased(slot, isLeased: true);
+        return true;
     }
+
+    /// <summary>Whether a command may take new results although its key has a record. Only an empty pull is a fence.</summary>
+    private static bool PassesFence(in PullRecord known, Pull command, bool isLease) =>
+        known.EmptyPullId != 0 && (isLease || command.Fence == known.EmptyPullId);
 
     private void MarkPulled(int slot)
     {
@@ -259,7 +289,13 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     private void DropLease(int slot)
     {
         ulong sequence = Leases.Remove(slot, jobs[slot].Id);
-        if (sequence > 0 && Pulls.FindByLease(sequence - 1) is var pull && !Leases.HasActive(Pulls.Records[pull]))
+        if (sequence == 0)
+        {
+            return;
+        }
+
+        int pull = Pulls.FindByLease(sequence - 1);
+        if (!Leases.HasActive(Pulls.Records[pull]))
         {
             Pulls.EndLease(pull);
         }
@@ -272,7 +308,8 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
         SequenceQueue queue = pull.Kind == PullKind.Leased ? Leases.Active : queues.Pulled;
         for (ulong sequence = pull.FirstJob; sequence < pull.EndJob; sequence++)
         {
-            if (queue.SlotAt(sequence) is >= 0 and int slot)
+            int slot = queue.SlotAt(sequence);
+            if (slot >= 0)
             {
                 outcome.Jobs.Add(ToResult(jobs[slot]));
             }
@@ -285,9 +322,13 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     {
         Job result = job.ToJob();
 
-        // Without the padding, so that nodes which know only SHA-512 return the result correctly too.
+        // The padding is removed, so that nodes which know only SHA-512 return the result correctly too.
         int length = Digest512.LengthOf(job.Function);
-        result.Digest = length == Digest512.SizeBytes ? result.Digest : ByteString.CopyFrom(result.Digest.Span[..length]);
+        if (length != Digest512.SizeBytes)
+        {
+            result.Digest = ByteString.CopyFrom(result.Digest.Span[..length]);
+        }
+
         result.Name = labels.NameOf(job.Id);
         result.Deliveries = Leases.DeliveriesOf(job.Id);
         return result;

@@ -25,8 +25,7 @@ internal sealed class Leases
     /// <summary>The currently leased results, in delivery order.</summary>
     public SequenceQueue Active { get; } = new();
 
-    public uint DeliveriesOf(UInt128 job) =>
-        Records.Count > 0 && Records.Find(job) is >= 0 and int leaseSlot ? Records[leaseSlot].Deliveries : 0;
+    public uint DeliveriesOf(UInt128 job) => Records.TryFind(job, out int leaseSlot) ? Records[leaseSlot].Deliveries : 0;
 
     /// <summary>Whether a lease still holds any unacknowledged results.</summary>
     public bool HasActive(in PullRecord pull) =>
@@ -34,10 +33,14 @@ internal sealed class Leases
 
     public void Acquire(int jobSlot, UInt128 job)
     {
-        int leaseSlot = Records.Find(job);
-        leaseSlot = leaseSlot < 0 ? Records.Add(new LeaseRecord(job, 0, 0)) : leaseSlot;
+        if (!Records.TryFind(job, out int leaseSlot))
+        {
+            leaseSlot = Records.Add(new LeaseRecord(job, Sequence: 0, Deliveries: 0));
+        }
+
         LeaseRecord lease = Records[leaseSlot];
-        Records.Replace(leaseSlot, lease with { Sequence = Active.Append(jobSlot) + 1, Deliveries = lease.Deliveries + 1 });
+        ulong sequence = Active.Append(jobSlot);
+        Records.Replace(leaseSlot, lease with { Sequence = sequence + 1, Deliveries = lease.Deliveries + 1 });
     }
 
     public void Release(int jobSlot, UInt128 job)
@@ -51,8 +54,7 @@ internal sealed class Leases
     /// <returns>Its sequence number in <see cref="Active"/> plus 1, or 0 if it was not leased.</returns>
     public ulong Remove(int jobSlot, UInt128 job)
     {
-        int leaseSlot = Records.Count == 0 ? -1 : Records.Find(job);
-        if (leaseSlot < 0)
+        if (!Records.TryFind(job, out int leaseSlot))
         {
             return 0;
         }

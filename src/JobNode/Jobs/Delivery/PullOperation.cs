@@ -68,8 +68,14 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
             return new Command { Pull = next };
         }
 
-        next.MayForget = !(_isFenced && isLast && leaseMs == 0);
-        return leaseMs == 0 ? new() { Pull = next } : new() { Lease = new Lease { Pull = next, DurationMs = leaseMs } };
+        bool mustLogFence = _isFenced && isLast && leaseMs == 0;
+        next.MayForget = !mustLogFence;
+        if (leaseMs == 0)
+        {
+            return new Command { Pull = next };
+        }
+
+        return new Command { Lease = new Lease { Pull = next, DurationMs = leaseMs } };
     }
 
     /// <summary>Decides the next step from the outcome of the latest command.</summary>
@@ -80,7 +86,8 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
             return PullStep.Respond;
         }
 
-        if (_isFenced && outcome.EmptyPull != 0 && outcome.EmptyPull != _emptyPull)
+        bool foundOtherFence = outcome.EmptyPull != 0 && outcome.EmptyPull != _emptyPull;
+        if (_isFenced && foundOtherFence)
         {
             _emptyPull = outcome.EmptyPull;
             _isClosing |= keyKind == PullKeyKind.Once || _attempts > 1;

@@ -11,13 +11,20 @@ internal readonly struct PullPreview(JobTables tables, long nowMs)
     /// </summary>
     public bool HasResults(UInt128[] batches, Owner? owner)
     {
-        bool hasResults = tables.Deliveries.Pulls.NextExpiry?.ExpiryMs <= nowMs;
-        foreach (UInt128 batch in batches)
+        if (tables.Deliveries.Pulls.NextExpiry?.ExpiryMs <= nowMs)
         {
-            hasResults = hasResults || tables.Queues.HasResults(tables.FilterOf(batch, owner));
+            return true;
         }
 
-        return hasResults;
+        foreach (UInt128 batch in batches)
+        {
+            if (tables.Queues.HasResults(tables.FilterOf(batch, owner)))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     /// <summary>
@@ -44,14 +51,18 @@ internal readonly struct PullPreview(JobTables tables, long nowMs)
 
         if (existing is { EmptyPullId: 0 })
         {
-            // A retry of a pull that returned results.
+            // This is a retry of a pull that returned results.
             return null;
         }
 
         ulong emptyPull = existing?.EmptyPullId ?? 0;
         bool isFenced = existing is not null && emptyPull != pull.Fence && (command.Lease is null || pull.IsOnce);
-        return isFenced || (pull.MayForget && !HasResults(LegacyKeys.BatchKeysOf(pull), pull.Owner))
-            ? new Outcome { EmptyPull = emptyPull }
-            : null;
+        if (isFenced)
+        {
+            return new Outcome { EmptyPull = emptyPull };
+        }
+
+        bool mustBeLogged = !pull.MayForget || HasResults(LegacyKeys.BatchKeysOf(pull), pull.Owner);
+        return mustBeLogged ? null : new Outcome { EmptyPull = emptyPull };
     }
 }

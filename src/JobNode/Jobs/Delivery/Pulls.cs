@@ -51,7 +51,7 @@ internal sealed class Pulls
     private readonly SortedSet<(long ExpiryMs, UInt128 Pull)> _leasesByExpiry = [];
     private readonly SortedSet<(ulong FirstJob, UInt128 Pull)> _leasesBySequence = [];
 
-    /// <summary>For <see cref="SkipEndedLeases"/>: from an ended lease to a later one of its chain. Only a local cache.</summary>
+    /// <summary>A local cache of <see cref="SkipEndedLeases"/>. It maps an ended lease to a later one of its chain.</summary>
     private readonly Dictionary<UInt128, UInt128> _shortcuts = [];
 
     public Table<PullRecord> Records { get; } = new();
@@ -92,7 +92,8 @@ internal sealed class Pulls
             }
 
             SequenceQueue queue = QueueOf(pull);
-            queue.Append(Records.Add(pull with { Sequence = queue.Next }));
+            int slot = Records.Add(pull with { Sequence = queue.Next });
+            queue.Append(slot);
         }
     }
 
@@ -100,9 +101,12 @@ internal sealed class Pulls
     public bool Restore(PullRecord pull)
     {
         int slot = Records.Restore(pull);
-        return pull.Kind == PullKind.Leased
-            ? _leasesByExpiry.Add((pull.TimeMs, pull.Key)) && _leasesBySequence.Add((pull.FirstJob, pull.Key))
-            : QueueOf(pull).Restore(pull.Sequence, slot);
+        if (pull.Kind == PullKind.Leased)
+        {
+            return _leasesByExpiry.Add((pull.TimeMs, pull.Key)) && _leasesBySequence.Add((pull.FirstJob, pull.Key));
+        }
+
+        return QueueOf(pull).Restore(pull.Sequence, slot);
     }
 
     /// <summary>Returns the slot of the lease that covers a sequence number in <see cref="Leases.Active"/>.</summary>
@@ -112,16 +116,29 @@ internal sealed class Pulls
     /// <summary>Finds the pull that covers a sequence number in the pulled queue, or null if it has been evicted.</summary>
     public PullRecord? FindByPulled(ulong sequence)
     {
-        (ulong low, ulong high) = (NonEmpty.First, NonEmpty.Next);
-        while (low < high && NonEmpty.TryNext(low + ((high - low) / 2), out ulong middle, out int slot))
+        ulong low = NonEmpty.First;
+        ulong high = NonEmpty.Next;
+        while (low < high)
         {
+            ulong middle = low + ((high - low) / 2);
+            if (!NonEmpty.TryNext(middle, out ulong found, out int slot))
+            {
+                return null;
+            }
+
             PullRecord pull = Records[slot];
-            if (sequence >= pull.FirstJob && sequence < pull.EndJob)
+            if (sequence < pull.FirstJob)
+            {
+                high = middle;
+            }
+            else if (sequence >= pull.EndJob)
+            {
+                low = found + 1;
+            }
+            else
             {
                 return pull;
             }
-
-            (low, high) = sequence < pull.FirstJob ? (low, low + ((high - low) / 2)) : (middle + 1, high);
         }
 
         return null;
@@ -133,32 +150,39 @@ internal sealed class Pulls
     /// </summary>
     public PullRecord? ResolveKey(Pull pull, long nowMs)
     {
-        while (Records.Find(pull.Key.ToUInt128()) is >= 0 and int slot)
+        while (Records.TryFind(pull.Key.ToUInt128(), out int slot))
         {
             PullRecord existing = Records[slot];
-            if (pull.IsOnce || existing.Kind == PullKind.Taken || (existing.Kind == PullKind.Leased && existing.TimeMs > nowMs))
+            bool isLiveLease = existing.Kind == PullKind.Leased && existing.TimeMs > nowMs;
+            if (pull.IsOnce || existing.Kind == PullKind.Taken || isLiveLease)
             {
                 return existing;
             }
 
-            pull.Key = (existing.Kind == PullKind.Ended ? SkipEndedLeases(existing) : existing).NextKey.ToBytes();
+            if (existing.Kind == PullKind.Ended)
+            {
+                existing = SkipEndedLeases(existing);
+            }
+
+            pull.Key = existing.NextKey.ToBytes();
         }
 
         return null;
     }
 
-    /// <summary>Returns the slot of the oldest pull with results if it was applied before a time; otherwise -1.</summary>
-    public int FindExpired(long beforeMs) =>
-        NonEmpty.TryNext(0, out _, out int slot) && Records[slot].TimeMs < beforeMs ? slot : -1;
+    /// <summary>Finds the oldest pull with results, provided that it was applied before a time.</summary>
+    public bool TryFindExpired(long beforeMs, out int slot) =>
+        NonEmpty.TryNext(0, out _, out slot) && Records[slot].TimeMs < beforeMs;
 
     /// <summary>Drops the oldest empty pulls that <see cref="Limits.MaxRecentEmptyPulls"/> no longer protects.</summary>
     public void TrimEmpty(long nowMs)
     {
         int excess = Math.Min(Empty.Count - Limits.MaxEmptyPulls, Limits.MaxJobsPerCommand);
-        for (; excess > 0 && Empty.TryNext(0, out _, out int slot)
-            && Records[slot].TimeMs < nowMs - Limits.MinPulledRetentionMs; excess--)
+        long beforeMs = nowMs - Limits.MinPulledRetentionMs;
+        while (excess > 0 && Empty.TryNext(0, out _, out int slot) && Records[slot].TimeMs < beforeMs)
         {
             Remove(slot);
+            excess--;
         }
     }
 
@@ -235,9 +259,15 @@ internal sealed class Pulls
     {
         // Tombstones are dropped oldest first, so a shortcut over newer ones stays valid for as long as its start exists.
         PullRecord last = _shortcuts.TryGetValue(first.Key, out UInt128 known) ? Records[Records.Find(known)] : first;
-        while (Records.Find(last.NextKey) is >= 0 and int slot
-            && Records[slot] is { Kind: PullKind.Ended } next && next.Sequence > last.Sequence)
+        while (Records.TryFind(last.NextKey, out int slot))
         {
+            PullRecord next = Records[slot];
+            bool isNewerTombstone = next.Kind == PullKind.Ended && next.Sequence > last.Sequence;
+            if (!isNewerTombstone)
+            {
+                break;
+            }
+
             ChainSteps++;
             last = next;
         }

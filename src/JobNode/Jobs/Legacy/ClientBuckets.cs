@@ -32,7 +32,7 @@ internal sealed class ClientBuckets
     /// <summary>Returns the names seen in a bucket, most recent first.</summary>
     public IReadOnlyList<string> Of(int bucket) => _names[bucket] ?? [];
 
-    /// <summary>Stands for a bucket where a name is needed.</summary>
+    /// <summary>Returns the text that stands for a bucket where a name is needed.</summary>
     public static string KeyOf(uint bucket) => bucket.ToString(CultureInfo.InvariantCulture);
 
     /// <summary>Records the name that a new job comes with, and returns the <see cref="KeyOf"/> its bucket.</summary>

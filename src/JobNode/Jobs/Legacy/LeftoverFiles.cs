@@ -14,8 +14,8 @@ internal static class LeftoverFiles
     /// <summary>Reads a page of the jobs that a finished run should supersede.</summary>
     public static (Leftovers Page, PageCursor? Next) Find(JobTables tables, RunState finished, PageCursor from)
     {
-        bool isOnlySource = tables.ListingsOf(finished.BatchKey.ToUInt128(), finished.Client).ToArray() is [var part]
-            && part.All.Source == finished.SourceKey;
+        Listing[] parts = [.. tables.ListingsOf(finished.BatchKey.ToUInt128(), finished.Client)];
+        bool isOnlySource = parts.Length == 1 && parts[0].All.Source == finished.SourceKey;
         if (!isOnlySource || finished.Sent == 0)
         {
             return (new Leftovers { Run = finished.Key }, null);

@@ -9,21 +9,28 @@ namespace JobNode.Jobs.Legacy;
 /// </summary>
 internal static class LegacyKeys
 {
-    public static bool HasAny(Command command) =>
-        command.NewJob?.OldKeys.Count > 0
-        || ((command.Pull ?? command.Lease?.Pull) is { } pull && pull.OldKeys.Count + pull.OldBatchKeys.Count > 0);
+    public static bool HasAny(Command command)
+    {
+        if (command.NewJob?.OldKeys.Count > 0)
+        {
+            return true;
+        }
+
+        return PullOf(command) is { } pull && pull.OldKeys.Count + pull.OldBatchKeys.Count > 0;
+    }
 
     /// <summary>Picks the key form under which a retried request's job or pull was stored.</summary>
     public static void ResolveKey(JobTables tables, Command command)
     {
         if (command.NewJob is { } job)
         {
-            job.Key = job.OldKeys.FirstOrDefault(key => tables.Jobs.Keys.Find(key.ToUInt128()) >= 0, job.Key);
+            job.Key = job.OldKeys.FirstOrDefault(key => tables.Jobs.Keys.TryFind(key.ToUInt128(), out _), job.Key);
             job.OldKeys.Clear();
         }
-        else if ((command.Pull ?? command.Lease?.Pull) is { } pull)
+        else if (PullOf(command) is { } pull)
         {
-            pull.Key = pull.OldKeys.FirstOrDefault(key => tables.Deliveries.Pulls.Records.Find(key.ToUInt128()) >= 0, pull.Key);
+            pull.Key = pull.OldKeys.FirstOrDefault(
+                key => tables.Deliveries.Pulls.Records.TryFind(key.ToUInt128(), out _), pull.Key);
             pull.OldKeys.Clear();
         }
     }
@@ -34,7 +41,7 @@ internal static class LegacyKeys
         if (HasAny(command))
         {
             ResolveKey(tables, command);
-            ResolveBatch(tables, command.Pull ?? command.Lease?.Pull);
+            ResolveBatch(tables, PullOf(command));
         }
     }
 
@@ -42,6 +49,8 @@ internal static class LegacyKeys
     public static UInt128[] BatchKeysOf(Pull pull) => pull.OldBatchKeys.Count == 0
         ? [pull.BatchKey.ToUInt128()]
         : [.. pull.OldBatchKeys.Prepend(pull.BatchKey).Select(batch => batch.ToUInt128())];
+
+    private static Pull? PullOf(Command command) => command.Pull ?? command.Lease?.Pull;
 
     private static void ResolveBatch(JobTables tables, Pull? pull)
     {

@@ -40,17 +40,19 @@ internal sealed class LegacyRules
 
     public bool HasFairLimits { get; private set; }
 
-    /// <summary>False once the state is known to hold none of the <see cref="LegacyKeys"/>. Not in the checksum.</summary>
+    /// <summary>
+    /// Whether the state may hold any of the <see cref="LegacyKeys"/>. This flag is excluded from the state checksum.
+    /// </summary>
     public bool MayHaveOldKeys { get; set; } = true;
 
     /// <summary>
-    /// False while no SHA-256 job can have a key that its client chose, as those of 0.13's CLI do. It is not stored, so a
+    /// Whether a SHA-256 job may have a key that its client chose, as those of 0.13's CLI do. This flag is not stored, so a
     /// snapshot with any SHA-256 job sets it.
     /// </summary>
     public bool MayHaveSha256Keys { get; private set; }
 
     /// <summary>
-    /// False while no job can have a key that its client chose, as the files of 0.13's CLI do. It is not stored either, so a
+    /// Whether a job may have a key that its client chose, as the files of 0.13's CLI do. This flag is not stored either, so a
     /// snapshot with any key sets it.
     /// </summary>
     public bool MayHaveContentKeys { get; private set; }
@@ -64,20 +66,27 @@ internal sealed class LegacyRules
     /// <summary>Older versions reject a snapshot with a client or consumer that has this number or a higher one.</summary>
     public int MaxClients => HasNamedClients ? Limits.MaxClients : ClientBuckets.Count;
 
-    /// <summary>Before NameClients: the pause rules as older versions store them.</summary>
-    public IEnumerable<Pause> PausesOfBuckets => _tables.Pauses.All.Select(rule => rule.ClientName.Length == 0 ? rule
-        : new Pause(rule) { Client = uint.Parse(rule.ClientName, CultureInfo.InvariantCulture), ClientName = "" });
+    /// <summary>The pause rules as older versions store them. They have this form only before NameClients.</summary>
+    public IEnumerable<Pause> PausesOfBuckets => _tables.Pauses.All.Select(ToStoredForm);
 
     /// <summary>Returns a command without the fields that older voters ignore. The original is not modified.</summary>
-    public Command Restrict(Command command) => HasNamedClients ? command : command switch
+    public Command Restrict(Command command)
     {
-        { Pause: { } rule } => new Command { Pause = KeyByBucket(rule) },
-        { Resume: { } rule } => new Command { Resume = KeyByBucket(rule) },
-        { Change: { } change } => new Command { Change = Restrict(change), Caller = command.Caller },
-        { Pull.Owner: not null } => new Command(command) { Pull = { Owner = null } },
-        { Lease.Pull.Owner: not null } => new Command(command) { Lease = { Pull = { Owner = null } } },
-        _ => command,
-    };
+        if (HasNamedClients)
+        {
+            return command;
+        }
+
+        return command switch
+        {
+            { Pause: { } rule } => new Command { Pause = KeyByBucket(rule) },
+            { Resume: { } rule } => new Command { Resume = KeyByBucket(rule) },
+            { Change: { } change } => new Command { Change = Restrict(change), Caller = command.Caller },
+            { Pull.Owner: not null } => new Command(command) { Pull = { Owner = null } },
+            { Lease.Pull.Owner: not null } => new Command(command) { Lease = { Pull = { Owner = null } } },
+            _ => command,
+        };
+    }
 
     /// <inheritdoc cref="Restrict(Command)"/>
     public Change Restrict(Change change) =>
@@ -89,8 +98,16 @@ internal sealed class LegacyRules
     /// <summary>Whether a change of a client's jobs must wait for NameClients, because it might hit those of others.</summary>
     /// <param name="clients">The numbers that the selected name has, or null for all clients.</param>
     /// <param name="isRule">Whether the change also applies to later jobs. A rule names exactly one bucket.</param>
-    public bool NeedsNames(int[]? clients, bool isRule) => _tables.Clients.Buckets is { } buckets && clients is not null
-        && (clients.Any(bucket => buckets.Of(bucket).Count > 1) || (isRule && clients.Length != 1));
+    public bool NeedsNames(int[]? clients, bool isRule)
+    {
+        if (_tables.Clients.Buckets is not { } buckets || clients is null)
+        {
+            return false;
+        }
+
+        bool sharesBucket = clients.Any(bucket => buckets.Of(bucket).Count > 1);
+        return sharesBucket || (isRule && clients.Length != 1);
+    }
 
     /// <summary>
     /// Turns each bucket that has jobs into a client. The jobs of a shared bucket cannot be told apart, so they stay together
@@ -124,7 +141,9 @@ internal sealed class LegacyRules
             _tables.Queues.Pending.RemoveClient(bucket);
             if (clients.Find(bucket) is not null)
             {
-                clients.Remove(clients.Add(bucket, ""));
+                // Remove subtracts the client's hash from the checksum, so it must be added first.
+                ClientAccount unused = clients.Add(bucket, "");
+                clients.Remove(unused);
             }
         }
 
@@ -132,7 +151,8 @@ internal sealed class LegacyRules
         _tables.Pauses.Remove(new Pause());
         foreach (Pause rule in rules.Where(rule => !rule.HasClient || buckets.Of((int)rule.Client).Count > 0))
         {
-            _tables.Pauses.Add(new Pause(rule) { ClientName = rule.HasClient ? buckets.Of((int)rule.Client)[^1] : "" });
+            string name = rule.HasClient ? buckets.Of((int)rule.Client)[^1] : "";
+            _tables.Pauses.Add(new Pause(rule) { ClientName = name });
         }
 
         return Code.Ok;
@@ -141,9 +161,14 @@ internal sealed class LegacyRules
     /// <summary>Replaces the limits that one client could use up for all.</summary>
     public Code UseFairLimits()
     {
-        if (HasFairLimits || !HasNamedClients)
+        if (HasFairLimits)
         {
-            return HasFairLimits ? Code.Duplicate : Code.Stale;
+            return Code.Duplicate;
+        }
+
+        if (!HasNamedClients)
+        {
+            return Code.Stale;
         }
 
         HasFairLimits = true;
@@ -154,9 +179,21 @@ internal sealed class LegacyRules
     }
 
     /// <summary>Finishes the hash of the state's scalars as older versions do, rule by rule. Null under fair limits.</summary>
-    public UInt128? FinishScalars(StateHash hash) => HasFairLimits ? null
-        : HasNamedClients ? _tables.Pauses.All.Aggregate(hash.Add(_tables.Queues.Pending.FirstSequence), Pauses.Hash).Finish()
-        : PausesOfBuckets.Aggregate(hash, Pauses.Hash).Finish();
+    public UInt128? FinishScalars(StateHash hash)
+    {
+        if (HasFairLimits)
+        {
+            return null;
+        }
+
+        if (!HasNamedClients)
+        {
+            return PausesOfBuckets.Aggregate(hash, Pauses.Hash).Finish();
+        }
+
+        hash = hash.Add(_tables.Queues.Pending.FirstSequence);
+        return _tables.Pauses.All.Aggregate(hash, Pauses.Hash).Finish();
+    }
 
     public void OnAdded(HashKind function, bool hasOwnKey)
     {
@@ -174,13 +211,22 @@ internal sealed class LegacyRules
     /// No version with other keys can write to a log whose clients are named. So if the state then holds no key at all, it never
     /// again holds an old one. That is the case from the first entries of a new cluster.
     /// </summary>
-    public void RuleOutOldKeys() => MayHaveOldKeys = MayHaveOldKeys && !(HasNamedClients
-        && _tables.Jobs.Keys.Count + _tables.Deliveries.Pulls.Records.Count + _tables.Batches.Count == 0);
+    public void RuleOutOldKeys()
+    {
+        if (!MayHaveOldKeys || !HasNamedClients)
+        {
+            return;
+        }
+
+        int keys = _tables.Jobs.Keys.Count + _tables.Deliveries.Pulls.Records.Count + _tables.Batches.Count;
+        MayHaveOldKeys = keys > 0;
+    }
 
     /// <summary>Records the rules in force in a complete header, and converts it to the form that belongs to them.</summary>
     public void WriteTo(SnapshotHeader header)
     {
-        (header.HasNamedClients, header.HasFairLimits) = (HasNamedClients, HasFairLimits);
+        header.HasNamedClients = HasNamedClients;
+        header.HasFairLimits = HasFairLimits;
         if (!MayHaveOldKeys)
         {
             header.MayHaveOldKeys = false;
@@ -211,7 +257,11 @@ internal sealed class LegacyRules
             Replace(header.Pauses, header.Pauses.Select(KeyByBucket));
         }
 
-        Invariant.That(!header.HasFairLimits || UseFairLimits() == Code.Ok, "limits are fair only if clients have names");
+        if (header.HasFairLimits)
+        {
+            Code code = UseFairLimits();
+            Invariant.That(code == Code.Ok, "limits are fair only if clients have names");
+        }
 
         // Up to 0.11, several consumers could share a number.
         Replace(header.Consumers, header.Consumers.GroupBy(
@@ -224,6 +274,17 @@ internal sealed class LegacyRules
     private static Pause KeyByBucket(Pause rule) =>
         new() { BatchKey = rule.BatchKey, Name = rule.Name, ClientName = rule.HasClient ? ClientBuckets.KeyOf(rule.Client) : "" };
 
+    /// <summary>Reverses <see cref="KeyByBucket"/>.</summary>
+    private static Pause ToStoredForm(Pause rule)
+    {
+        if (rule.ClientName.Length == 0)
+        {
+            return rule;
+        }
+
+        return new Pause(rule) { Client = uint.Parse(rule.ClientName, CultureInfo.InvariantCulture), ClientName = "" };
+    }
+
     private static void Replace<T>(RepeatedField<T> field, IEnumerable<T> items)
     {
         T[] copy = [.. items];
@@ -231,5 +292,9 @@ internal sealed class LegacyRules
         field.Add(copy);
     }
 
-    private void UseNames() => (_tables.Clients.Buckets, _tables.Pauses.MaxRules) = (null, MaxPauses);
+    private void UseNames()
+    {
+        _tables.Clients.Buckets = null;
+        _tables.Pauses.MaxRules = MaxPauses;
+    }
 }

@@ -51,7 +51,9 @@ internal sealed class Capacity(JobTables tables)
             UInt128 batch = command.BatchKey.ToUInt128();
             bool addsPart = batch != UInt128.Zero && !tables.Batches.HasJobsOf(Clients.NameOf(command), batch);
             bool isLarge = client is not null && IsLarge(client, command.ClientJobsMax, maxJobs);
-            return after + (addsPart ? Policy.BatchWeight : 0) > Math.Max(isLarge ? Unreserved(maxJobs) : maxJobs, before);
+            long limit = isLarge ? Unreserved(maxJobs) : maxJobs;
+            int partWeight = addsPart ? Policy.BatchWeight : 0;
+            return after + partWeight > Math.Max(limit, before);
         }
     }
 
@@ -66,9 +68,19 @@ internal sealed class Capacity(JobTables tables)
 
     private long Unreserved(int maxJobs) => maxJobs - ((long)maxJobs * Policy.ReservePercent / 100);
 
-    /// <summary>A quota above half of the capacity lets a client use that much, reserve included.</summary>
-    private bool IsLarge(ClientAccount client, uint quota, int maxJobs) => quota > 0
-        && client.Weight + ((long)tables.Batches.CountParts(client.Number) * Policy.BatchWeight) > Math.Max(maxJobs / 2, quota);
+    /// <summary>
+    /// Whether a client may not use the reserve. A quota above half of the capacity lets it use that much, reserve included.
+    /// </summary>
+    private bool IsLarge(ClientAccount client, uint quota, int maxJobs)
+    {
+        if (quota == 0)
+        {
+            return false;
+        }
+
+        long load = client.Weight + ((long)tables.Batches.CountParts(client.Number) * Policy.BatchWeight);
+        return load > Math.Max(maxJobs / 2, quota);
+    }
 
     /// <summary>Frees capacity before retention ends by evicting a cancelled job or, failing that, some pulled jobs.</summary>
     /// <returns>False if nothing could be evicted.</returns>

@@ -30,10 +30,21 @@ internal sealed class ClientAccount(int number)
     public ClientResults Results { get; } = new();
 
     /// <summary>Names an address. A host can pick any IPv6 address in its /64, so the prefix is the client.</summary>
-    public static string NameOf(IPAddress address) =>
-        address.IsIPv4MappedToIPv6 ? address.MapToIPv4().ToString()
-        : address.AddressFamily != AddressFamily.InterNetworkV6 || IPAddress.IsLoopback(address) ? address.ToString()
-        : $"{new IPAddress([.. address.GetAddressBytes()[..8], .. new byte[8]])}/64";
+    public static string NameOf(IPAddress address)
+    {
+        if (address.IsIPv4MappedToIPv6)
+        {
+            return address.MapToIPv4().ToString();
+        }
+
+        if (address.AddressFamily != AddressFamily.InterNetworkV6 || IPAddress.IsLoopback(address))
+        {
+            return address.ToString();
+        }
+
+        var prefix = new IPAddress([.. address.GetAddressBytes()[..8], .. new byte[8]]);
+        return $"{prefix}/64";
+    }
 
     /// <summary>Replaces an IPv6 address with the name of its client, and leaves other names unchanged.</summary>
     public static string Normalize(string name) =>
@@ -42,9 +53,20 @@ internal sealed class ClientAccount(int number)
     /// <summary>Adds a job to the counts (delta = 1) or subtracts it (delta = -1).</summary>
     public void UpdateCounts(in JobRecord job, int delta)
     {
-        Outstanding += job.State is JobState.Pending or JobState.Completed ? delta * job.Weight : 0;
         Weight += delta * job.Weight;
-        Pending += job.State == JobState.Pending ? delta : 0;
-        Paused += job.IsPaused ? delta : 0;
+        if (job.State is JobState.Pending or JobState.Completed)
+        {
+            Outstanding += delta * job.Weight;
+        }
+
+        if (job.State == JobState.Pending)
+        {
+            Pending += delta;
+        }
+
+        if (job.IsPaused)
+        {
+            Paused += delta;
+        }
     }
 }

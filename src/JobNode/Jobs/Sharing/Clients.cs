@@ -31,8 +31,23 @@ internal sealed class Clients
     public UInt128 Checksum { get; private set; }
 
     /// <summary>The client with a number that is in use.</summary>
-    public ClientAccount this[int number] =>
-        Find(number) ?? (Buckets is null ? throw new InvariantException("a job has no client") : GetOrCreate(number));
+    public ClientAccount this[int number]
+    {
+        get
+        {
+            if (Find(number) is { } client)
+            {
+                return client;
+            }
+
+            if (Buckets is null)
+            {
+                throw new InvariantException("a job has no client");
+            }
+
+            return GetOrCreate(number);
+        }
+    }
 
     public ClientAccount? Find(int number) => (uint)number < _byNumber.Count ? _byNumber[number] : null;
 
@@ -42,10 +57,22 @@ internal sealed class Clients
     public ClientAccount? Find(Job command) => Buckets is null ? Find(NameOf(command)) : Find((int)command.Client);
 
     /// <summary>Returns the numbers of the clients with this name. Only <see cref="Buckets"/> yield more than one.</summary>
-    public int[] NumbersOf(string name) => Buckets?.Find(name) ?? (Find(name) is { } client ? [client.Number] : []);
+    public int[] NumbersOf(string name)
+    {
+        if (Buckets is not null)
+        {
+            return Buckets.Find(name);
+        }
+
+        return Find(name) is { } client ? [client.Number] : [];
+    }
 
     /// <summary>Returns the display name for a job's client, or null if it is unknown.</summary>
-    public string? NameOf(int number) => (Buckets?.Describe(number) ?? this[number].Name) is { Length: > 0 } name ? name : null;
+    public string? NameOf(int number)
+    {
+        string name = Buckets?.Describe(number) ?? this[number].Name;
+        return name.Length > 0 ? name : null;
+    }
 
     public static string NameOf(Job command) => command.ClientName.Length > 0 ? command.ClientName : "unknown";
 
@@ -56,15 +83,34 @@ internal sealed class Clients
     public bool IsForeign(in JobRecord job, string name) => Buckets is null && NameOf(job.Client) != name;
 
     /// <summary>Returns the number for a new job's client, and registers its name if it is new.</summary>
-    public int Register(Job command) => Buckets is not null ? (int)command.Client
-        : (Find(command) ?? Add(_free.Count > 0 ? _free.Min : _byNumber.Count, NameOf(command))).Number;
+    public int Register(Job command)
+    {
+        if (Buckets is not null)
+        {
+            return (int)command.Client;
+        }
+
+        if (Find(command) is { } known)
+        {
+            return known.Number;
+        }
+
+        int number = _free.Count > 0 ? _free.Min : _byNumber.Count;
+        Add(number, NameOf(command));
+        return number;
+    }
 
     /// <summary>Adds a client, or names one that has only a number.</summary>
     public ClientAccount Add(int number, string name)
     {
         ClientAccount client = GetOrCreate(number);
         client.Name = name;
-        Invariant.That(name.Length == 0 || _byName.TryAdd(name, client), "clients have distinct names");
+        if (name.Length > 0)
+        {
+            bool isNewName = _byName.TryAdd(name, client);
+            Invariant.That(isNewName, "clients have distinct names");
+        }
+
         Checksum += Hash(client);
         return client;
     }
@@ -74,7 +120,8 @@ internal sealed class Clients
     public bool RemoveJob(int number)
     {
         ClientAccount client = this[number];
-        bool isForgotten = --client.Jobs == 0 && Buckets is null;
+        client.Jobs--;
+        bool isForgotten = client.Jobs == 0 && Buckets is null;
         if (isForgotten)
         {
             Remove(client);

@@ -6,7 +6,7 @@ namespace JobNode.Jobs.Sharing;
 /// <summary>Limits of the replicated state. They must be the same on all nodes.</summary>
 internal static class Limits
 {
-    /// <summary>About 30,000 years at 10 million iterations per second.</summary>
+    /// <summary>The longest job takes about 30,000 years at 10 million iterations per second.</summary>
     public const ulong MaxIterations = 10_000_000_000_000_000_000;
 
     /// <summary>The highest priority. The default is 0, the lowest.</summary>
@@ -37,7 +37,7 @@ internal static class Limits
     /// <summary>The maximum length of a job or batch name in UTF-8 bytes, chosen to fit any file name.</summary>
     public const int MaxNameBytes = ShortText.MaxBytes;
 
-    /// <summary>12 hours.</summary>
+    /// <summary>The longest lease is 12 hours.</summary>
     public const int MaxLeaseMs = 12 * 60 * 60 * 1000;
 
     /// <summary>A proof that exceeds this many points is downsampled by half.</summary>
@@ -50,8 +50,8 @@ internal static class Limits
     public const int MaxEmptyPulls = 65_536;
 
     /// <summary>
-    /// This many are remembered for <see cref="MinPulledRetentionMs"/>, so that one busy poller does not push out the
-    /// fences of others within seconds.
+    /// The number of empty pulls remembered for <see cref="MinPulledRetentionMs"/>. It is so large that one busy poller does not
+    /// push out the fences of others within seconds.
     /// </summary>
     public const int MaxRecentEmptyPulls = 1 << 20;
 

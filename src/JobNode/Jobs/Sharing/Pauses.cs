@@ -37,14 +37,17 @@ internal sealed class Pauses
     /// <summary>Returns the highest level at which a rule pauses a new job.</summary>
     public PauseLevel LevelFor(string client, UInt128 batch)
     {
-        PauseLevel level = PauseLevel.None;
-        if (_rules.Count > 0)
+        if (_rules.Count == 0)
         {
-            foreach (Target target in (ReadOnlySpan<Target>)[new(client, 0), new(client, batch), new("", batch), new("", 0)])
+            return PauseLevel.None;
+        }
+
+        PauseLevel level = PauseLevel.None;
+        foreach (Target target in (ReadOnlySpan<Target>)[new(client, 0), new(client, batch), new("", batch), new("", 0)])
+        {
+            if (Find(target) is { } rule && LevelOf(rule.Value) > level)
             {
-                level = _byTarget.GetValueOrDefault(target).Node?.Value is { } rule && LevelOf(rule) > level
-                    ? LevelOf(rule)
-                    : level;
+                level = LevelOf(rule.Value);
             }
         }
 
@@ -59,7 +62,7 @@ internal sealed class Pauses
     /// <summary>Adds a rule. An operator's rule replaces a client's own for the same target, whatever the limits.</summary>
     public Code Add(Pause rule)
     {
-        if (_byTarget.GetValueOrDefault(Target.Of(rule)).Node is { } existing)
+        if (Find(Target.Of(rule)) is { } existing)
         {
             if (LevelOf(existing.Value) >= LevelOf(rule))
             {
@@ -68,7 +71,7 @@ internal sealed class Pauses
 
             Unlink(existing);
         }
-        else if (_rules.Count >= MaxRules || Pool.Of(rule).Any(pool => _counts.GetValueOrDefault(pool) >= pool.Size))
+        else if (!HasRoomFor(rule))
         {
             return Code.TooManyPauses;
         }
@@ -83,11 +86,15 @@ internal sealed class Pauses
         rule = new() { BatchKey = rule.BatchKey, Name = rule.Name, ClientName = rule.ClientName, ByOperator = rule.ByOperator };
         var target = Target.Of(rule);
         UInt128 hash = Hash(new StateHash(StateHash.ItemKind.Pause), rule).Finish();
-        Invariant.That(_byTarget.TryAdd(target, (_rules.AddLast(rule), hash)), "a target has one rule");
+        LinkedListNode<Pause> node = _rules.AddLast(rule);
+        bool isNewTarget = _byTarget.TryAdd(target, (node, hash));
+        Invariant.That(isNewTarget, "a target has one rule");
         Checksum += hash;
         foreach (Target wider in target.Wider)
         {
-            (CollectionsMarshal.GetValueRefOrAddDefault(_narrower, wider, out _) ??= []).Add(target);
+            ref HashSet<Target>? narrower = ref CollectionsMarshal.GetValueRefOrAddDefault(_narrower, wider, out _);
+            narrower ??= [];
+            narrower.Add(target);
         }
 
         Count(rule, 1);
@@ -107,7 +114,7 @@ internal sealed class Pauses
         Target[] targets = isEverything ? [.. _byTarget.Keys] : [outer, .. _narrower.GetValueOrDefault(outer) ?? []];
         foreach (Target target in targets)
         {
-            if (_byTarget.GetValueOrDefault(target).Node is { } existing && LevelOf(existing.Value) <= LevelOf(rule))
+            if (Find(target) is { } existing && LevelOf(existing.Value) <= LevelOf(rule))
             {
                 Unlink(existing);
             }
@@ -116,13 +123,19 @@ internal sealed class Pauses
         return _rules.Count < before ? Code.Ok : Code.Duplicate;
     }
 
+    private LinkedListNode<Pause>? Find(Target target) => _byTarget.GetValueOrDefault(target).Node;
+
+    private bool HasRoomFor(Pause rule) =>
+        _rules.Count < MaxRules && Pool.Of(rule).All(pool => _counts.GetValueOrDefault(pool) < pool.Size);
+
     private void Clear()
     {
         _rules.Clear();
         _byTarget.Clear();
         _narrower.Clear();
         _counts.Clear();
-        (_fullPools, Checksum) = (0, 0);
+        _fullPools = 0;
+        Checksum = 0;
     }
 
     private void Unlink(LinkedListNode<Pause> node)
@@ -133,7 +146,9 @@ internal sealed class Pauses
         _rules.Remove(node);
         foreach (Target wider in target.Wider)
         {
-            if (_narrower[wider].Remove(target) && _narrower[wider].Count == 0)
+            HashSet<Target> narrower = _narrower[wider];
+            bool isRemoved = narrower.Remove(target);
+            if (isRemoved && narrower.Count == 0)
             {
                 _narrower.Remove(wider);
             }
@@ -147,8 +162,16 @@ internal sealed class Pauses
         foreach (Pool pool in Pool.Of(rule))
         {
             int before = _counts.GetValueOrDefault(pool);
-            _fullPools += (before + delta >= pool.Size ? 1 : 0) - (before >= pool.Size ? 1 : 0);
-            if ((_counts[pool] = before + delta) == 0)
+            int after = before + delta;
+            bool wasFull = before >= pool.Size;
+            bool isFull = after >= pool.Size;
+            if (isFull != wasFull)
+            {
+                _fullPools += isFull ? 1 : -1;
+            }
+
+            _counts[pool] = after;
+            if (after == 0)
             {
                 _counts.Remove(pool);
             }
@@ -162,7 +185,7 @@ internal sealed class Pauses
     {
         public static Target Of(Pause rule) => new(rule.ClientName, rule.BatchKey.ToUInt128());
 
-        /// <summary>If this is a client's part of a batch: the client, and the batch.</summary>
+        /// <summary>The targets that contain a client's part of a batch: the client, and the batch. Others have none.</summary>
         public Target[] Wider => Batch != 0 && Client.Length > 0 ? [new(Client, 0), new("", Batch)] : [];
     }
 
