@@ -25,26 +25,29 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
         int block = FindBlock(time);
         List<int> slots = _blocks[block].Slots;
         int index = LowerBound(time, slots);
-        if (slots.Count == BlockSize)
+        if (slots.Count < BlockSize)
         {
-            // Split at the insertion point, so that an append leaves the old block full.
-            var next = new Block(index < BlockSize ? TimeOf(slots[index]) : time);
-            next.Slots.AddRange(slots.Skip(index));
-            slots.RemoveRange(index, BlockSize - index);
-            _blocks.Insert(block + 1, next);
-            (index < BlockSize ? slots : next.Slots).Add(slot);
-            MergeSmallBlocks(block);
+            slots.Insert(index, slot);
             return;
         }
 
-        slots.Insert(index, slot);
+        // Split at the insertion point, so that an append leaves the old block full.
+        bool isAppend = index == BlockSize;
+        var next = new Block(isAppend ? time : TimeOf(slots[index]));
+        next.Slots.AddRange(slots.Skip(index));
+        slots.RemoveRange(index, BlockSize - index);
+        _blocks.Insert(block + 1, next);
+        List<int> target = isAppend ? next.Slots : slots;
+        target.Add(slot);
+        MergeSmallBlocks(block);
     }
 
     /// <summary>Removes a job. Must be called before its record is removed from the table.</summary>
     public void Remove(int slot)
     {
         int block = FindBlock(TimeOf(slot));
-        Invariant.That(_blocks[block].Slots.Remove(slot), "a removed job is indexed under its enqueue time");
+        bool isRemoved = _blocks[block].Slots.Remove(slot);
+        Invariant.That(isRemoved, "a removed job is indexed under its enqueue time");
         MergeSmallBlocks(block);
     }
 
@@ -54,13 +57,15 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
     /// </summary>
     public IEnumerable<int> Scan(EnqueueTime from, bool isBackward)
     {
-        for (int block = FindBlock(from); block >= 0 && block < _blocks.Count; block += isBackward ? -1 : 1)
+        int step = isBackward ? -1 : 1;
+        for (int block = FindBlock(from); block >= 0 && block < _blocks.Count; block += step)
         {
             List<int> slots = _blocks[block].Slots;
-            int index = LowerBound(from, slots);
-            while (isBackward ? index > 0 : index < slots.Count)
+            int bound = LowerBound(from, slots);
+            int first = isBackward ? bound - 1 : bound;
+            for (int index = first; index >= 0 && index < slots.Count; index += step)
             {
-                yield return slots[isBackward ? --index : index++];
+                yield return slots[index];
             }
         }
     }
@@ -70,21 +75,40 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
     /// <summary>Finds the last block that starts at or before a time. The first block has no lower bound.</summary>
     private int FindBlock(EnqueueTime time)
     {
-        (int low, int high) = (0, _blocks.Count - 1);
-        if (_lastBlock <= high
-            && StartsAtOrBefore(_lastBlock, time)
-            && (_lastBlock == high || !StartsAtOrBefore(_lastBlock + 1, time)))
+        if (Covers(_lastBlock, time))
         {
             return _lastBlock;
         }
 
+        int low = 0;
+        int high = _blocks.Count - 1;
         while (low < high)
         {
             int middle = (low + high + 1) / 2;
-            (low, high) = StartsAtOrBefore(middle, time) ? (middle, high) : (low, middle - 1);
+            if (StartsAtOrBefore(middle, time))
+            {
+                low = middle;
+            }
+            else
+            {
+                high = middle - 1;
+            }
         }
 
-        return _lastBlock = low;
+        _lastBlock = low;
+        return low;
+    }
+
+    /// <summary>Whether a block exists and a time belongs in it.</summary>
+    private bool Covers(int block, EnqueueTime time)
+    {
+        int last = _blocks.Count - 1;
+        if (block > last || !StartsAtOrBefore(block, time))
+        {
+            return false;
+        }
+
+        return block == last || !StartsAtOrBefore(block + 1, time);
     }
 
     private bool StartsAtOrBefore(int block, EnqueueTime time) => block == 0 || _blocks[block].Start.CompareTo(time) <= 0;
@@ -96,11 +120,19 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
             return slots.Count;
         }
 
-        (int low, int high) = (0, slots.Count);
+        int low = 0;
+        int high = slots.Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) = TimeOf(slots[middle]).CompareTo(time) < 0 ? (middle + 1, high) : (low, middle);
+            if (TimeOf(slots[middle]).CompareTo(time) < 0)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
         }
 
         return low;

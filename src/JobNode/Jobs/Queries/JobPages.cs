@@ -53,57 +53,60 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
             return FindInOrder(all.Select(slot => (slot, filter.CursorByTime(tables.Jobs[slot]))), limit, slots);
         }
 
-        int stateQueue = PendingQueue.QueueCount + (int)filter.State - (int)JobState.Completed;
-        UInt128[]? batches = filter.Batches;
-        (int first, int last) = filter.State switch
-        {
-            _ when batches is not null => (0, batches.Length - 1),
-            JobState.None => (0, QueueIndex.JobQueueCount - 1),
-            JobState.Pending => (0, PendingQueue.QueueCount - 1),
-            _ => (stateQueue, stateQueue),
-        };
+        return FindInQueues(limit, from, slots);
+    }
+
+    /// <summary>
+    /// Scans queue after queue. An ordinal is an index into the filter's batches if it has any, and otherwise a
+    /// <see cref="QueueIndex"/>.
+    /// </summary>
+    private PageCursor? FindInQueues(int limit, PageCursor from, List<int> slots)
+    {
+        (int first, int last) = OrdinalRange();
         int budget = MaxScanned;
         ulong position = from.Queue < first ? filter.Start.Position : from.Position;
         for (int ordinal = Math.Max(first, from.Queue); ordinal <= last; ordinal++, position = filter.Start.Position)
         {
-            if (batches is null && ordinal < PendingQueue.QueueCount)
+            if (IsPendingQueue(ordinal))
             {
-                if (SkipOtherClients(ordinal) is var next && next > ordinal)
+                int next = SkipOtherClients(ordinal);
+                if (next > ordinal)
                 {
                     ordinal = next - 1;
                     continue;
                 }
 
-                // Empty queues cost time too.
-                if (ordinal % PendingQueue.QueuesPerClient == 0 && --budget < 0)
+                // Empty queues cost time too, so each client counts against the budget.
+                if (ordinal % PendingQueue.QueuesPerClient == 0)
                 {
-                    return new PageCursor(ordinal, position);
+                    if (budget == 0)
+                    {
+                        return new PageCursor(ordinal, position);
+                    }
+
+                    budget--;
                 }
             }
 
-            Subqueue? own = batches is null && ordinal >= PendingQueue.QueueCount && filter.Clients is [int client]
-                ? tables.Clients.Find(client)?.Results[JobState.Completed + (ordinal - PendingQueue.QueueCount)]
-                : null;
-            SequenceQueue? queue = batches is null ? own?.Queue ?? tables.QueueAt(ordinal)
-                : tables.Batches.Find(batches[ordinal]) is { } batch && filter.Clients?.Any(batch.Parts.ContainsKey) != false
-                    ? batch.Jobs
-                : null;
-            JobState state = batches is not null ? filter.State
-                : filter.IsPausedOnly && ordinal < PendingQueue.QueueCount ? SequenceQueue.Hidden
-                : JobState.None;
-            position = own?.Seek(tables.Jobs.Records, position) ?? position;
+            Subqueue? own = FindSubqueue(ordinal);
+            if (own is not null)
+            {
+                position = own.Seek(tables.Jobs.Records, position);
+            }
+
+            SequenceQueue? queue = own?.Queue ?? FindQueue(ordinal);
+            JobState state = StateToScan(ordinal);
             while (queue is not null && queue.TryStep(filter.IsNewestFirst, ref position, out int slot, state))
             {
-                if (slots.Count == limit || budget-- == 0)
+                ref readonly JobRecord job = ref tables.Jobs[slot];
+                if (slots.Count == limit || budget == 0)
                 {
                     // A subqueue's positions differ between nodes, so the cursor names that of the shared queue.
-                    ulong sequence = own is not null ? tables.Jobs[slot].Sequence
-                        : filter.IsNewestFirst ? position
-                        : position - 1;
+                    ulong sequence = own is null ? SequenceOfLastStep(position) : job.Sequence;
                     return new PageCursor(ordinal, filter.IsNewestFirst ? sequence + 1 : sequence);
                 }
 
-                ref readonly JobRecord job = ref tables.Jobs[slot];
+                budget--;
                 if (Matches(job))
                 {
                     slots.Add(slot);
@@ -113,6 +116,68 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
 
         return null;
     }
+
+    private (int First, int Last) OrdinalRange()
+    {
+        if (filter.Batches is not null)
+        {
+            return (0, filter.Batches.Length - 1);
+        }
+
+        int stateQueue = PendingQueue.QueueCount + (int)filter.State - (int)JobState.Completed;
+        return filter.State switch
+        {
+            JobState.None => (0, QueueIndex.JobQueueCount - 1),
+            JobState.Pending => (0, PendingQueue.QueueCount - 1),
+            _ => (stateQueue, stateQueue),
+        };
+    }
+
+    private bool IsPendingQueue(int ordinal) => filter.Batches is null && ordinal < PendingQueue.QueueCount;
+
+    /// <summary>Returns a client's part of a queue of finished jobs, or null unless the filter names just that client.</summary>
+    private Subqueue? FindSubqueue(int ordinal)
+    {
+        bool holdsFinishedJobs = filter.Batches is null && ordinal >= PendingQueue.QueueCount;
+        if (!holdsFinishedJobs || filter.Clients is not [int client])
+        {
+            return null;
+        }
+
+        JobState state = JobState.Completed + (ordinal - PendingQueue.QueueCount);
+        return tables.Clients.Find(client)?.Results[state];
+    }
+
+    /// <summary>Returns null if the queue does not exist, or if it is that of a batch without the filter's clients.</summary>
+    private SequenceQueue? FindQueue(int ordinal)
+    {
+        if (filter.Batches is null)
+        {
+            return tables.QueueAt(ordinal);
+        }
+
+        if (tables.Batches.Find(filter.Batches[ordinal]) is not { } batch)
+        {
+            return null;
+        }
+
+        bool hasMatchingClient = filter.Clients is null || filter.Clients.Any(batch.Parts.ContainsKey);
+        return hasMatchingClient ? batch.Jobs : null;
+    }
+
+    /// <summary>Returns the tag to scan for. A batch's queue tags every job's state, and a pending queue only pauses.</summary>
+    private JobState StateToScan(int ordinal)
+    {
+        if (filter.Batches is not null)
+        {
+            return filter.State;
+        }
+
+        return filter.IsPausedOnly && IsPendingQueue(ordinal) ? SequenceQueue.Hidden : JobState.None;
+    }
+
+    /// <summary>Returns the sequence number of the item that <see cref="SequenceQueue.TryStep"/> has just passed.</summary>
+    private ulong SequenceOfLastStep(ulong cursor) => filter.IsNewestFirst ? cursor : cursor - 1;
 
     private PageCursor? FindAmong(JobId[] candidates, int limit, PageCursor from, List<int> slots)
     {
@@ -124,11 +189,13 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
                 return new PageCursor(0, (ulong)position);
             }
 
-            if (tables.Jobs.Records.Find(candidates[position].Value) is >= 0 and int slot
-                && tables.Jobs[slot] is var job
-                && filter.MatchesState(job.State)
-                && filter.Batches?.Contains(tables.Labels.BatchOf(job.Id)) != false
-                && Matches(job))
+            if (!tables.Jobs.Records.TryFind(candidates[position].Value, out int slot))
+            {
+                continue;
+            }
+
+            ref readonly JobRecord job = ref tables.Jobs[slot];
+            if (filter.MatchesState(job.State) && MatchesBatch(job) && Matches(job))
             {
                 slots.Add(slot);
             }
@@ -140,14 +207,26 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
     /// <summary>Returns the index of the first queue from this pending one on that may have a matching job.</summary>
     private int SkipOtherClients(int queue)
     {
-        int client = filter.Clients is null ? 0 : Limits.MaxClients;
-        foreach (int number in filter.Clients ?? [])
+        if (queue >= tables.Queues.Pending.IndexLimit || tables.Queues.Pending.Count == 0)
         {
-            client = number >= PendingQueue.ClientOf(queue) ? Math.Min(client, number) : client;
+            return PendingQueue.QueueCount;
         }
 
-        return queue >= tables.Queues.Pending.IndexLimit || tables.Queues.Pending.Count == 0 ? PendingQueue.QueueCount
-            : Math.Max(queue, PendingQueue.IndexOf(client, Limits.MaxPriority));
+        if (filter.Clients is null)
+        {
+            return queue;
+        }
+
+        int nextClient = Limits.MaxClients;
+        foreach (int number in filter.Clients)
+        {
+            if (number >= PendingQueue.ClientOf(queue))
+            {
+                nextClient = Math.Min(nextClient, number);
+            }
+        }
+
+        return Math.Max(queue, PendingQueue.IndexOf(nextClient, Limits.MaxPriority));
     }
 
     private PageCursor? FindInOrder(IEnumerable<(int Slot, PageCursor Cursor)> candidates, int limit, List<int> slots)
@@ -156,11 +235,12 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
         foreach ((int slot, PageCursor cursor) in candidates)
         {
             ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (slots.Count == limit || budget-- == 0)
+            if (slots.Count == limit || budget == 0)
             {
                 return cursor;
             }
 
+            budget--;
             if (filter.MatchesState(job.State) && Matches(job))
             {
                 slots.Add(slot);
@@ -170,11 +250,18 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
         return null;
     }
 
+    private bool MatchesBatch(in JobRecord job) =>
+        filter.Batches is null || filter.Batches.Contains(tables.Labels.BatchOf(job.Id));
+
     /// <summary>Applies the filter's criteria other than the state and the batch.</summary>
     private bool Matches(in JobRecord job)
     {
-        if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused)
-            || (filter.IsSuperseded is { } isSuperseded && tables.Labels.IsSuperseded(job.Id) != isSuperseded))
+        if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused))
+        {
+            return false;
+        }
+
+        if (filter.IsSuperseded is { } isSuperseded && tables.Labels.IsSuperseded(job.Id) != isSuperseded)
         {
             return false;
         }
@@ -229,14 +316,22 @@ internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Jo
     public static bool TryParse(string text, out PageCursor cursor)
     {
         string[] parts = text.Split('-');
-        UInt128 job = default;
         cursor = default;
         if (parts.Length is not (2 or 3)
             || !int.TryParse(parts[0], out int queue)
-            || !ulong.TryParse(parts[1], out ulong position)
-            || queue is < 0 or >= QueueIndex.Count
-            || QueueIndex.FromNumber(queue) >= QueueIndex.JobQueueCount
-            || (parts.Length == 3 && !UInt128.TryParse(parts[2], out job)))
+            || !ulong.TryParse(parts[1], out ulong position))
+        {
+            return false;
+        }
+
+        bool isJobQueue = queue is >= 0 and < QueueIndex.Count && QueueIndex.FromNumber(queue) < QueueIndex.JobQueueCount;
+        if (!isJobQueue)
+        {
+            return false;
+        }
+
+        UInt128 job = default;
+        if (parts.Length == 3 && !UInt128.TryParse(parts[2], out job))
         {
             return false;
         }
@@ -245,5 +340,9 @@ internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Jo
         return true;
     }
 
-    public override string ToString() => $"{QueueIndex.ToNumber(Queue)}-{Position}{(Job == default ? "" : $"-{Job}")}";
+    public override string ToString()
+    {
+        int queue = QueueIndex.ToNumber(Queue);
+        return Job == default ? $"{queue}-{Position}" : $"{queue}-{Position}-{Job}";
+    }
 }

@@ -24,9 +24,21 @@ internal sealed class JobSearch
 
     public bool MatchesId(UInt128 id) => _idSuffix.Mask != 0 && (id & _idSuffix.Mask) == _idSuffix.Digits;
 
-    /// <param name="name">Overwritten.</param>
-    public bool MatchesName(Span<char> name) => Contains(name, _text)
-        || (!System.Text.Ascii.IsValid(name) && (Contains(name, _decomposed) || Contains(UnicodeNfc.RemoveAccents(name), _text)));
+    /// <param name="name">A job's name. The search may overwrite it.</param>
+    public bool MatchesName(Span<char> name)
+    {
+        if (Contains(name, _text))
+        {
+            return true;
+        }
+
+        if (System.Text.Ascii.IsValid(name))
+        {
+            return false;
+        }
+
+        return Contains(name, _decomposed) || Contains(UnicodeNfc.RemoveAccents(name), _text);
+    }
 
     private static bool Contains(ReadOnlySpan<char> name, string text) => name.Contains(text, StringComparison.OrdinalIgnoreCase);
 }

@@ -25,12 +25,18 @@ internal sealed class JobSet
     {
         if (!_pages.TryGetValue(slot >> PageShift, out ulong[]? page))
         {
-            _pages.Add(slot >> PageShift, page = new ulong[WordsPerPage]);
+            page = new ulong[WordsPerPage];
+            _pages.Add(slot >> PageShift, page);
         }
 
         ref ulong word = ref page[(slot / 64) % WordsPerPage];
-        Count += (word & (1UL << slot)) == 0 ? 1 : 0;
-        word |= 1UL << slot;
+        ulong bit = 1UL << slot;
+        if ((word & bit) == 0)
+        {
+            word |= bit;
+            Count++;
+        }
+
         _filledMs = tables.LastTimeMs;
     }
 

@@ -8,7 +8,7 @@ namespace JobNode.Jobs.Queries;
 /// <summary>Finds the jobs that a run's client has in its batch, and that belong to no run.</summary>
 internal static class LeftoverJobs
 {
-    /// <summary>Reads a page of those that match a condition.</summary>
+    /// <summary>Reads a page of such jobs that match a condition.</summary>
     public static (Leftovers Page, PageCursor? Next) Find(
         JobTables tables, ByteString runKey, PageCursor from, Func<JobRecord, bool> matches)
     {
@@ -19,7 +19,9 @@ internal static class LeftoverJobs
         }
 
         Run run = tables.Runs[slot];
-        if (tables.ListingsOf(run.Batch, run.Client).Sum(part => part.Retained) == run.Jobs.Retained && !run.IsSuperseded)
+        int listedJobs = tables.ListingsOf(run.Batch, run.Client).Sum(part => part.Retained);
+        bool listsOnlyThisRun = listedJobs == run.Jobs.Retained && !run.IsSuperseded;
+        if (listsOnlyThisRun)
         {
             return (page, null);
         }

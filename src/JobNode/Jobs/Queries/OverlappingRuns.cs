@@ -38,8 +38,15 @@ internal static class OverlappingRuns
         Run[] runs = [.. Listed(tables, batch, clients)];
         HashSet<UInt128> keys = [.. runs.Select(run => run.Key)];
         HashSet<(ClientRuns, ulong)> sources = [.. runs.Select(run => (run.Owner, run.SourceKey))];
-        return sources.Count < runs.Length || Array.Exists(
-            runs, run => keys.Contains(run.Overlap) || Array.Exists(run.Parents, each => sources.Contains((run.Owner, each))));
+        if (sources.Count < runs.Length)
+        {
+            // Two runs of a client have the same source.
+            return true;
+        }
+
+        return Array.Exists(runs, run => keys.Contains(run.Overlap) || IsInsideAnother(run));
+
+        bool IsInsideAnother(Run run) => Array.Exists(run.Parents, parent => sources.Contains((run.Owner, parent)));
     }
 
     private static IEnumerable<Run> Listed(JobTables tables, UInt128 batch, IEnumerable<string> clients) => clients

@@ -25,19 +25,38 @@ internal static class SmallClientPages
             return null;
         }
 
-        int scanned = filter.Batches?.Sum(key => tables.Batches.Find(key)?.Jobs.Count ?? 0)
-            ?? (filter.IsChronological ? tables.Jobs.Count : 0);
-        if (scanned <= 2 * client.Jobs)
+        if (CountScanned(tables, filter) <= 2 * client.Jobs)
         {
             return null;
         }
 
-        var order = Comparer<PageCursor>.Create((a, b) => a.Queue != b.Queue ? a.Queue.CompareTo(b.Queue)
-            : (filter.IsNewestFirst ? -1 : 1) * new EnqueueTime(a.Position, a.Job).CompareTo(new EnqueueTime(b.Position, b.Job)));
+        var order = Comparer<PageCursor>.Create((a, b) => Compare(a, b, filter.IsNewestFirst));
         return SlotsOf(tables, client)
             .Select(slot => (Slot: slot, Cursor: CursorOf(tables, tables.Jobs[slot], filter)))
             .Where(job => job.Cursor.Queue >= 0 && order.Compare(job.Cursor, from) >= 0)
             .OrderBy(job => job.Cursor, order);
+    }
+
+    /// <summary>Counts the jobs that a scan in enqueue order would visit. Returns 0 for a listing in another order.</summary>
+    private static int CountScanned(JobTables tables, JobFilter filter)
+    {
+        if (filter.Batches is not null)
+        {
+            return filter.Batches.Sum(key => tables.Batches.Find(key)?.Jobs.Count ?? 0);
+        }
+
+        return filter.IsChronological ? tables.Jobs.Count : 0;
+    }
+
+    private static int Compare(PageCursor a, PageCursor b, bool isNewestFirst)
+    {
+        if (a.Queue != b.Queue)
+        {
+            return a.Queue.CompareTo(b.Queue);
+        }
+
+        int order = new EnqueueTime(a.Position, a.Job).CompareTo(new EnqueueTime(b.Position, b.Job));
+        return isNewestFirst ? -order : order;
     }
 
     /// <summary>The queue is negative if the job is not in the selected batch. A backward cursor is exclusive.</summary>
@@ -48,7 +67,7 @@ internal static class SmallClientPages
             return filter.CursorByTime(job);
         }
 
-        Label label = tables.Labels.Records.Find(job.Id) is >= 0 and int slot ? tables.Labels.Records[slot] : default;
+        Label label = tables.Labels.Records.TryFind(job.Id, out int slot) ? tables.Labels.Records[slot] : default;
         int queue = label.Batch == UInt128.Zero ? -1 : Array.IndexOf(filter.Batches, label.Batch);
         return new PageCursor(queue, filter.IsNewestFirst ? label.Sequence + 1 : label.Sequence);
     }
@@ -65,7 +84,8 @@ internal static class SmallClientPages
         ];
         foreach (SequenceQueue queue in queues.OfType<SequenceQueue>())
         {
-            for (ulong cursor = 0; queue.TryStep(isBackward: false, ref cursor, out int slot, JobState.None);)
+            ulong cursor = 0;
+            while (queue.TryStep(isBackward: false, ref cursor, out int slot, JobState.None))
             {
                 yield return slot;
             }

@@ -183,14 +183,7 @@ internal sealed class JobSnapshot : IDisposable
         }
 
         RestoreClients(tables, header);
-        foreach (QueueRange range in header.Queues)
-        {
-            Require(range.Number < QueueIndex.Count, "a queue number is out of bounds");
-            int index = QueueIndex.FromNumber((int)range.Number);
-            (tables.QueueAt(index) ?? tables.Queues.Pending.GetOrCreate(index)).BeginRestore(range.First, range.Next);
-        }
-
-        tables.Queues.Pending.FirstSequence = header.FirstPendingSequence;
+        RestoreQueues(tables, header);
         for (uint remaining = header.Jobs; remaining > 0; remaining--)
         {
             RestoreJob(tables, input);
@@ -198,7 +191,33 @@ internal sealed class JobSnapshot : IDisposable
 
         tables.Jobs.IndexRestored();
         tables.LegacyRules.OnRestored();
+        RestorePulls(tables, header, input);
+        RestoreLabels(tables, header, input);
+        tables.Queues.IndexRestored();
+        RestoreLeases(tables, header, input);
+        RestoreProofs(tables, header, input);
+        Require(
+            tables.Batches.ByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
+            "an owner of a batch has no jobs in it");
+        Require(tables.Checksum == header.Digest.ToUInt128(), "the digest does not match");
+        return tables;
+    }
 
+    private static void RestoreQueues(JobTables tables, SnapshotHeader header)
+    {
+        foreach (QueueRange range in header.Queues)
+        {
+            Require(range.Number < QueueIndex.Count, "a queue number is out of bounds");
+            int index = QueueIndex.FromNumber((int)range.Number);
+            SequenceQueue queue = tables.QueueAt(index) ?? tables.Queues.Pending.GetOrCreate(index);
+            queue.BeginRestore(range.First, range.Next);
+        }
+
+        tables.Queues.Pending.FirstSequence = header.FirstPendingSequence;
+    }
+
+    private static void RestorePulls(JobTables tables, SnapshotHeader header, MessageReader input)
+    {
         Dictionary<uint, string> consumers = header.Consumers.ToDictionary(known => known.Client + 1, known => known.Name);
         for (uint remaining = header.Pulls; remaining > 0; remaining--)
         {
@@ -213,16 +232,20 @@ internal sealed class JobSnapshot : IDisposable
         }
 
         tables.Deliveries.Pulls.Records.BuildIndex();
+    }
 
-        RestoreLabels(tables, header, input);
-        tables.Queues.IndexRestored();
+    private static void RestoreLeases(JobTables tables, SnapshotHeader header, MessageReader input)
+    {
         for (uint remaining = header.Leases; remaining > 0; remaining--)
         {
             SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
             var record = new LeaseRecord(lease.Job.ToUInt128(), lease.LeaseSequence, lease.Deliveries);
             Require(tables.Deliveries.RestoreLease(record), "a lease has no result, or an invalid sequence number");
         }
+    }
 
+    private static void RestoreProofs(JobTables tables, SnapshotHeader header, MessageReader input)
+    {
         for (uint remaining = header.ProofPoints; remaining > 0; remaining--)
         {
             SnapshotProofPoint point = input.ReadMessage(SnapshotProofPoint.Parser);
@@ -232,11 +255,6 @@ internal sealed class JobSnapshot : IDisposable
         }
 
         tables.Jobs.Proofs.Points.BuildIndex();
-        Require(
-            tables.Batches.ByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
-            "an owner of a batch has no jobs in it");
-        Require(tables.Checksum == header.Digest.ToUInt128(), "the digest does not match");
-        return tables;
     }
 
     private static void RestoreClients(JobTables tables, SnapshotHeader header)
@@ -266,7 +284,8 @@ internal sealed class JobSnapshot : IDisposable
         for (uint remaining = header.Runs; remaining > 0; remaining--)
         {
             RunState run = input.ReadMessage(RunState.Parser);
-            Require(runSlots.TryAdd(run.Number, tables.Runs.Add(run)), "two runs have the same number");
+            RunSlot slot = tables.Runs.Add(run);
+            Require(runSlots.TryAdd(run.Number, slot), "two runs have the same number");
         }
 
         int jobSlot = -1;
@@ -282,10 +301,9 @@ internal sealed class JobSnapshot : IDisposable
                 Run = runSlot,
             };
             jobSlot = tables.Jobs.Records.FindAdjacent(jobSlot, 1, record.Job);
-            Require(
-                jobSlot >= 0
-                    && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
-                "a label has no job, or an invalid sequence number in its batch");
+            ReadOnlySpan<byte> name = input.Bytes(SnapshotLabel.NameFieldNumber);
+            bool isRestored = jobSlot >= 0 && tables.Labels.Restore(record, name, jobSlot, tables.Jobs[jobSlot]);
+            Require(isRestored, "a label has no job, or an invalid sequence number in its batch");
         }
 
         tables.Labels.Records.BuildIndex();
@@ -322,13 +340,21 @@ internal sealed class JobSnapshot : IDisposable
             Client = (ushort)client,
             IsGlobalPriority = input.Varint(Job.IsGlobalPriorityFieldNumber) != 0,
             HasProof = input.Varint(Job.HasProofFieldNumber) != 0,
-            PauseLevel = input.Varint(Job.IsPausedFieldNumber) == 0 ? PauseLevel.None
-                : input.Varint(Job.IsPausedByOperatorFieldNumber) == 0 ? PauseLevel.Owner
-                : PauseLevel.Operator,
+            PauseLevel = ReadPauseLevel(input),
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
         Require(tables.Jobs.Restore(record, key, fingerprint), "a job has an invalid sequence number");
+    }
+
+    private static PauseLevel ReadPauseLevel(MessageReader input)
+    {
+        if (input.Varint(Job.IsPausedFieldNumber) == 0)
+        {
+            return PauseLevel.None;
+        }
+
+        return input.Varint(Job.IsPausedByOperatorFieldNumber) == 0 ? PauseLevel.Owner : PauseLevel.Operator;
     }
 
     private static void Require(bool condition, string reason)

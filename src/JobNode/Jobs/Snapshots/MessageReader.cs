@@ -14,6 +14,12 @@ internal sealed class MessageReader(Stream source)
     private const int MaxFieldBytes = 1 << 20;
     private const int MaxFields = 25;
 
+    // These are the wire types of protobuf.
+    private const ulong VarintType = 0;
+    private const ulong Fixed64Type = 1;
+    private const ulong LengthPrefixedType = 2;
+    private const ulong Fixed32Type = 5;
+
     private readonly (ulong Varint, int Offset, int Length)[] _fields = new (ulong, int, int)[MaxFields];
     private byte[] _buffer = new byte[1 << 16];
     private int _position;
@@ -36,18 +42,25 @@ internal sealed class MessageReader(Stream source)
         while (_position < end)
         {
             ulong tag = ReadVarint();
-            ulong value = (tag & 7) is 0 or 2 ? ReadVarint() : 0;
-            int length = (tag & 7) switch
+            ulong field = tag >> 3;
+            ulong wireType = tag & 7;
+            ulong value = 0;
+            if (wireType is VarintType or LengthPrefixedType)
             {
-                0 => 0,
-                1 => 8,
-                2 when value <= MaxFieldBytes => (int)value,
-                5 => 4,
+                value = ReadVarint();
+            }
+
+            int length = wireType switch
+            {
+                VarintType => 0,
+                Fixed64Type => 8,
+                LengthPrefixedType when value <= MaxFieldBytes => (int)value,
+                Fixed32Type => 4,
                 _ => throw new InvariantException("a field has an invalid wire type or length"),
             };
-            if (tag >> 3 < MaxFields)
+            if (field < MaxFields)
             {
-                _fields[tag >> 3] = (value, _position, length);
+                _fields[field] = (value, _position, length);
             }
 
             _position += length;
@@ -66,12 +79,15 @@ internal sealed class MessageReader(Stream source)
     {
         const int MaxPrefixBytes = 4;
         int length = 0;
-        for (int i = 0, current = 0x80; current >= 0x80; i++)
+        bool hasMore = true;
+        for (int i = 0; hasMore; i++)
         {
             Invariant.That(i < MaxPrefixBytes, "a message is not too long");
             Fill(1);
-            current = _buffer[_position++];
+            int current = _buffer[_position];
+            _position++;
             length |= (current & 0x7f) << (7 * i);
+            hasMore = current >= 0x80;
         }
 
         Fill(length);

@@ -30,7 +30,11 @@ internal readonly struct StateHash
     {
     }
 
-    private StateHash(ulong a, ulong b) => (_a, _b) = (a, b);
+    private StateHash(ulong a, ulong b)
+    {
+        _a = a;
+        _b = b;
+    }
 
     public enum ItemKind : byte
     {
@@ -76,10 +80,11 @@ internal readonly struct StateHash
     public StateHash AddText(string text)
     {
         const int StackBytes = 256;
-        Span<byte> buffer = Encoding.UTF8.GetMaxByteCount(text.Length) is > StackBytes and int size ? new byte[size]
-            : stackalloc byte[StackBytes];
+        int maxBytes = Encoding.UTF8.GetMaxByteCount(text.Length);
+        Span<byte> buffer = maxBytes > StackBytes ? new byte[maxBytes] : stackalloc byte[StackBytes];
+        int length = Encoding.UTF8.GetBytes(text, buffer);
         StateHash hash = this;
-        foreach (byte value in buffer[..Encoding.UTF8.GetBytes(text, buffer)])
+        foreach (byte value in buffer[..length])
         {
             hash = hash.Add((ulong)value);
         }
