@@ -9,7 +9,7 @@ namespace JobNode.Jobs.Batches;
 /// <summary>A named group of jobs. It is removed together with its last job.</summary>
 internal readonly struct BatchRecord : ITableItem
 {
-    /// <summary>Derived from the name.</summary>
+    /// <summary>The key is derived from the name.</summary>
     public UInt128 Key { get; init; }
 
     public ShortText Name { get; init; }
@@ -76,12 +76,14 @@ internal sealed class Batch
     {
         foreach (EvictedJobs evicted in snapshot.Evicted)
         {
-            (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = Evictions.From(evicted);
+            BatchTotals totals = evicted.HasClient ? PartOf((int)evicted.Client) : Totals;
+            totals.Evicted = Evictions.From(evicted);
         }
 
         foreach (BatchTimes times in snapshot.Times)
         {
-            (times.HasClient ? PartOf((int)times.Client) : Totals).Restore(times);
+            BatchTotals totals = times.HasClient ? PartOf((int)times.Client) : Totals;
+            totals.Restore(times);
         }
 
         foreach ((uint client, ulong source) in snapshot.Sources)

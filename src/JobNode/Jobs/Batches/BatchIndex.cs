@@ -4,7 +4,7 @@ namespace JobNode.Jobs.Batches;
 
 /// <summary>
 /// The keys of all batches, and those of each client, in ascending order. A reader can therefore page through them
-/// while they change, and never visits another client's. Rebuilt rather than stored.
+/// while they change, and never visits another client's. The index is rebuilt rather than stored.
 /// </summary>
 internal sealed class BatchIndex<TClient>
     where TClient : notnull
@@ -14,7 +14,9 @@ internal sealed class BatchIndex<TClient>
 
     public void Add(TClient client, UInt128 batch)
     {
-        if ((CollectionsMarshal.GetValueRefOrAddDefault(_byClient, client, out _) ??= []).Add(batch))
+        ref SortedSet<UInt128>? keys = ref CollectionsMarshal.GetValueRefOrAddDefault(_byClient, client, out _);
+        keys ??= [];
+        if (keys.Add(batch))
         {
             _all.Add(batch);
         }
@@ -25,9 +27,13 @@ internal sealed class BatchIndex<TClient>
     /// <param name="isLast">Whether no other client remains in it.</param>
     public void Remove(TClient client, UInt128 batch, bool isLast)
     {
-        if (_byClient.TryGetValue(client, out SortedSet<UInt128>? keys) && keys.Remove(batch) && keys.Count == 0)
+        if (_byClient.TryGetValue(client, out SortedSet<UInt128>? keys))
         {
-            _byClient.Remove(client);
+            bool isRemoved = keys.Remove(batch);
+            if (isRemoved && keys.Count == 0)
+            {
+                _byClient.Remove(client);
+            }
         }
 
         if (isLast)
@@ -43,7 +49,7 @@ internal sealed class BatchIndex<TClient>
     public IEnumerable<UInt128> From(UInt128 first, TClient client) =>
         _byClient.TryGetValue(client, out SortedSet<UInt128>? keys) ? From(keys, first) : [];
 
-    /// <summary>An iterator, because LINQ would ask the view for its count, which visits every key.</summary>
+    /// <summary>This is an iterator, because LINQ would ask the view for its count, which visits every key.</summary>
     private static IEnumerable<UInt128> From(SortedSet<UInt128> keys, UInt128 first)
     {
         foreach (UInt128 key in keys.GetViewBetween(first, UInt128.MaxValue))

@@ -32,11 +32,8 @@ internal sealed class BatchStore(Clients clients)
     public Batch? Find(UInt128 key) => _batches.GetValueOrDefault(key);
 
     /// <summary>Returns an empty name if the batch has no jobs.</summary>
-    public string NameOf(UInt128 key)
-    {
-        int slot = Records.Find(key);
-        return slot < 0 ? "" : Records[slot].Name.ToString(Records[slot].NameOverflow);
-    }
+    public string NameOf(UInt128 key) =>
+        Records.TryFind(key, out int slot) ? Records[slot].Name.ToString(Records[slot].NameOverflow) : "";
 
     /// <summary>Returns the number of batches in which a client has jobs.</summary>
     public int CountParts(int client) => _partsByClient.GetValueOrDefault(client);
@@ -169,7 +166,7 @@ internal sealed class BatchStore(Clients clients)
         void Rewind(UInt128 key, Batch batch, int? client, BatchTotals totals)
         {
             totals.RewindClock(timeMs);
-            if (Saved.Find(SavedTotals.KeyOf(key, client)) >= 0)
+            if (Saved.TryFind(SavedTotals.KeyOf(key, client), out _))
             {
                 Save(key, batch, client);
             }
@@ -187,7 +184,8 @@ internal sealed class BatchStore(Clients clients)
             Saved.Add(new SavedTotals(key, client, part));
         }
 
-        if (snapshot.First + (ulong)snapshot.Evicted.Count + (ulong)snapshot.Times.Count > 0)
+        bool hasSavedTotals = snapshot.First + (ulong)snapshot.Evicted.Count + (ulong)snapshot.Times.Count > 0;
+        if (hasSavedTotals)
         {
             Saved.Add(new SavedTotals(key, client: null, batch.Totals) { First = snapshot.First });
         }

@@ -20,7 +20,7 @@ internal sealed class BatchTotals
     /// <summary>The evicted jobs that no run counts.</summary>
     public Evictions Evicted { get; set; }
 
-    /// <summary>Of a client's part: the source key that all its jobs were sent with, or zero if there is no such key.</summary>
+    /// <summary>The source key that all jobs of a client's part were sent with, or zero if there is no such key.</summary>
     public ulong Source { get; set; }
 
     /// <summary>Total iterations of the retained jobs, excluding cancelled ones.</summary>
@@ -71,13 +71,21 @@ internal sealed class BatchTotals
         IterationsDone += delta * other.IterationsDone;
     }
 
-    public void Restore(BatchTimes times) =>
-        (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) = (times.LastEnqueuedMs, times.LastCompletedMs, times.LastCancelledMs);
+    public void Restore(BatchTimes times)
+    {
+        LastEnqueuedMs = times.LastEnqueuedMs;
+        LastCompletedMs = times.LastCompletedMs;
+        LastCancelledMs = times.LastCancelledMs;
+    }
 
     public bool HasTimeAfter(long timeMs) => Math.Max(LastEnqueuedMs, Math.Max(LastCompletedMs, LastCancelledMs)) > timeMs;
 
-    public void RewindClock(long timeMs) => (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) =
-        (Math.Min(LastEnqueuedMs, timeMs), Math.Min(LastCompletedMs, timeMs), Math.Min(LastCancelledMs, timeMs));
+    public void RewindClock(long timeMs)
+    {
+        LastEnqueuedMs = Math.Min(LastEnqueuedMs, timeMs);
+        LastCompletedMs = Math.Min(LastCompletedMs, timeMs);
+        LastCancelledMs = Math.Min(LastCancelledMs, timeMs);
+    }
 
     [InlineArray(1 + (int)JobState.Cancelled)]
     private struct CountByState

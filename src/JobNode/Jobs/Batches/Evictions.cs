@@ -6,7 +6,7 @@ namespace JobNode.Jobs.Batches;
 /// <param name="Pulled">Results that were pulled.</param>
 /// <param name="Cancelled">Cancelled jobs.</param>
 /// <param name="Unpulled">Results that nobody pulled.</param>
-/// <param name="Iterations">Excluding cancelled jobs.</param>
+/// <param name="Iterations">The iterations of all these jobs but the cancelled ones.</param>
 internal readonly record struct Evictions(long Pulled, long Cancelled, long Unpulled, double Iterations)
 {
     public long Count => Pulled + Cancelled + Unpulled;

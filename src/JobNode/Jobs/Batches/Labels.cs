@@ -23,15 +23,15 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
     public UInt128 RecomputeChecksum() => Records.RecomputeChecksum() + LongNames.RecomputeChecksum();
 
     /// <summary>Returns the key of a job's batch, or zero if it has none.</summary>
-    public UInt128 BatchOf(UInt128 job) => TryFind(job, out int slot) ? Records[slot].Batch : UInt128.Zero;
+    public UInt128 BatchOf(UInt128 job) => Records.TryFind(job, out int slot) ? Records[slot].Batch : UInt128.Zero;
 
-    public RunSlot RunOf(UInt128 job) => TryFind(job, out int slot) ? Records[slot].Run : RunSlot.None;
+    public RunSlot RunOf(UInt128 job) => Records.TryFind(job, out int slot) ? Records[slot].Run : RunSlot.None;
 
     public bool IsSuperseded(UInt128 job) => runs.Count > 0 && runs.IsSuperseded(RunOf(job));
 
-    public string NameOf(UInt128 job) => TryFind(job, out int slot) ? NameOf(Records[slot]) : "";
+    public string NameOf(UInt128 job) => Records.TryFind(job, out int slot) ? NameOf(Records[slot]) : "";
 
-    public JobLabel Of(UInt128 job) => TryFind(job, out int slot)
+    public JobLabel Of(UInt128 job) => Records.TryFind(job, out int slot)
         ? new JobLabel(NameOf(Records[slot]), batches.NameOf(Records[slot].Batch))
         : new JobLabel("", "");
 
@@ -84,7 +84,7 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
     /// <param name="isReplaced">Whether a new job takes its place, so that it is not missing from its batch.</param>
     public void Remove(int jobSlot, in JobRecord job, bool isReplaced)
     {
-        if (!TryFind(job.Id, out int slot))
+        if (!Records.TryFind(job.Id, out int slot))
         {
             return;
         }
@@ -112,7 +112,7 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
     /// <summary>Adds a job to the counts of its batch and its run (delta = 1) or subtracts it (delta = -1).</summary>
     public void UpdateCounts(in JobRecord job, int delta)
     {
-        if (!TryFind(job.Id, out int slot))
+        if (!Records.TryFind(job.Id, out int slot))
         {
             return;
         }
@@ -128,7 +128,7 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
     /// <summary>Hides a leased result from pulls on its batch, or makes it visible again.</summary>
     public void MarkLeased(UInt128 job, bool isLeased)
     {
-        if (TryFind(job, out int slot) && batches.Find(Records[slot].Batch) is { } batch)
+        if (Records.TryFind(job, out int slot) && batches.Find(Records[slot].Batch) is { } batch)
         {
             batch.Jobs.SetState(Records[slot].Sequence, isLeased ? SequenceQueue.Hidden : JobState.Completed);
         }
@@ -157,17 +157,12 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
         return true;
     }
 
-    private bool TryFind(UInt128 job, out int slot)
-    {
-        slot = Records.Find(job);
-        return slot >= 0;
-    }
-
     private Label WithName(in Label label, string name)
     {
         RemoveLongName(label);
         Span<byte> utf8 = stackalloc byte[Limits.MaxNameBytes];
-        Invariant.That(Encoding.UTF8.TryGetBytes(name, utf8, out int length), "a name is not too long");
+        bool fits = Encoding.UTF8.TryGetBytes(name, utf8, out int length);
+        Invariant.That(fits, "a name is not too long");
         int longNameSlot = 0;
         if (length > ShortText.InlineBytes)
         {
@@ -190,8 +185,8 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
 }
 
 /// <summary>What a new job is labeled with.</summary>
-/// <param name="Name">Empty for none.</param>
-/// <param name="BatchKey">Zero for none.</param>
+/// <param name="Name">The job's name, or empty for none.</param>
+/// <param name="BatchKey">The batch's key, or zero for none.</param>
 /// <param name="Batch">The batch's name.</param>
 /// <param name="Source">The source key of a file, or zero.</param>
 /// <param name="Run">The run that it joins, if any.</param>

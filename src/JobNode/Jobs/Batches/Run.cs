@@ -26,7 +26,7 @@ internal readonly record struct Run : ITableItem
 
     public ulong Machine { get; init; }
 
-    /// <summary>Zero until a file has joined it.</summary>
+    /// <summary>The hash of its first file's settings, or zero until a file has joined it.</summary>
     public ulong SettingsHash { get; init; }
 
     public UInt128 FirstKey { get; init; }
@@ -59,7 +59,7 @@ internal readonly record struct Run : ITableItem
 
     public Evictions Evicted { get; init; }
 
-    /// <summary>Its retained jobs. Rebuilt rather than stored.</summary>
+    /// <summary>The totals of its retained jobs. They are rebuilt rather than stored.</summary>
     public BatchTotals Jobs { get; init; }
 
     public UInt128 Batch => Owner.Batch;

@@ -2,7 +2,9 @@ using JobNode.Jobs.Snapshots;
 
 namespace JobNode.Jobs.Batches;
 
-/// <summary>What some runs change about the <see cref="BatchTotals"/> of their batch. Rebuilt rather than stored.</summary>
+/// <summary>
+/// What some runs change about the <see cref="BatchTotals"/> of their batch. These totals are rebuilt rather than stored.
+/// </summary>
 internal abstract class RunTotals
 {
     /// <summary>The number of runs.</summary>

@@ -78,10 +78,11 @@ internal sealed class Runs(BatchStore batches)
     /// <param name="protocol">See <see cref="Run.Protocol"/>.</param>
     public void Begin(Sender sender, uint protocol)
     {
+        LastNumber++;
         var state = new RunState
         {
             Key = sender.Run,
-            Number = ++LastNumber,
+            Number = LastNumber,
             BatchKey = sender.BatchKey,
             Client = sender.Client,
             SourceKey = sender.SourceKey,
@@ -403,12 +404,14 @@ internal sealed class Runs(BatchStore batches)
             batches.AddEvicted(run.Batch, run.Client, run.Evicted);
         }
 
-        if (--run.Owner.Count == 0)
+        run.Owner.Count--;
+        if (run.Owner.Count == 0)
         {
             _byOwner.Remove(run.Owner.Key);
         }
 
-        if (--run.Owner.OfBatch.Count == 0)
+        run.Owner.OfBatch.Count--;
+        if (run.Owner.OfBatch.Count == 0)
         {
             _byBatch.Remove(run.Batch);
         }

@@ -20,7 +20,10 @@ internal readonly struct SavedTotals : ITableItem
     /// <param name="totals">The current totals.</param>
     public SavedTotals(UInt128 batch, int? client, BatchTotals totals)
     {
-        (Key, Batch, _client, _source) = (KeyOf(batch, client), batch, client, totals.Source);
+        Key = KeyOf(batch, client);
+        Batch = batch;
+        _client = client;
+        _source = totals.Source;
         _evicted = totals.Evicted;
         _lastMs = (totals.LastEnqueuedMs, totals.LastCompletedMs, totals.LastCancelledMs);
     }
@@ -35,17 +38,22 @@ internal readonly struct SavedTotals : ITableItem
     public static UInt128 KeyOf(UInt128 batch, int? client) =>
         new StateHash(StateHash.ItemKind.Batch).Add(batch).Add((ulong)(client + 1 ?? 0)).Finish();
 
-    /// <summary>Excluded from the state checksum: a voter that has loaded an older version's snapshot knows less.</summary>
+    /// <summary>The checksum excludes these totals: a voter that has loaded an older version's snapshot knows less.</summary>
     public UInt128 Hash() => UInt128.Zero;
 
     public void AddTo(SnapshotBatch snapshot)
     {
         EvictedJobs evicted = _evicted.ToMessage();
-        var times = new BatchTimes();
-        (times.LastEnqueuedMs, times.LastCompletedMs, times.LastCancelledMs) = _lastMs;
+        var times = new BatchTimes
+        {
+            LastEnqueuedMs = _lastMs.Enqueued,
+            LastCompletedMs = _lastMs.Completed,
+            LastCancelledMs = _lastMs.Cancelled,
+        };
         if (_client is { } client)
         {
-            evicted.Client = times.Client = (uint)client;
+            evicted.Client = (uint)client;
+            times.Client = (uint)client;
             if (_source != 0)
             {
                 snapshot.Sources[(uint)client] = _source;
@@ -53,7 +61,14 @@ internal readonly struct SavedTotals : ITableItem
         }
 
         snapshot.First = Math.Max(snapshot.First, First);
-        snapshot.Evicted.Add(_evicted == default ? [] : [evicted]);
-        snapshot.Times.Add(_lastMs == default ? [] : [times]);
+        if (_evicted != default)
+        {
+            snapshot.Evicted.Add(evicted);
+        }
+
+        if (_lastMs != default)
+        {
+            snapshot.Times.Add(times);
+        }
     }
 }

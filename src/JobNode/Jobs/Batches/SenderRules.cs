@@ -102,7 +102,8 @@ internal sealed class SenderRules(JobTables tables)
         }
 
         ClientRuns owner = Runs[slot].Owner;
-        List<Run> replaced = Runs.ReplaceEarlier(slot, leftovers: Supersede(command).Changed);
+        uint leftovers = Supersede(command).Changed;
+        List<Run> replaced = Runs.ReplaceEarlier(slot, leftovers);
         HashSet<UInt128> keys = [.. replaced.Select(run => run.Key)];
         foreach (Sender sender in tables.Senders.Of(owner.Batch, owner.Client).ToArray())
         {

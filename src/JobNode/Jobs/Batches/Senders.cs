@@ -14,7 +14,7 @@ namespace JobNode.Jobs.Batches;
 /// </remarks>
 internal sealed class Senders
 {
-    /// <summary>By batch, client and source. The messages are never modified, so a snapshot may share them.</summary>
+    /// <summary>The senders by batch, client and source. They are never modified, so a snapshot may share them.</summary>
     private readonly Dictionary<UInt128, Dictionary<string, Dictionary<string, Sender>>> _byBatch = [];
     private readonly Dictionary<string, int> _countByClient = [];
 
@@ -33,9 +33,20 @@ internal sealed class Senders
     public IEnumerable<Sender> All => _byBatch.Keys.SelectMany(batch => Of(batch, client: null));
 
     /// <summary>Returns a batch's senders in no particular order: those of one client, or all if that is null.</summary>
-    public IEnumerable<Sender> Of(UInt128 batch, string? client) => _byBatch.GetValueOrDefault(batch) is not { } clients ? []
-        : client is null ? clients.Values.SelectMany(sources => sources.Values)
-        : clients.GetValueOrDefault(client)?.Values ?? Enumerable.Empty<Sender>();
+    public IEnumerable<Sender> Of(UInt128 batch, string? client)
+    {
+        if (_byBatch.GetValueOrDefault(batch) is not { } clients)
+        {
+            return [];
+        }
+
+        if (client is null)
+        {
+            return clients.Values.SelectMany(sources => sources.Values);
+        }
+
+        return clients.GetValueOrDefault(client)?.Values ?? Enumerable.Empty<Sender>();
+    }
 
     public Sender? Find(UInt128 batch, string client, string source) =>
         _byBatch.GetValueOrDefault(batch)?.GetValueOrDefault(client)?.GetValueOrDefault(source);
@@ -68,9 +79,12 @@ internal sealed class Senders
     public Code Remove(Sender sender)
     {
         UInt128 batch = sender.BatchKey.ToUInt128();
-        if (_byBatch.GetValueOrDefault(batch) is not { } clients
-            || clients.GetValueOrDefault(sender.Client) is not { } sources
-            || !sources.Remove(sender.Source, out Sender? removed))
+        if (_byBatch.GetValueOrDefault(batch) is not { } clients || clients.GetValueOrDefault(sender.Client) is not { } sources)
+        {
+            return Code.Duplicate;
+        }
+
+        if (!sources.Remove(sender.Source, out Sender? removed))
         {
             return Code.Duplicate;
         }
@@ -86,7 +100,8 @@ internal sealed class Senders
             _byBatch.Remove(batch);
         }
 
-        if (--_countByClient[sender.Client] == 0)
+        _countByClient[sender.Client]--;
+        if (_countByClient[sender.Client] == 0)
         {
             _countByClient.Remove(sender.Client);
         }

@@ -1,6 +1,8 @@
 namespace JobNode.Jobs.Batches;
 
-/// <summary>The runs that are not superseded, ordered by batch, source, client and number. Rebuilt rather than stored.</summary>
+/// <summary>
+/// The runs that are not superseded, ordered by batch, source, client and number. The index is rebuilt rather than stored.
+/// </summary>
 internal sealed class SourceIndex
 {
     /// <summary>Bounds a search among the runs of one source. The rules of the log depend on it.</summary>
