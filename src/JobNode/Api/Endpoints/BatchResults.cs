@@ -21,7 +21,7 @@ internal static class BatchResults
 {
     private const char CountSeparator = '.';
 
-    /// <summary>The count once a listed job has lacked its result. It never adds up to a batch's.</summary>
+    /// <summary>Replaces the count once a listed job has lacked its result, so that it never adds up to the batch's.</summary>
     private const long Spoiled = -Limits.MaxJobs - 1L;
 
     public static void MapBatchResults(this IEndpointRouteBuilder routes) =>
@@ -49,67 +49,104 @@ internal static class BatchResults
         Selection selection = new Selection { Batch = batch, Client = client, Id = id }.WithOwner(http, jobs);
         UInt128[] keys = selection.ParseBatch() ?? [];
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order: null, http.RequestAborted);
-        reader = id is null ? reader.OfList() : reader;
+        bool isWholeBatch = id is null;
+        if (isWholeBatch)
+        {
+            reader = reader.OfList();
+        }
 
-        // One read, so that the last page cannot miss the jobs of a sender that has just finished.
+        // Jobs and senders are read together, so that the last page cannot miss the jobs of a sender that has just finished.
         Page page = jobs.Read(tables =>
         {
             (List<JobRecord> found, PageCursor? next) = reader.Read(tables, count, from ?? reader.Start);
             IEnumerable<Listing> listings = keys.SelectMany(key => tables.ListingsOf(key, selection.Client));
+            UInt128 batchKey = StoredKeys.OfBatch(name);
             return new Page(
                 found.ConvertAll(job => (job, tables.Labels.NameOf(job.Id))),
                 next,
                 [.. listings.Select(part => (part.Evicted.Count, part.Retained))],
-                [.. tables.Senders.Of(StoredKeys.OfBatch(name), selection.Client)],
-                IsMixed: next is null && id is null && OverlappingRuns.Exist(tables, StoredKeys.OfBatch(name), selection.Client));
+                [.. tables.Senders.Of(batchKey, selection.Client)],
+                IsMixed: next is null && isWholeBatch && OverlappingRuns.Exist(tables, batchKey, selection.Client));
         });
-        if (keys.Length > 0 && page.Parts.Length + page.Senders.Length == 0)
+        bool isBatchUnknown = keys.Length > 0 && page.Parts.Length == 0 && page.Senders.Length == 0;
+        if (isBatchUnknown)
         {
             return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, selection.Client));
         }
 
         List<ListedResult> views = page.Jobs.ConvertAll(each => ToView(each.Job, each.Name));
-        results = views.Exists(job => job.Result is null) ? Spoiled : results + views.Count;
+        bool lacksResult = views.Exists(job => job.Result is null);
+        results = lacksResult ? Spoiled : results + views.Count;
         var response = new ResultPage(
             views,
-            page.Next is null ? null : string.Create(CultureInfo.InvariantCulture, $"{page.Next}{CountSeparator}{results}"),
+            FormatCursor(page.Next, results),
             page.Parts.Sum(part => part.Expired),
             leases.ToViews(page.Senders),
             Mixed: page.IsMixed ? true : null);
-        if (page.Next is not null || id is not null || results is null)
+        bool canJudgeCompleteness = page.Next is null && isWholeBatch && results is not null;
+        if (!canJudgeCompleteness)
         {
             return new JsonResponse(response);
         }
 
         bool hasGaps = results < 0 || response.Expired > 0 || page.Senders.Length > 0;
-        bool hasChanged = !hasGaps && results != page.Parts.Sum(part => part.Retained);
-        return new JsonResponse(hasChanged
-            ? response with { Complete = false, Changed = true, Senders = [OldReaders.PlaceholderSender(selection.Client)] }
-            : response with { Complete = !hasGaps });
+        if (hasGaps)
+        {
+            return new JsonResponse(response with { Complete = false });
+        }
+
+        bool hasChanged = results != page.Parts.Sum(part => part.Retained);
+        if (hasChanged)
+        {
+            return new JsonResponse(
+                response with { Complete = false, Changed = true, Senders = [OldReaders.PlaceholderSender(selection.Client)] });
+        }
+
+        return new JsonResponse(response with { Complete = true });
     }
 
-    /// <returns>No count if the cursor is from a leader up to 0.17.</returns>
-    private static (PageCursor? From, long? Results) ParseCursor(string? text) => text?.Split(CountSeparator) switch
+    private static string? FormatCursor(PageCursor? next, long? results) =>
+        next is null ? null : string.Create(CultureInfo.InvariantCulture, $"{next}{CountSeparator}{results}");
+
+    /// <returns>The position, and the results so far. Their count is null if the listing began on a leader up to 0.17.</returns>
+    private static (PageCursor? From, long? Results) ParseCursor(string? text)
     {
-        null => (null, 0),
-        [var position, var count] when long.TryParse(count, CultureInfo.InvariantCulture, out long results) =>
-            (Query.ParseCursor(position), results),
-        var parts => (Query.ParseCursor(parts is [var position, ""] ? position : text), null),
-    };
+        if (text is null)
+        {
+            return (null, 0);
+        }
+
+        if (text.Split(CountSeparator) is [var position, var count])
+        {
+            if (long.TryParse(count, CultureInfo.InvariantCulture, out long results))
+            {
+                return (Query.ParseCursor(position), results);
+            }
+
+            if (count.Length == 0)
+            {
+                return (Query.ParseCursor(position), null);
+            }
+        }
+
+        return (Query.ParseCursor(text), null);
+    }
 
     private static ListedResult ToView(in JobRecord job, string name)
     {
         var function = HashFunction.Of(job.Function);
+        bool hasResult = job.State is JobState.Completed or JobState.Pulled;
+        string? result = hasResult ? function.Format(job.Digest) : null;
         return new ListedResult(
             new JobId(job.Id).ToString(),
             name.Length > 0 ? name : null,
             JobStates.Of(job.State),
-            job.State is JobState.Completed or JobState.Pulled ? function.Format(job.Digest) : null,
+            result,
             job.Iterations,
             function.Name);
     }
 
-    /// <summary>What is copied under the lock.</summary>
+    /// <summary>The data that a request copies under the state lock.</summary>
     private sealed record Page(
         List<(JobRecord Job, string Name)> Jobs,
         PageCursor? Next,

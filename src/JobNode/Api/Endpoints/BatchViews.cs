@@ -16,7 +16,7 @@ namespace JobNode.Api.Endpoints;
 internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler, EtaService eta, SenderLeases leases)
     : IDisposable
 {
-    /// <summary>About a millisecond of work under the state lock.</summary>
+    /// <summary>Reading this many batches holds the state lock for about a millisecond.</summary>
     public const int BatchesPerRead = 1_000;
 
     /// <summary>Keeps the progress below 100% while a sender may add jobs.</summary>
@@ -40,7 +40,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         IEnumerable<UInt128> keys =
             jobs.ReadPages<UInt128, UInt128>((tables, first) => tables.ReadBatchKeys(owner, first, BatchesPerRead));
         Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
-        return await RespondAsync(keys.Skip(BatchesPerRead).Any(), () => Merge(ReadParts(http, [.. keys], owner, unsaved)));
+        bool isLong = keys.Skip(BatchesPerRead).Any();
+        return await RespondAsync(isLong, () => Merge(ReadParts(http, [.. keys], owner, unsaved)));
     }
 
     public async Task<IResult> ListPageAsync(HttpContext http, string? client, BatchScan scan)
@@ -52,18 +53,24 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         return new JsonResponse(new BatchPage(Merge(ReadParts(http, keys, owner, unsaved).Where(IsOnPage)), cursor));
 
         // A batch that is stored under several keys is listed at the first that the scan finds.
-        bool IsOnPage(IEnumerable<Part> parts) => parts
-            .Where(part => !scan.IsUnfinishedOnly || part.View.Pending + part.Senders.Length > 0)
-            .MinBy(part => part.Key) is { } first && names.ContainsKey(first.Key);
+        bool IsOnPage(IEnumerable<Part> parts)
+        {
+            Part? first = parts.Where(part => !scan.IsUnfinishedOnly || part.IsUnfinished).MinBy(part => part.Key);
+            return first is not null && names.ContainsKey(first.Key);
+        }
     }
 
     public async Task<IResult> GetAsync(HttpContext http, string? client)
     {
         Selection selection = new Selection { Client = client, Batch = Query.LastPathSegment(http) }.WithOwner(http, jobs);
         Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
-        return Merge(ReadParts(http, selection.ParseBatch() ?? [], selection.Client, unsaved)) is [var batch, ..]
-            ? new JsonResponse(batch)
-            : Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, selection.Batch!, selection.Client));
+        List<BatchView> batches = Merge(ReadParts(http, selection.ParseBatch() ?? [], selection.Client, unsaved));
+        if (batches.Count == 0)
+        {
+            return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, selection.Batch!, selection.Client));
+        }
+
+        return new JsonResponse(batches[0]);
     }
 
     public Task<IResult> ListClientsAsync(HttpContext http)
@@ -72,7 +79,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         IEnumerable<(int Number, ClientView View)> clients = owner is null
             ? jobs.ReadClients(Read)
             : jobs.Read(tables => Array.ConvertAll(tables.Clients.NumbersOf(owner), own => Read(tables, tables.Clients[own])));
-        return RespondAsync(owner is null && jobs.Read(tables => tables.Clients.Count) > BatchesPerRead, () => clients
+        bool isLong = owner is null && jobs.Read(tables => tables.Clients.Count) > BatchesPerRead;
+        return RespondAsync(isLong, () => clients
             .Where(client => client.View.Pending + client.View.Completed > 0)
             .Select(client => client.View with { EtaSeconds = client.View.Pending == 0 ? null : eta.OfClient(client.Number) })
             .ToList());
@@ -106,36 +114,63 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     /// <summary>Merges the parts of a batch whose name or client older versions stored in several ways.</summary>
     private BatchView Merge(string name, Part[] parts)
     {
-        (int pending, int paused) = (parts.Sum(part => part.View.Pending), parts.Sum(part => part.View.Paused));
-        long lastCancelledMs = parts.Max(part => part.View.Cancelled > 0 ? part.LastCancelledMs : 0);
+        int pending = parts.Sum(part => part.View.Pending);
+        int paused = parts.Sum(part => part.View.Paused);
         List<SenderView> senders = leases.ToViews(parts.SelectMany(part => part.Senders));
+        double jobProgress = pending == 0 ? 1 : parts.Sum(part => part.Done) / parts.Sum(part => part.Iterations);
+        double? etaSeconds = parts.Max(part => part.View.Pending == 0 ? null : eta.OfBatch(part.Key, part.Client));
+        long? lastEnqueuedMs = parts.Max(part => part.LastEnqueuedMs);
         var batch = new BatchView(
             name,
             pending,
             parts.Sum(part => part.View.Completed),
             parts.Sum(part => part.View.Pulled),
             parts.Sum(part => part.View.Cancelled),
-            pending == 0 ? 1 : parts.Sum(part => part.Done) / parts.Sum(part => part.Iterations),
+            jobProgress,
             paused,
             parts.Select(part => part.View.Client).LastOrDefault(client => client is not null),
-            parts.Max(part => part.View.Pending == 0 ? null : eta.OfBatch(part.Key, part.Client)),
-            senders.Exists(sender => sender.Stopped) ? BatchStates.Incomplete
-                : pending > paused ? BatchStates.Running
-                : pending > 0 ? BatchStates.Paused
-                : senders.Count > 0 ? BatchStates.Sending
-                : lastCancelledMs > 0 && lastCancelledMs >= parts.Max(part => part.LastCompletedMs) ? BatchStates.Cancelled
-                : BatchStates.Done,
+            etaSeconds,
+            StateOf(parts, senders, pending, paused),
             [.. parts.SelectMany(part => part.View.Owners!).Distinct().Order(StringComparer.Ordinal)],
             parts.Sum(part => part.View.Expired),
-            parts.Max(part => part.LastEnqueuedMs) is { } enqueuedMs ? IsoTime.Format(enqueuedMs) : null,
+            lastEnqueuedMs is null ? null : IsoTime.Format(lastEnqueuedMs.Value),
             senders,
             parts.Sum(part => part.View.Superseded));
+
+        // Cancelled jobs, and files that are announced but not sent yet, count as not done.
         long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));
-        double progress = batch.Progress * (batch.Total - batch.Cancelled) / expected;
+        double progress = jobProgress * (batch.Total - batch.Cancelled) / expected;
         return batch with { Progress = senders.Count > 0 ? Math.Min(progress, MaxProgressWhileSending) : progress };
     }
 
-    /// <summary>Reads by batch what the running jobs have computed since their checkpoints.</summary>
+    private static string StateOf(Part[] parts, List<SenderView> senders, int pending, int paused)
+    {
+        if (senders.Exists(sender => sender.Stopped))
+        {
+            return BatchStates.Incomplete;
+        }
+
+        if (pending > paused)
+        {
+            return BatchStates.Running;
+        }
+
+        if (pending > 0)
+        {
+            return BatchStates.Paused;
+        }
+
+        if (senders.Count > 0)
+        {
+            return BatchStates.Sending;
+        }
+
+        long lastCancelledMs = parts.Max(part => part.View.Cancelled > 0 ? part.LastCancelledMs : 0);
+        bool endedByCancellation = lastCancelledMs > 0 && lastCancelledMs >= parts.Max(part => part.LastCompletedMs);
+        return endedByCancellation ? BatchStates.Cancelled : BatchStates.Done;
+    }
+
+    /// <summary>Reads the iterations that the running jobs have computed since their checkpoints, grouped by batch.</summary>
     private async Task<Unsaved> ReadUnsavedAsync(CancellationToken token)
     {
         IReadOnlyCollection<(JobId, double)> running =
@@ -157,16 +192,22 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             http.RequestAborted.ThrowIfCancellationRequested();
             int?[] clients = owner is null ? [null] : [.. tables.Clients.NumbersOf(owner).Select(number => (int?)number)];
             var page = new List<Part>();
+            int end = Math.Min(keys.Length, first + BatchesPerRead);
             int next = first;
-            for (int owners = 0; next < Math.Min(keys.Length, first + BatchesPerRead) && owners < OwnersPerRead; next++)
+            int owners = 0;
+            while (next < end && owners < OwnersPerRead)
             {
                 UInt128 key = keys[next];
-                foreach (Part part in clients.Select(client => ReadPart(tables, key, client, unsaved[key], isConfined))
-                    .Append(ReadSenders(tables, key, owner)).OfType<Part>())
+                IEnumerable<Part?> partsOfBatch = clients
+                    .Select(client => ReadPart(tables, key, client, unsaved[key], isConfined))
+                    .Append(ReadSenders(tables, key, owner));
+                foreach (Part part in partsOfBatch.OfType<Part>())
                 {
                     page.Add(part);
                     owners += part.View.Owners!.Count;
                 }
+
+                next++;
             }
 
             return (page, next < keys.Length ? next : null);
@@ -177,29 +218,37 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     /// <summary>A batch's senders form a part without jobs, since they may not have sent any yet.</summary>
     private static Part? ReadSenders(JobTables tables, UInt128 key, string? owner)
     {
-        if (tables.Senders.Of(key, owner).ToArray() is not [var first, ..] senders)
+        Sender[] senders = [.. tables.Senders.Of(key, owner)];
+        if (senders.Length == 0)
         {
             return null;
         }
 
         string[] owners = Array.ConvertAll(senders, sender => sender.Client);
-        return new Part(new BatchView(first.Batch, 0, 0, 0, 0, 0, Owners: owners), 0, 0, 0, 0) { Key = key, Senders = senders };
+        var view = new BatchView(
+            senders[0].Batch, Pending: 0, Completed: 0, Pulled: 0, Cancelled: 0, Progress: 0, Owners: owners);
+        return new Part(view, Done: 0, Iterations: 0, LastCompletedMs: 0, LastCancelledMs: 0) { Key = key, Senders = senders };
     }
 
     /// <returns>Null if the batch does not exist, or has no jobs of this client.</returns>
     private static Part? ReadPart(
         JobTables tables, UInt128 key, int? client, IEnumerable<(int Client, double Iterations)> unsaved, bool hideOthers)
     {
-        if (tables.Batches.Find(key) is not { } batch
-            || (client is null ? batch.Totals : batch.Parts.GetValueOrDefault(client.Value)) is not { } totals)
+        if (tables.Batches.Find(key) is not { } batch)
         {
             return null;
         }
 
-        IEnumerable<int> owners =
-            client is { } own && (hideOthers || batch.Parts.Count > MaxOwnersOfPart) ? [own] : batch.Parts.Keys;
-        var listed = new Listing(
-            totals, tables.Runs.TotalsOf(key, client is null ? null : tables.Clients[client.Value].Name));
+        BatchTotals? totals = client is null ? batch.Totals : batch.Parts.GetValueOrDefault(client.Value);
+        if (totals is null)
+        {
+            return null;
+        }
+
+        bool omitsOtherOwners = hideOthers || batch.Parts.Count > MaxOwnersOfPart;
+        IEnumerable<int> owners = client is not null && omitsOtherOwners ? [client.Value] : batch.Parts.Keys;
+        string? clientName = client is null ? null : tables.Clients[client.Value].Name;
+        var listed = new Listing(totals, tables.Runs.TotalsOf(key, clientName));
         var view = new BatchView(
             tables.Batches.NameOf(key),
             listed[JobState.Pending],
@@ -213,7 +262,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             Expired: listed.Evicted.Unpulled,
             Superseded: listed.Superseded.Retained);
         double done = listed.IterationsDone
-            + unsaved.Where(job => (client ?? job.Client) == job.Client).Sum(job => job.Iterations);
+            + unsaved.Where(job => client is null || job.Client == client).Sum(job => job.Iterations);
         return new Part(view, done, listed.Iterations, totals.LastCompletedMs, totals.LastCancelledMs)
         {
             Key = key,
@@ -228,7 +277,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             DedicatedThread.RunAsync(() => json.ExecuteAsync(httpContext)).Unwrap();
     }
 
-    /// <summary>What is copied under the lock. Sorting, formatting and estimates wait for the merge.</summary>
+    /// <summary>The data that is copied under the state lock. Sorting, formatting and estimates wait for the merge.</summary>
     private sealed record Part(BatchView View, double Done, double Iterations, long LastCompletedMs, long LastCancelledMs)
     {
         public UInt128 Key { get; init; }
@@ -238,5 +287,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         public long? LastEnqueuedMs { get; init; }
 
         public Sender[] Senders { get; init; } = [];
+
+        public bool IsUnfinished => View.Pending + Senders.Length > 0;
     }
 }

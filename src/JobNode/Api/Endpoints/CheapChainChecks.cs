@@ -29,7 +29,7 @@ internal sealed partial class CheapChainChecks(
     /// <summary>An enqueue waits for its check, so after a timeout no witness is asked for this long.</summary>
     private static readonly TimeSpan Backoff = TimeSpan.FromSeconds(30);
 
-    /// <summary>In ticks of monotonic time.</summary>
+    /// <summary>The time at which witnesses may be asked again, in ticks of monotonic time.</summary>
     private long _backoffEnd;
 
     /// <summary>Quarantines the node that is found to be wrong, if any.</summary>
@@ -40,7 +40,8 @@ internal sealed partial class CheapChainChecks(
         Answer? dissent = null;
         foreach (Member witness in ChooseWitnesses())
         {
-            if (await AskAsync(witness, sample) is not { } answer)
+            Answer? answer = await AskAsync(witness, sample);
+            if (answer is null)
             {
                 continue;
             }
@@ -133,7 +134,8 @@ internal sealed partial class CheapChainChecks(
         var command = new Command { Quarantine = new Quarantine { Node = node, Reason = reason } };
         try
         {
-            if (await router.SendAsync(command, CancellationToken.None) is { Code: Code.Ok })
+            Outcome outcome = await router.SendAsync(command, CancellationToken.None);
+            if (outcome.Code == Code.Ok)
             {
                 LogFaulty(logger, address, reason);
             }

@@ -22,7 +22,7 @@ internal sealed class CheapChains(
     ClusterMonitor monitor,
     NodeOptions options)
 {
-    /// <summary>About 8 µs of hashing. Scheduling a job and logging its result take about 20.</summary>
+    /// <summary>This many iterations take about 8 µs. Scheduling a job and logging its result take about 20.</summary>
     public const int MaxIterations = 32;
 
     private long _iterations;
@@ -33,21 +33,17 @@ internal sealed class CheapChains(
     /// <summary>Puts the results into the rows. Consecutive jobs with the same function and count share the lanes.</summary>
     public void TryFinish(ReadOnlySpan<NewJob> jobs, Span<JobRow> rows)
     {
-        for (int first = 0, end = 0; first < jobs.Length; first = end)
+        while (!jobs.IsEmpty)
         {
-            JobSettings settings = jobs[first].Settings;
-            while (end < jobs.Length && jobs[end].Settings is var next
-                && (next.Hash, next.Iterations, next.HasProof) == (settings.Hash, settings.Iterations, settings.HasProof))
+            int count = CountChainsLikeFirst(jobs);
+            bool isCheap = jobs[0].Settings is { Iterations: > 1 and <= MaxIterations, HasProof: false };
+            if (isCheap && options.Threads != 0 && voters.Supports(LogProtocol.CheapChains))
             {
-                end++;
+                Finish(jobs[..count], rows[..count]);
             }
 
-            if (settings is { Iterations: > 1 and <= MaxIterations, HasProof: false }
-                && options.Threads != 0
-                && voters.Supports(LogProtocol.CheapChains))
-            {
-                Finish(jobs[first..end], rows[first..end]);
-            }
+            jobs = jobs[count..];
+            rows = rows[count..];
         }
     }
 
@@ -81,8 +77,8 @@ internal sealed class CheapChains(
         var reply = new RecomputeReply();
         foreach (Job chain in request.Chains)
         {
-            if (chain is not { Iterations: > 1 and <= MaxIterations, Digest.Length: Digest512.SizeBytes }
-                || !Enum.IsDefined(chain.Hash))
+            bool isShortChain = chain is { Iterations: > 1 and <= MaxIterations, Digest.Length: Digest512.SizeBytes };
+            if (!isShortChain || !Enum.IsDefined(chain.Hash))
             {
                 throw new RpcException(new(StatusCode.InvalidArgument, "This is not a short chain of a known function."));
             }
@@ -93,6 +89,33 @@ internal sealed class CheapChains(
         }
 
         return reply;
+    }
+
+    private static int CountChainsLikeFirst(ReadOnlySpan<NewJob> jobs)
+    {
+        JobSettings first = jobs[0].Settings;
+        for (int i = 1; i < jobs.Length; i++)
+        {
+            JobSettings next = jobs[i].Settings;
+            if (next.Hash != first.Hash || next.Iterations != first.Iterations || next.HasProof != first.HasProof)
+            {
+                return i;
+            }
+        }
+
+        return jobs.Length;
+    }
+
+    private static void InjectFaults(KernelFault fault, HashFunction function, Span<Digest512> digests)
+    {
+        foreach (ref Digest512 digest in digests)
+        {
+            int bit = fault.NextBit(8 * function.DigestBytes);
+            if (bit >= 0)
+            {
+                digest.Bytes[bit / 8] ^= (byte)(1 << (bit % 8));
+            }
+        }
     }
 
     private void Finish(ReadOnlySpan<NewJob> jobs, Span<JobRow> rows)
@@ -114,12 +137,9 @@ internal sealed class CheapChains(
     private void Compute(HashKind hash, ulong iterations, Span<Digest512> digests)
     {
         var function = HashFunction.Of(hash);
-        foreach (ref Digest512 digest in digests)
+        if (kernel.Fault is { } fault)
         {
-            if (kernel.Fault?.NextBit(8 * function.DigestBytes) is >= 0 and int bit)
-            {
-                digest.Bytes[bit / 8] ^= (byte)(1 << (bit % 8));
-            }
+            InjectFaults(fault, function, digests);
         }
 
         for (ulong done = 1; done < iterations; done++)

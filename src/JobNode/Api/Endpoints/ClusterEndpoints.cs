@@ -17,7 +17,7 @@ namespace JobNode.Api.Endpoints;
 
 internal static class ClusterEndpoints
 {
-    // Response headers that describe a backup.
+    // These response headers describe a backup.
     public const string IndexHeader = "Jobnode-Index";
     public const string DigestHeader = "Jobnode-Digest";
     public const string JobsHeader = "Jobnode-Jobs";
@@ -96,7 +96,8 @@ internal static class ClusterEndpoints
         }
 
         lifetime.IsLeaving = isLeaving;
-        lifetime.Stop($"{Caller.Of(http).Name} drained this node{(isLeaving ? " permanently" : "")}");
+        string action = isLeaving ? "drained this node permanently" : "drained this node";
+        lifetime.Stop($"{Caller.Of(http).Name} {action}");
         string warning = missing is null
             ? ""
             : $" {Verdict.NameOf(missing)} is down too, so the cluster is unavailable until a majority of its voters is back.";
@@ -110,7 +111,12 @@ internal static class ClusterEndpoints
         MemberStatus[] down = [.. others.Where(node => !node.Alive || node.Stalled)];
         int voters = isLeaving ? others.Length : others.Length + 1;
         bool keepsMajority = RaftSettings.ToleranceOf(voters, live: others.Length - down.Length) >= 0;
-        return status.Node.Role == "worker" || keepsMajority ? null : down.FirstOrDefault();
+        if (status.Node.Role == "worker" || keepsMajority)
+        {
+            return null;
+        }
+
+        return down.FirstOrDefault();
     }
 
     private static async Task<IResult> ReleaseAsync(
@@ -151,7 +157,8 @@ internal static class ClusterEndpoints
                 $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress}'.");
         }
 
-        if (!await reconciler.RemoveAsync(VoterName.Of(node.Member), http.RequestAborted))
+        bool isRemoved = await reconciler.RemoveAsync(VoterName.Of(node.Member), http.RequestAborted);
+        if (!isRemoved)
         {
             return Problems.MembershipRefused(
                 $"{node.Member.Address} is still a voter, because a membership change is waiting for voters that are behind. "
@@ -167,11 +174,14 @@ internal static class ClusterEndpoints
         HttpContext http, string? to, StatusView view, LeadershipTransfer transfer, EventLog log)
     {
         IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
-        MemberStatus? target = to is null ? null
-            : nodes.FirstOrDefault(node => node.Id == to || node.Address == to || node.ApiAddress == to);
-        if (to is not null && target is null)
+        MemberStatus? target = null;
+        if (to is not null)
         {
-            return Problems.MemberUnknown(to);
+            target = nodes.FirstOrDefault(node => node.Id == to || node.Address == to || node.ApiAddress == to);
+            if (target is null)
+            {
+                return Problems.MemberUnknown(to);
+            }
         }
 
         if (target is { Role: "leader" })
@@ -180,13 +190,14 @@ internal static class ClusterEndpoints
         }
 
         MemberStatus[] voters = [.. nodes.Where(node => node.Role == "voter")];
-        if (FindTransferBlocker(target is null ? voters : [target]) is { } reason)
+        MemberStatus[] candidates = target is null ? voters : [target];
+        if (FindTransferBlocker(candidates) is { } reason)
         {
             return Problems.MembershipRefused(reason);
         }
 
-        string? address = await transfer.TransferAsync(
-            target is null ? null : voters.Where(node => node != target).Select(node => node.Address));
+        IEnumerable<string>? excluded = target is null ? null : voters.Where(node => node != target).Select(node => node.Address);
+        string? address = await transfer.TransferAsync(excluded);
         if (nodes.FirstOrDefault(node => node.Address == address) is not { } next)
         {
             return Problems.MembershipRefused(
@@ -195,28 +206,48 @@ internal static class ClusterEndpoints
 
         string name = Verdict.NameOf(next);
         log.Add(http, $"transferred leadership to {name}", next.Id);
-        return target is null || next == target
-            ? Ok($"{name} is the leader now.")
-            : Problems.MembershipRefused($"{name} is the leader now, because {Verdict.NameOf(target)} was too slow. Try again.");
+        if (target is not null && next != target)
+        {
+            return Problems.MembershipRefused(
+                $"{name} is the leader now, because {Verdict.NameOf(target)} was too slow. Try again.");
+        }
+
+        return Ok($"{name} is the leader now.");
     }
 
     /// <summary>Returns why none of these nodes can take over leadership, or null if one can.</summary>
     internal static string? FindTransferBlocker(IEnumerable<MemberStatus> candidates)
     {
-        (string Name, string? Reason)[] nodes = [.. candidates.Select(node => (Verdict.NameOf(node), node switch
+        List<string> reasons = [];
+        foreach (MemberStatus node in candidates)
         {
-            { Role: "worker" } => "is not a voter",
-            { Alive: false } => "is unreachable",
-            { Draining: true } => "is shutting down",
-            { Failure: not null } => "just restarted after a failure",
-            { Stalled: true } => "is stalled",
-            { EntriesBehind: > 0 } => "is behind on the log",
-            _ => null,
-        }))];
-        return nodes.Length == 0 ? "This is the only voter, so no other node can lead."
-            : nodes.Any(node => node.Reason is null) ? null
-            : $"No other node can lead: {string.Join(", ", nodes.Select(node => $"{node.Name} {node.Reason}"))}.";
+            string? reason = FindReasonNotToLead(node);
+            if (reason is null)
+            {
+                return null;
+            }
+
+            reasons.Add($"{Verdict.NameOf(node)} {reason}");
+        }
+
+        if (reasons.Count == 0)
+        {
+            return "This is the only voter, so no other node can lead.";
+        }
+
+        return $"No other node can lead: {string.Join(", ", reasons)}.";
     }
+
+    private static string? FindReasonNotToLead(MemberStatus node) => node switch
+    {
+        { Role: "worker" } => "is not a voter",
+        { Alive: false } => "is unreachable",
+        { Draining: true } => "is shutting down",
+        { Failure: not null } => "just restarted after a failure",
+        { Stalled: true } => "is stalled",
+        { EntriesBehind: > 0 } => "is behind on the log",
+        _ => null,
+    };
 
     private static IResult BackUp(HttpContext http, ReplicatedJobs jobs, NodeHealth health, NodeOptions options, EventLog log)
     {

@@ -144,7 +144,8 @@ internal sealed class Enqueuer(
     /// <summary>One wrong result discredits those that were computed with it, so all are left to the scheduler.</summary>
     private async ValueTask<Command[]> SpotCheckAsync(Command[] commands, List<Job> sample)
     {
-        if (!await checks.CheckAsync(sample))
+        bool mayStoreResults = await checks.CheckAsync(sample);
+        if (!mayStoreResults)
         {
             Array.ForEach(commands, RemoveResults);
         }
@@ -260,10 +261,10 @@ internal sealed class Enqueuer(
 }
 
 /// <summary>The outcome of an enqueue.</summary>
-/// <param name="Problem">Why it was refused, or null.</param>
-/// <param name="Id">Its job.</param>
+/// <param name="Problem">Why the job was refused, or null.</param>
+/// <param name="Id">The job's ID.</param>
 /// <param name="IsReplay">Whether the cluster already had that job.</param>
 /// <param name="Hash">The job's function.</param>
-/// <param name="Result">Null unless it is known.</param>
+/// <param name="Result">The job's result, or null if it is not known yet.</param>
 internal readonly record struct Enqueued(
     Problem? Problem, JobId Id = default, bool IsReplay = false, HashKind Hash = default, Digest512? Result = null);

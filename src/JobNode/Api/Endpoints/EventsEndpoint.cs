@@ -53,26 +53,38 @@ internal static class EventsEndpoint
             return Results.Empty;
         }
 
-        string? hint = null;
-        TimeSpan window = TimeSpan.Zero;
-        if (last is not null && !InputParser.TryParseDuration(last, needsUnit: true, out window, out hint))
+        TimeSpan? window = last is null ? null : ParseWindow(last);
+        await sync.SyncAsync(isFull: true, http.RequestAborted);
+        long sinceMs = 0;
+        if (window is not null)
         {
-            throw new ProblemException(Problems.ParameterInvalid(
-                $"\"last\" is '{last}', but {(hint is null ? "" : hint + "; ")}it must be a duration such as 30m, 12h or 7d."));
+            sinceMs = (long)Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - window.Value.TotalMilliseconds);
         }
 
-        await sync.SyncAsync(isFull: true, http.RequestAborted);
-        EventHistoryData data = history.Read(
-            last is null ? 0 : (long)Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - window.TotalMilliseconds));
-        return new JsonResponse(new EventHistoryView(
-            [.. data.Events.Select(entry => new EventView(
-                IsoTime.Format(entry.TimeMs), entry.Kind, entry.Node, entry.Text, entry.SeenBy))],
-            [.. data.Minutes.Select(minute => new MinuteView(
-                IsoTime.Format(minute.Minute * 60_000),
-                (long)minute.Pending,
-                (long)minute.Running,
-                (long)minute.Completed,
-                Math.Round(minute.Rate),
-                (int)minute.Nodes))]));
+        EventHistoryData data = history.Read(sinceMs);
+        return new JsonResponse(new EventHistoryView([.. data.Events.Select(ToView)], [.. data.Minutes.Select(ToView)]));
     }
+
+    private static TimeSpan ParseWindow(string last)
+    {
+        if (InputParser.TryParseDuration(last, needsUnit: true, out TimeSpan window, out string? hint))
+        {
+            return window;
+        }
+
+        string mistake = hint is null ? "" : $"{hint}; ";
+        throw new ProblemException(
+            Problems.ParameterInvalid($"\"last\" is '{last}', but {mistake}it must be a duration such as 30m, 12h or 7d."));
+    }
+
+    private static EventView ToView(HistoryEvent entry) =>
+        new(IsoTime.Format(entry.TimeMs), entry.Kind, entry.Node, entry.Text, entry.SeenBy);
+
+    private static MinuteView ToView(HistoryMinute minute) => new(
+        IsoTime.Format(minute.Minute * 60_000),
+        (long)minute.Pending,
+        (long)minute.Running,
+        (long)minute.Completed,
+        Math.Round(minute.Rate),
+        (int)minute.Nodes);
 }

@@ -147,7 +147,8 @@ internal static class JobEndpoints
             return await bulk.RunAsync(http, selection, new BulkOptions(), cancel);
         }
 
-        if (jobs.Read(tables => LegacySpellings.BatchKeys(name).All(key => tables.Batches.Find(key) is null)))
+        bool isUnknown = jobs.Read(tables => LegacySpellings.BatchKeys(name).All(key => tables.Batches.Find(key) is null));
+        if (isUnknown)
         {
             return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, client: null));
         }
@@ -311,6 +312,12 @@ internal static class JobEndpoints
         ulong done = Math.Max(job.Done, running?.Done ?? 0);
         string state = running is null ? JobStates.Of(job.State) : JobStates.Running;
         var function = HashFunction.Of(job.Function);
+        string? finishedAt = job.FinishedMs == 0 ? null : IsoTime.Format(job.FinishedMs);
+        bool hasResult = job.State is JobState.Completed or JobState.Pulled;
+        string? result = hasResult ? function.Format(job.Digest) : null;
+        string? name = label.Name.Length == 0 ? null : label.Name;
+        string? batch = label.Batch.Length == 0 ? null : LegacySpellings.DisplayName(label.Batch);
+        double? secondsToStart = running is null ? estimate.SecondsToStart : null;
 
         return new JobView(
             new JobId(job.Id).ToString(),
@@ -321,14 +328,14 @@ internal static class JobEndpoints
             estimate.SecondsToEnd,
             job.Priority,
             IsoTime.Format(job.EnqueuedMs),
-            job.FinishedMs == 0 ? null : IsoTime.Format(job.FinishedMs),
-            job.State is JobState.Completed or JobState.Pulled ? function.Format(job.Digest) : null,
-            label.Name.Length == 0 ? null : label.Name,
-            label.Batch.Length == 0 ? null : LegacySpellings.DisplayName(label.Batch),
+            finishedAt,
+            result,
+            name,
+            batch,
             client,
             running?.Node,
             job.IsPaused,
-            running is null ? estimate.SecondsToStart : null,
+            secondsToStart,
             function.Name,
             isSuperseded,
             job.HasProof);

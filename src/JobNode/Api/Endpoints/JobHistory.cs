@@ -14,9 +14,15 @@ internal static class JobHistory
         JobId job = Query.ParseJobId(id);
         IReadOnlyList<(long TimeMs, string Node)> assignments =
             await scheduler.QueryAsync(dispatcher => dispatcher.History.Of(job), http.RequestAborted) ?? [];
-        return jobs.Read<IResult>(tables => Caller.Of(http).Find(tables, job) is { } record
-            ? new JsonResponse(BuildEntries(tables, record, assignments))
-            : Problems.JobUnknown(id));
+        return jobs.Read<IResult>(tables =>
+        {
+            if (Caller.Of(http).Find(tables, job) is not { } record)
+            {
+                return Problems.JobUnknown(id);
+            }
+
+            return new JsonResponse(BuildEntries(tables, record, assignments));
+        });
     }
 
     private static List<JobHistoryEntry> BuildEntries(
@@ -26,19 +32,19 @@ internal static class JobHistory
         entries.AddRange(assignments.Select(assignment => At(assignment.TimeMs, $"Assigned to {assignment.Node}")));
         if (job.FinishedMs > 0)
         {
-            entries.Add(At(
-                job.FinishedMs,
-                job.State == JobState.Cancelled
-                    ? $"Cancelled{By(tables.Queues.Cancellations.CallerOf(job.Sequence))}"
-                    : "Completed"));
+            string text = job.State == JobState.Cancelled
+                ? $"Cancelled{By(tables.Queues.Cancellations.CallerOf(job.Sequence))}"
+                : "Completed";
+            entries.Add(At(job.FinishedMs, text));
         }
 
         if (tables.Deliveries.FindPull(job) is { } pull)
         {
             string? client = tables.Deliveries.Pulls.Consumers.NameOf(pull.Client);
-            entries.Add(At(pull.TimeMs, pull.Kind == PullKind.Leased
+            string text = pull.Kind == PullKind.Leased
                 ? $"Returns to the queue unless {client ?? "its consumer"} acknowledges it"
-                : $"Pulled{By(client)}"));
+                : $"Pulled{By(client)}";
+            entries.Add(At(pull.TimeMs, text));
         }
 
         return entries;

@@ -16,11 +16,13 @@ internal sealed class JobWaiters
 
     public JobWaiters(ReplicatedJobs jobs, IHostApplicationLifetime lifetime, TimeProvider time)
     {
-        (_jobs, _lifetime, _time) = (jobs, lifetime, time);
+        _jobs = jobs;
+        _lifetime = lifetime;
+        _time = time;
         jobs.Changed += OnJobsChanged;
     }
 
-    /// <summary>Number of jobs with at least one waiter.</summary>
+    /// <summary>The number of jobs with at least one waiter.</summary>
     public int Count => _waiters.Count;
 
     /// <summary>Waits until the job finishes, the timeout expires, the client disconnects or this node stops.</summary>
@@ -28,15 +30,7 @@ internal sealed class JobWaiters
     {
         using var cts = new TimeoutTokenSource(timeout, _time, token, _lifetime.ApplicationStopping);
         var finished = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        lock (_lock)
-        {
-            if (!_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters))
-            {
-                _waiters.Add(id, waiters = []);
-            }
-
-            waiters.Add(finished);
-        }
+        Add(id, finished);
 
         // Check after registering to avoid a lost wakeup.
         if (_jobs.Read(tables => tables.Jobs.Find(id)) is { State: JobState.Pending })
@@ -44,10 +38,34 @@ internal sealed class JobWaiters
             await finished.Task.WaitAsync(cts.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
+        Remove(id, finished);
+    }
+
+    private void Add(JobId id, TaskCompletionSource waiter)
+    {
         lock (_lock)
         {
-            if (_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters)
-                && waiters.Remove(finished) && waiters.Count == 0)
+            if (!_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters))
+            {
+                waiters = [];
+                _waiters.Add(id, waiters);
+            }
+
+            waiters.Add(waiter);
+        }
+    }
+
+    private void Remove(JobId id, TaskCompletionSource waiter)
+    {
+        lock (_lock)
+        {
+            if (!_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters))
+            {
+                return;
+            }
+
+            waiters.Remove(waiter);
+            if (waiters.Count == 0)
             {
                 _waiters.Remove(id);
             }
@@ -65,21 +83,28 @@ internal sealed class JobWaiters
 
             foreach (JobEvent change in changes)
             {
-                // Installing a snapshot may have changed any job, so wake every waiter.
-                JobId[] finished = change.Kind switch
+                if (change.Kind == JobEventKind.Finished)
                 {
-                    JobEventKind.Finished => [change.Id],
-                    JobEventKind.Reset => [.. _waiters.Keys],
-                    _ => [],
-                };
-                foreach (JobId id in finished)
+                    Wake(change.Id);
+                }
+                else if (change.Kind == JobEventKind.Reset)
                 {
-                    if (_waiters.Remove(id, out List<TaskCompletionSource>? waiters))
+                    // Installing a snapshot may have changed any job, so wake every waiter.
+                    foreach (JobId id in _waiters.Keys.ToArray())
                     {
-                        waiters.ForEach(waiter => waiter.SetResult());
+                        Wake(id);
                     }
                 }
             }
+        }
+    }
+
+    /// <summary>Wakes all waiters of a job. The caller holds the lock.</summary>
+    private void Wake(JobId id)
+    {
+        if (_waiters.Remove(id, out List<TaskCompletionSource>? waiters))
+        {
+            waiters.ForEach(waiter => waiter.SetResult());
         }
     }
 }

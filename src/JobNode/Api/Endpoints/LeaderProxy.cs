@@ -18,16 +18,16 @@ namespace JobNode.Api.Endpoints;
 internal sealed class LeaderProxy(
     RaftNode raft, LeaderClient leaderClient, ClusterIdentity identity, IHostApplicationLifetime node, TimeProvider time)
 {
-    /// <summary>Path prefix of the API on the cluster port.</summary>
+    /// <summary>The path prefix of the API on the cluster port.</summary>
     public const string Prefix = "/api";
 
     /// <summary>Names the original caller of a forwarded request, who may have no token.</summary>
     private const string CallerHeader = "Jobnode-Caller";
 
-    /// <summary>Status returned for a forwarded request if this node is not the leader.</summary>
+    /// <summary>The status of the response to a forwarded request if this node is not the leader.</summary>
     private const int NotLeader = StatusCodes.Status421MisdirectedRequest;
 
-    /// <summary>A ticket that is too slow is revoked (<see cref="ChangeTickets"/>).</summary>
+    /// <summary>A request may need several tickets, since a late one is revoked (<see cref="ChangeTickets"/>).</summary>
     private const int MaxTickets = 10;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
@@ -36,8 +36,9 @@ internal sealed class LeaderProxy(
     public static void AcceptForwarded(HttpContext http, PathString rest)
     {
         Caller node = Caller.Of(http);
-        string name = http.Request.Headers[CallerHeader].ToString();
-        http.Features.Set(node with { IsForwarded = true, Name = name.Length > 0 ? Uri.UnescapeDataString(name) : node.Name });
+        string escapedName = http.Request.Headers[CallerHeader].ToString();
+        string name = escapedName.Length > 0 ? Uri.UnescapeDataString(escapedName) : node.Name;
+        http.Features.Set(node with { IsForwarded = true, Name = name });
         http.Request.Path = rest;
 
         // The forwarding node percent-encoded the key, because headers between nodes are ASCII.
@@ -48,10 +49,22 @@ internal sealed class LeaderProxy(
     /// <summary>Endpoint filter: runs the request if this node is the leader, and forwards it otherwise.</summary>
     public ValueTask<object?> RunOnLeaderAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
-        HttpRequest request = context.HttpContext.Request;
-        bool isRead = HttpMethods.IsGet(request.Method)
-            || (InputParser.TryParseBool(request.Query["dryRun"].ToString(), out bool isDryRun) && isDryRun);
-        return isRead ? RunAsync(context, next, progress: null) : WriteAsync(context, next);
+        if (IsRead(context.HttpContext.Request))
+        {
+            return RunAsync(context, next, progress: null);
+        }
+
+        return WriteAsync(context, next);
+    }
+
+    private static bool IsRead(HttpRequest request)
+    {
+        if (HttpMethods.IsGet(request.Method))
+        {
+            return true;
+        }
+
+        return InputParser.TryParseBool(request.Query["dryRun"].ToString(), out bool isDryRun) && isDryRun;
     }
 
     private async ValueTask<object?> WriteAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
@@ -59,7 +72,11 @@ internal sealed class LeaderProxy(
         HttpContext http = context.HttpContext;
         var progress = WriteProgress.Of(http);
         bool isForwarded = Caller.Of(http).IsForwarded;
-        progress.ReadHeader(isForwarded ? http.Request.Headers[WriteProgress.Header].ToString() : "");
+        if (isForwarded)
+        {
+            progress.ReadHeader(http.Request.Headers[WriteProgress.Header].ToString());
+        }
+
         object? result;
         try
         {
@@ -83,8 +100,7 @@ internal sealed class LeaderProxy(
             {
                 return await next(attempt);
             }
-            catch (Exception error) when (error is not (ProblemException
-                or LeaderLostException { MayBeLogged: false } or NoQuorumException { MayHaveCommitted: false }))
+            catch (Exception error) when (LeavesOutcomeUnknown(error))
             {
                 progress.MayHaveEffect = true;
                 throw;
@@ -92,9 +108,17 @@ internal sealed class LeaderProxy(
         }
     }
 
+    private static bool LeavesOutcomeUnknown(Exception error) => error switch
+    {
+        ProblemException => false,
+        LeaderLostException lost => lost.MayBeLogged,
+        NoQuorumException noQuorum => noQuorum.MayHaveCommitted,
+        _ => true,
+    };
+
     /// <param name="context">The request.</param>
-    /// <param name="next">Serves it on this node.</param>
-    /// <param name="progress">Null for a read.</param>
+    /// <param name="next">Serves the request on this node.</param>
+    /// <param name="progress">The progress of a write, or null for a read.</param>
     private async ValueTask<object?> RunAsync(
         EndpointFilterInvocationContext context, EndpointFilterDelegate next, WriteProgress? progress)
     {
@@ -105,42 +129,58 @@ internal sealed class LeaderProxy(
         {
             return await leaderClient.CallAsync(AttemptAsync, timeout.Token);
         }
-        catch (Exception error) when (
-            !http.Response.HasStarted
-                && (error is IOException or IntegrityException
-                    || (error is OperationCanceledException && !http.RequestAborted.IsCancellationRequested)))
+        catch (Exception error) when (!http.Response.HasStarted && IsClusterFailure(error, http))
         {
             return node.ApplicationStopping.IsCancellationRequested ? Problems.Stopping() : Problems.NoQuorum();
         }
 
         async ValueTask<object?> AttemptAsync(Leader leader, CancellationToken token)
         {
-            if (Caller.Of(http).IsForwarded && (!leader.IsSelf || identity.IsForeign(http.Request)))
+            bool isMisdirected = Caller.Of(http).IsForwarded && (!leader.IsSelf || identity.IsForeign(http.Request));
+            if (isMisdirected)
             {
                 return Results.StatusCode(NotLeader);
             }
 
             if (leader.IsSelf)
             {
-                return await raft.ReadBarrierAsync(token)
-                    ? await next(context)
-                    : throw new LeaderLostException(mayBeLogged: false);
+                bool isStillLeader = await raft.ReadBarrierAsync(token);
+                if (!isStillLeader)
+                {
+                    throw new LeaderLostException(mayBeLogged: false);
+                }
+
+                return await next(context);
             }
 
             // The request may take minutes, so suspend the timeout. A broken connection is detected within seconds.
             long attemptAt = time.GetTimestamp();
             timeout.Restart(Timeout.InfiniteTimeSpan);
-            if (await TryForwardAsync(http, leader, progress, token) is { } result)
+            IResult? result = await TryForwardAsync(http, leader, progress, token);
+            if (result is not null)
             {
                 return result;
             }
 
-            startedAt = time.GetElapsedTime(attemptAt) > LeaderTimeout ? time.GetTimestamp() : startedAt;
+            // After a long attempt, the search for the next leader gets the whole timeout again.
+            if (time.GetElapsedTime(attemptAt) > LeaderTimeout)
+            {
+                startedAt = time.GetTimestamp();
+            }
+
             TimeSpan remaining = LeaderTimeout - time.GetElapsedTime(startedAt);
             timeout.Restart(remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero);
             throw new LeaderLostException(mayBeLogged: true);
         }
     }
+
+    /// <summary>A cancellation that the client did not cause means a timeout, or that this node is stopping.</summary>
+    private static bool IsClusterFailure(Exception error, HttpContext http) => error switch
+    {
+        IOException or IntegrityException => true,
+        OperationCanceledException => !http.RequestAborted.IsCancellationRequested,
+        _ => false,
+    };
 
     /// <returns>Null if the other node is down or is not the leader.</returns>
     private static async Task<IResult?> TryForwardAsync(
@@ -176,9 +216,12 @@ internal sealed class LeaderProxy(
 
         // Forward the raw target, because the decoded path cannot distinguish %2F from %252F.
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-        string path = Prefix
-            + (target.StartsWith('/') ? target : $"{http.Request.Path.ToUriComponent()}{http.Request.QueryString}");
-        using var request = new HttpRequestMessage(new HttpMethod(http.Request.Method), new Uri(leader.Uri, path))
+        if (!target.StartsWith('/'))
+        {
+            target = $"{http.Request.Path.ToUriComponent()}{http.Request.QueryString}";
+        }
+
+        using var request = new HttpRequestMessage(new HttpMethod(http.Request.Method), new Uri(leader.Uri, Prefix + target))
         {
             Version = System.Net.HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
@@ -209,16 +252,18 @@ internal sealed class LeaderProxy(
 
             return response;
         }
-        catch (Exception error) when (error is not HttpRequestException
-        {
-            HttpRequestError: HttpRequestError.NameResolutionError or HttpRequestError.ConnectionError
-                or HttpRequestError.SecureConnectionError,
-        })
+        catch (Exception error) when (!FailedToConnect(error))
         {
             progress.MayHaveEffect = true;
             throw;
         }
     }
+
+    private static bool FailedToConnect(Exception error) => error is HttpRequestException
+    {
+        HttpRequestError: HttpRequestError.NameResolutionError or HttpRequestError.ConnectionError
+            or HttpRequestError.SecureConnectionError,
+    };
 
     private static async Task<IResult?> RelayAsync(HttpContext http, HttpResponseMessage response, CancellationToken token)
     {
@@ -231,10 +276,7 @@ internal sealed class LeaderProxy(
         http.Response.ContentType = response.Content.Headers.ContentType?.ToString();
         http.Response.ContentLength = response.Content.Headers.ContentLength;
         response.Headers.Remove(WriteProgress.Header);
-        foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
-            header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
-                || header.Key.Equals(ApiHeaders.PreferenceApplied, StringComparison.OrdinalIgnoreCase)
-                || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
+        foreach ((string name, IEnumerable<string> values) in response.Headers.Where(header => IsRelayed(header.Key)))
         {
             http.Response.Headers[name] = values.ToArray();
         }
@@ -242,4 +284,9 @@ internal sealed class LeaderProxy(
         await response.Content.CopyToAsync(http.Response.Body, token);
         return Results.Empty;
     }
+
+    private static bool IsRelayed(string header) =>
+        header.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+        || header.Equals(ApiHeaders.PreferenceApplied, StringComparison.OrdinalIgnoreCase)
+        || header.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase);
 }

@@ -11,11 +11,12 @@ internal static class NearestNames
     private const int MaxCandidates = 10_000;
 
     /// <summary>Says that a batch does not exist, and suggests the nearest one, among a client's if that is given.</summary>
-    public static string DescribeUnknownBatch(ReplicatedJobs jobs, string name, string? client) =>
-        $"There is no batch named \"{Query.Excerpt(name)}\""
-        + (Spelling.FindNearest(name, ReadBatchNames(jobs, client).Take(MaxCandidates)) is { } nearest
-            ? $"; did you mean \"{nearest}\"?"
-            : ".");
+    public static string DescribeUnknownBatch(ReplicatedJobs jobs, string name, string? client)
+    {
+        string problem = $"There is no batch named \"{Query.Excerpt(name)}\"";
+        string? nearest = Spelling.FindNearest(name, ReadBatchNames(jobs, client).Take(MaxCandidates));
+        return nearest is null ? $"{problem}." : $"{problem}; did you mean \"{nearest}\"?";
+    }
 
     public static string? FindClient(ReplicatedJobs jobs, string name) =>
         Spelling.FindNearest(name, jobs.ReadClients((_, client) => client.Name).Take(MaxCandidates));

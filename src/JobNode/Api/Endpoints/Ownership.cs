@@ -20,7 +20,7 @@ internal enum JobAction
 }
 
 /// <summary>
-/// Whose jobs a request is about. It first gets the filter that it asks for (<see cref="OwnerFilter"/>), which
+/// Decides whose jobs a request is about. The request first gets the filter that it asks for (<see cref="OwnerFilter"/>), which
 /// <see cref="Authorize"/> then narrows or refuses. The table in docs/concepts.md is the specification, and a test runs it.
 /// </summary>
 /// <remarks>
@@ -28,32 +28,48 @@ internal enum JobAction
 /// </remarks>
 internal static class Ownership
 {
-    /// <summary>The one rule of permission.</summary>
+    /// <summary>Whether the caller may do this to other clients' jobs. All checks below rest on this rule.</summary>
     public static bool MayReachOthers(Caller caller, JobAction action) =>
         !caller.IsConfined && (action != JobAction.Change || caller.IsOperator);
 
     /// <summary>Returns the client that a request is restricted to, or null for all clients.</summary>
-    /// <param name="caller">Who asks.</param>
-    /// <param name="action">What for.</param>
-    /// <param name="client">The client that its filter names, or null.</param>
-    /// <param name="allClients">Whether it insists on all clients.</param>
-    /// <exception cref="ProblemException">It asks for jobs that the caller may not reach.</exception>
-    public static string? Authorize(Caller caller, JobAction action, string? client, bool allClients = false) =>
-        MayReachOthers(caller, action) ? client
-        : !allClients && (client ?? caller.Name) == caller.Name ? caller.Name
-        : throw Forbid(caller, "These jobs belong");
+    /// <param name="caller">The client that sent the request.</param>
+    /// <param name="action">What the request does to the jobs.</param>
+    /// <param name="client">The client that the request's filter names, or null.</param>
+    /// <param name="allClients">Whether the request insists on all clients.</param>
+    /// <exception cref="ProblemException">The request asks for jobs that the caller may not reach.</exception>
+    public static string? Authorize(Caller caller, JobAction action, string? client, bool allClients = false)
+    {
+        if (MayReachOthers(caller, action))
+        {
+            return client;
+        }
+
+        bool namesOtherClient = client is not null && client != caller.Name;
+        if (allClients || namesOtherClient)
+        {
+            throw Forbid(caller, "These jobs belong");
+        }
+
+        return caller.Name;
+    }
 
     /// <summary>Checks that each job exists and is within the caller's reach.</summary>
-    /// <exception cref="ProblemException">One is not.</exception>
+    /// <exception cref="ProblemException">A job is unknown, or out of reach.</exception>
     public static void AuthorizeEach(Caller caller, JobAction action, JobId[] ids, ReplicatedJobs jobs)
     {
         foreach (JobId id in ids)
         {
             (bool exists, string? owner) = jobs.Read(
                 tables => caller.Find(tables, id) is { } job ? (true, tables.Clients.NameOf(job.Client)) : default);
-            if (!exists || (owner != caller.Name && !MayReachOthers(caller, action)))
+            if (!exists)
             {
-                throw exists ? Forbid(caller, $"Job {id} belongs") : new ProblemException(Problems.JobUnknown($"{id}"));
+                throw new ProblemException(Problems.JobUnknown($"{id}"));
+            }
+
+            if (owner != caller.Name && !MayReachOthers(caller, action))
+            {
+                throw Forbid(caller, $"Job {id} belongs");
             }
         }
     }
@@ -62,9 +78,9 @@ internal static class Ownership
     public static Owner? OfPull(HttpContext http, string? client)
     {
         Owner? asked = Parse(http, client, ignorePreference: false);
-        return Authorize(Caller.Of(http), JobAction.Pull, asked is { IsPreference: false } ? asked.Name : null) is { } name
-            ? new Owner { Name = name }
-            : asked;
+        string? named = asked is { IsPreference: false } ? asked.Name : null;
+        string? restrictedTo = Authorize(Caller.Of(http), JobAction.Pull, named);
+        return restrictedTo is null ? asked : new Owner { Name = restrictedTo };
     }
 
     /// <summary>Returns the client that a selection asks for, or null for all. The result is not authorized yet.</summary>
@@ -72,11 +88,15 @@ internal static class Ownership
     {
         Owner? asked = Parse(http, selection.Client, ignorePreference || selection.ParseIds() is not null);
         UInt128[] batches = selection.ParseBatch() ?? [0];
-        string? client =
-            asked is null ? null : jobs.Read(tables => OwnerFilter.Resolve(asked, batches, tables.Batches, tables.Senders));
+        if (asked is null)
+        {
+            return null;
+        }
+
+        string? client = jobs.Read(tables => OwnerFilter.Resolve(asked, batches, tables.Batches, tables.Senders));
 
         // The header suggests that the request could be widened, which a confined caller's cannot.
-        if (client is not null && asked!.IsPreference && !Caller.Of(http).IsConfined)
+        if (client is not null && asked.IsPreference && !Caller.Of(http).IsConfined)
         {
             http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.OwnJobs;
         }
@@ -89,14 +109,28 @@ internal static class Ownership
     public static bool Prefers(HttpRequest request, string preference) =>
         request.Headers.GetCommaSeparatedValues(ApiHeaders.Prefer).Contains(preference, StringComparer.OrdinalIgnoreCase);
 
-    private static Owner? Parse(HttpContext http, string? client, bool ignorePreference) =>
-        !string.IsNullOrEmpty(client) ? new Owner { Name = ClientAccount.Normalize(client) }
-        : !ignorePreference && PrefersOwnJobs(http.Request) ? new Owner { Name = Caller.Of(http).Name, IsPreference = true }
-        : null;
+    private static Owner? Parse(HttpContext http, string? client, bool ignorePreference)
+    {
+        if (!string.IsNullOrEmpty(client))
+        {
+            return new Owner { Name = ClientAccount.Normalize(client) };
+        }
 
-    /// <param name="caller">Who asked.</param>
-    /// <param name="subject">Such as "These jobs belong".</param>
-    private static ProblemException Forbid(Caller caller, string subject) => new(Problems.Forbidden(caller.IsConfined
-        ? $"This token has the scope own, which confines it to the jobs of {caller.Name}: omit the other clients."
-        : $"{subject} to another client: this change needs a token with the admin scope."));
+        if (!ignorePreference && PrefersOwnJobs(http.Request))
+        {
+            return new Owner { Name = Caller.Of(http).Name, IsPreference = true };
+        }
+
+        return null;
+    }
+
+    /// <param name="caller">The client that sent the request.</param>
+    /// <param name="subject">The start of the sentence, such as "These jobs belong".</param>
+    private static ProblemException Forbid(Caller caller, string subject)
+    {
+        string detail = caller.IsConfined
+            ? $"This token has the scope own, which confines it to the jobs of {caller.Name}: omit the other clients."
+            : $"{subject} to another client: this change needs a token with the admin scope.";
+        return new ProblemException(Problems.Forbidden(detail));
+    }
 }

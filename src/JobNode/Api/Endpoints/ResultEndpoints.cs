@@ -18,7 +18,7 @@ internal static class ResultEndpoints
 {
     /// <summary>
     /// A half-open connection looks alive, so a request that took longer than this to reach the leader gets a 503 instead of
-    /// counting as a new poll. Applies only to reusable keys.
+    /// counting as a new poll. This applies only to reusable keys.
     /// </summary>
     private static readonly TimeSpan HalfOpenTimeout = TimeSpan.FromSeconds(3);
 
@@ -61,9 +61,12 @@ internal static class ResultEndpoints
         uint leaseMs = (uint)Query.ParseLease(lease).TotalMilliseconds;
         TimeSpan timeout = Query.ParseWait(wait);
         UInt128 batchKey = StoredKeys.OfBatch(Query.ParseBatch(batch));
-        Owner? owner = client is not null && string.IsNullOrWhiteSpace(client)
-            ? throw new ProblemException(Problems.ParameterInvalid("\"client\" is empty: specify a name, or omit it."))
-            : Ownership.OfPull(http, client);
+        if (client is not null && string.IsNullOrWhiteSpace(client))
+        {
+            throw new ProblemException(Problems.ParameterInvalid("\"client\" is empty: specify a name, or omit it."));
+        }
+
+        Owner? owner = Ownership.OfPull(http, client);
         Caller caller = Caller.Of(http);
         UInt128 clientKey = Query.ParseKey(key, KeyScope("pull", caller));
         var pull = new Pull
@@ -76,13 +79,15 @@ internal static class ResultEndpoints
             Owner = owner,
         };
         UInt128[] batches = legacy.AddTo(pull, caller, key, batch);
-        var call = new PullOperation(pull, leaseMs, clientKey == 0 ? PullKeyKind.None
-            : Query.Unquote(key)!.StartsWith(PullKeys.OncePrefix, StringComparison.Ordinal) ? PullKeyKind.Once
-            : PullKeyKind.Reusable);
+        var call = new PullOperation(pull, leaseMs, KindOfKey(key, clientKey));
         while (true)
         {
             // Without a client key, generate one per attempt, so that a delayed duplicate replays that attempt's outcome.
-            pull.Key = clientKey == 0 ? NewKey().ToBytes() : pull.Key;
+            if (clientKey == 0)
+            {
+                pull.Key = NewKey().ToBytes();
+            }
+
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
             await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
@@ -112,14 +117,32 @@ internal static class ResultEndpoints
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        JsonResponse ToResponse(Outcome outcome) => new(outcome.Jobs.Select(job => new PulledJob(
+        JsonResponse ToResponse(Outcome outcome) => new(outcome.Jobs.Select(job => ToView(job, isLeased: leaseMs != 0)).ToList());
+    }
+
+    private static PullKeyKind KindOfKey(string? text, UInt128 key)
+    {
+        if (key == 0)
+        {
+            return PullKeyKind.None;
+        }
+
+        bool isOnce = Query.Unquote(text)!.StartsWith(PullKeys.OncePrefix, StringComparison.Ordinal);
+        return isOnce ? PullKeyKind.Once : PullKeyKind.Reusable;
+    }
+
+    private static PulledJob ToView(Job job, bool isLeased)
+    {
+        string? name = job.Name.Length == 0 ? null : job.Name;
+        uint? deliveries = isLeased && job.Deliveries != 0 ? job.Deliveries : null;
+        return new PulledJob(
             JobId.From(job.Id).ToString(),
             Convert.ToHexStringLower(job.Digest.Span),
             job.Iterations,
             IsoTime.Format(job.FinishedMs),
-            job.Name.Length == 0 ? null : job.Name,
-            leaseMs == 0 || job.Deliveries == 0 ? null : job.Deliveries,
-            HashFunction.NameOf(job.Hash))).ToList());
+            name,
+            deliveries,
+            HashFunction.NameOf(job.Hash));
     }
 
     private static async Task<IResult> AcknowledgeAsync(
@@ -132,14 +155,15 @@ internal static class ResultEndpoints
     {
         const int MaxBytes = 256 * Limits.MaxJobsPerCommand;
         const string Example = "for example: curl -d '[\"0198c0de-0000-7000-8000-000000000000\"]' http://HOST:5000/ack";
-        List<string?> ids;
         http.Request.Decompress();
-        if (await http.Request.ReadBodyAsync(MaxBytes, options) is not { } body)
+        byte[]? body = await http.Request.ReadBodyAsync(MaxBytes, options);
+        if (body is null)
         {
             return Problems.AckInvalid(
                 $"The body is longer than {MaxBytes} bytes: send at most {Limits.MaxJobsPerCommand} IDs per request.");
         }
 
+        List<string?> ids;
         try
         {
             // The stream overload skips a byte order mark.
@@ -167,8 +191,16 @@ internal static class ResultEndpoints
             Key = (clientKey == 0 ? NewKey() : clientKey).ToBytes(),
             Client = new ClientName { Name = caller.Name, Client = legacy.BucketOf(caller) },
         };
-        ack.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
-            Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not a job ID, {Example}."))));
+        foreach (string? id in ids)
+        {
+            if (!JobId.TryParse(id ?? "", out JobId job))
+            {
+                throw new ProblemException(Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not a job ID, {Example}."));
+            }
+
+            ack.Jobs.Add(job.ToBytes());
+        }
+
         Command command = caller.Sign(new Command { Acknowledgement = ack });
         await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
         Outcome outcome = await router.SendAsync(command, http.RequestAborted);

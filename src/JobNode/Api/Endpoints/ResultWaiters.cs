@@ -19,18 +19,21 @@ internal sealed class ResultWaiters : IDisposable
 
     private readonly Lock _lock = new();
 
-    /// <summary>FIFO queues of waiters by what they may pull. A waiter may be in several queues.</summary>
+    /// <summary>The waiters of each filter, in order of arrival. A waiter may be in several queues.</summary>
     private readonly Dictionary<ResultFilter, LinkedList<Waiter>> _waiting = [];
     private readonly ReplicatedJobs _jobs;
     private readonly LeaderClient _leader;
     private readonly EntryClock _clock;
     private readonly TimeProvider _time;
     private readonly ITimer _timer;
-    private long _waiters;
+    private long _arrivals;
 
     public ResultWaiters(ReplicatedJobs jobs, LeaderClient leader, EntryClock clock, TimeProvider time)
     {
-        (_jobs, _leader, _clock, _time) = (jobs, leader, clock, time);
+        _jobs = jobs;
+        _leader = leader;
+        _clock = clock;
+        _time = time;
         _timer = time.CreateTimer(_ => WakeAll(onlyForResults: leader.IsSelf), null, Timeout.InfiniteTimeSpan, PollInterval);
         jobs.Changed += OnChanged;
     }
@@ -73,9 +76,15 @@ internal sealed class ResultWaiters : IDisposable
 
         async ValueTask<bool> WaitAtAsync(Leader leader, CancellationToken _)
         {
-            await (leader.IsSelf
-                ? WaitLocallyAsync(batches, owner, timeout, token)
-                : leader.Rpc.AwaitResultsAsync(request, cancellationToken: token).ResponseAsync);
+            if (leader.IsSelf)
+            {
+                await WaitLocallyAsync(batches, owner, timeout, token);
+            }
+            else
+            {
+                await leader.Rpc.AwaitResultsAsync(request, cancellationToken: token).ResponseAsync;
+            }
+
             return true;
         }
     }
@@ -83,7 +92,8 @@ internal sealed class ResultWaiters : IDisposable
     /// <summary>Waits on this node, which should be the leader.</summary>
     public async Task WaitLocallyAsync(UInt128[] batches, Owner? owner, TimeSpan timeout, CancellationToken token)
     {
-        Waiter waiter = Add(_jobs.Read(tables => Array.ConvertAll(batches, batch => tables.FilterOf(batch, owner))));
+        ResultFilter[] filters = _jobs.Read(tables => Array.ConvertAll(batches, batch => tables.FilterOf(batch, owner)));
+        Waiter waiter = Add(filters);
         try
         {
             // Check after registering to avoid a lost wakeup.
@@ -108,7 +118,8 @@ internal sealed class ResultWaiters : IDisposable
     {
         lock (_lock)
         {
-            var waiter = new Waiter(++_waiters);
+            _arrivals++;
+            var waiter = new Waiter(_arrivals);
             if (_waiting.Count == 0)
             {
                 _timer.Change(PollInterval, PollInterval);
@@ -118,10 +129,12 @@ internal sealed class ResultWaiters : IDisposable
             {
                 if (!_waiting.TryGetValue(filter, out LinkedList<Waiter>? queue))
                 {
-                    _waiting[filter] = queue = [];
+                    queue = [];
+                    _waiting[filter] = queue;
                 }
 
-                waiter.Nodes.Add((filter, queue.AddLast(waiter)));
+                LinkedListNode<Waiter> node = queue.AddLast(waiter);
+                waiter.Nodes.Add((filter, node));
             }
 
             return waiter;
@@ -176,17 +189,33 @@ internal sealed class ResultWaiters : IDisposable
         {
             foreach (ResultFilter result in results)
             {
-                Waiter? first = null;
-                foreach (ResultFilter filter in (ReadOnlySpan<ResultFilter>)
-                    [result, result with { Batch = 0 }, result with { Client = null }, default])
+                if (FindLongestWaiting(result) is { } waiter)
                 {
-                    Waiter? next = _waiting.GetValueOrDefault(filter)?.First?.Value;
-                    first = first is null || next?.Number < first.Number ? next : first;
+                    Wake(waiter);
                 }
-
-                Wake(first);
             }
         }
+    }
+
+    /// <summary>Finds the oldest waiter whose filter matches a result's batch and client. The caller holds the lock.</summary>
+    private Waiter? FindLongestWaiting(ResultFilter result)
+    {
+        ReadOnlySpan<ResultFilter> matching = [result, result with { Batch = 0 }, result with { Client = null }, default];
+        Waiter? oldest = null;
+        foreach (ResultFilter filter in matching)
+        {
+            if (_waiting.GetValueOrDefault(filter)?.First?.Value is not { } waiter)
+            {
+                continue;
+            }
+
+            if (oldest is null || waiter.Number < oldest.Number)
+            {
+                oldest = waiter;
+            }
+        }
+
+        return oldest;
     }
 
     /// <summary>Wakes every pull that has matching results or, after losing leadership, every pull.</summary>
@@ -198,9 +227,13 @@ internal sealed class ResultWaiters : IDisposable
             filters = [.. _waiting.Keys];
         }
 
-        foreach (ResultFilter filter in filters.Where(filter =>
-            !onlyForResults || HasResults([filter.Batch], filter.Client is null ? null : new Owner { Name = filter.Client })))
+        foreach (ResultFilter filter in filters)
         {
+            if (onlyForResults && !HasResults(filter))
+            {
+                continue;
+            }
+
             lock (_lock)
             {
                 while (_waiting.GetValueOrDefault(filter)?.First is { } next)
@@ -211,13 +244,16 @@ internal sealed class ResultWaiters : IDisposable
         }
     }
 
-    private void Wake(Waiter? waiter)
+    private void Wake(Waiter waiter)
     {
-        if (waiter is not null)
-        {
-            Remove(waiter);
-            waiter.Signal.TrySetResult();
-        }
+        Remove(waiter);
+        waiter.Signal.TrySetResult();
+    }
+
+    private bool HasResults(ResultFilter filter)
+    {
+        Owner? owner = filter.Client is null ? null : new Owner { Name = filter.Client };
+        return HasResults([filter.Batch], owner);
     }
 
     private bool HasResults(UInt128[] batches, Owner? owner) =>

@@ -69,7 +69,8 @@ internal sealed class RunEndpoints(
             command.FinishSending = new RunEnd { Sender = sender, Unrelated = { unrelated.Select(older => older.Number) } };
         }
 
-        RunReport report = (await router.SendAsync(command, token)).Report ?? throw new ProblemException(Problems.RunEnded());
+        Outcome outcome = await router.SendAsync(command, token);
+        RunReport report = outcome.Report ?? throw new ProblemException(Problems.RunEnded());
         RunState run = report.Run;
         if (!run.IsFinished)
         {
@@ -91,10 +92,11 @@ internal sealed class RunEndpoints(
 
         RequireFilesIfSourceIsListed(run, sender);
         bool mayLackFiles = unrelated.Exists(older => !older.HasSentAll && older.Sent > 0);
+        string? warning = mayLackFiles ? $"an earlier run of {sender.Source} had other files, and has not sent them all." : null;
         return new RunView(
             $"Batch {sender.Batch} lists {sender.Source} as this run has sent it.",
             Client: sender.Client == Caller.Of(http).Name ? null : sender.Client,
-            Warning: mayLackFiles ? $"an earlier run of {sender.Source} had other files, and has not sent them all." : null,
+            Warning: warning,
             Superseded: run.SupersededJobs + leftovers,
             SupersededPending: jobs.Read(
                 tables => tables.Runs.OfClient(run.BatchKey.ToUInt128(), run.Client)?.Superseded[JobState.Pending] ?? 0),
@@ -157,6 +159,7 @@ internal sealed class RunEndpoints(
             step = await router.SendAsync(new Command { Replace = new Leftovers { Run = sender.Run } }, token);
         }
         while (step.Changed > 0);
+
         if (step.Code != Code.Ok)
         {
             // A retry may overlap with the request that finishes the run.
@@ -177,7 +180,8 @@ internal sealed class RunEndpoints(
         long count = 0;
         foreach (Leftovers page in ReadLeftovers((tables, from) => LeftoverFiles.Find(tables, run, from)))
         {
-            count += (await router.SendAsync(new Command { Supersede = page }, token)).Changed;
+            Outcome outcome = await router.SendAsync(new Command { Supersede = page }, token);
+            count += outcome.Changed;
         }
 
         return count;

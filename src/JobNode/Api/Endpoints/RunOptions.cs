@@ -7,7 +7,7 @@ namespace JobNode.Api.Endpoints;
 /// <summary>The parameters of <c>POST /senders</c> that only a run has.</summary>
 /// <param name="Id">The random ID that the client chose.</param>
 /// <param name="Machine">Identifies the client's machine, or is null.</param>
-/// <param name="Replaces">Whether it supersedes all that its client has in the batch.</param>
+/// <param name="Replaces">Whether the run supersedes all that its client has in the batch.</param>
 /// <param name="HasOwnKeys">Whether a job's idempotency key means something to the client, rather than forcing a new job.</param>
 /// <param name="Protocol">What the voters must support to do what the client has explicitly asked for.</param>
 internal sealed record RunOptions(string Id, string? Machine, bool Replaces, bool HasOwnKeys, uint Protocol)

@@ -12,7 +12,7 @@ namespace JobNode.Api.Endpoints;
 /// <summary>A job filter, in the query parameters of <c>GET /jobs</c> and of the bulk changes.</summary>
 internal sealed record Selection
 {
-    /// <summary>Fits into a request line of 8 KB.</summary>
+    /// <summary>This many IDs fit into a request line of 8 KB.</summary>
     private const int MaxIds = 100;
 
     [FromQuery(Name = "state")]
@@ -33,12 +33,33 @@ internal sealed record Selection
 
     public bool IsSuperseded => JobStates.Superseded.Equals(State, StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>A phrase to follow a job count, such as " of client a in batch b".</summary>
-    public string Describe() => (IsSuperseded ? " from superseded runs" : "")
-        + (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
-        + (string.IsNullOrEmpty(Batch) ? "" : $" in batch {Batch}")
-        + (string.IsNullOrEmpty(Search) ? "" : JobId.TryParse(Search, out _) ? $" {Search}" : $" with \"{Search}\" in the name")
-        + (ParseIds() is [var only] ? $" with the ID {only}" : "");
+    /// <summary>Returns a phrase to follow a job count, such as " of client a in batch b".</summary>
+    public string Describe()
+    {
+        string phrase = IsSuperseded ? " from superseded runs" : "";
+        if (!string.IsNullOrEmpty(Client))
+        {
+            phrase += $" of client {Client}";
+        }
+
+        if (!string.IsNullOrEmpty(Batch))
+        {
+            phrase += $" in batch {Batch}";
+        }
+
+        if (!string.IsNullOrEmpty(Search))
+        {
+            bool isJobId = JobId.TryParse(Search, out _);
+            phrase += isJobId ? $" {Search}" : $" with \"{Search}\" in the name";
+        }
+
+        if (ParseIds() is [var only])
+        {
+            phrase += $" with the ID {only}";
+        }
+
+        return phrase;
+    }
 
     /// <summary>Returns the jobs that are named by ID, or null.</summary>
     /// <exception cref="ProblemException">An ID is invalid.</exception>
@@ -50,20 +71,23 @@ internal sealed record Selection
         }
 
         string[] texts = Id.Split(',', StringSplitOptions.TrimEntries);
-        return texts.Length > MaxIds
-            ? throw new ProblemException(Problems.PageInvalid($"\"id\" has {texts.Length} IDs: send at most {MaxIds}."))
-            : [.. texts.Select(Parse).Distinct()];
+        if (texts.Length > MaxIds)
+        {
+            throw new ProblemException(Problems.PageInvalid($"\"id\" has {texts.Length} IDs: send at most {MaxIds}."));
+        }
 
-        static JobId Parse(string text) => JobId.TryParse(text, out JobId id) ? id : throw new ProblemException(
-            Problems.JobIdInvalid($"'{Query.Excerpt(text)}' is not a job ID: send the whole UUID that the enqueue returned."));
+        return [.. texts.Select(ParseId).Distinct()];
     }
 
     /// <summary>Returns the keys of the selected batch, or null.</summary>
     public UInt128[]? ParseBatch() => string.IsNullOrEmpty(Batch) ? null : LegacySpellings.BatchKeys(Batch);
 
     /// <summary>Returns a copy whose <see cref="Client"/> is the one that a read is restricted to, if any.</summary>
-    public Selection WithOwner(HttpContext http, ReplicatedJobs jobs) =>
-        this with { Client = Ownership.Authorize(Caller.Of(http), JobAction.Read, Ownership.Filter(http, jobs, this)) };
+    public Selection WithOwner(HttpContext http, ReplicatedJobs jobs)
+    {
+        string? asked = Ownership.Filter(http, jobs, this);
+        return this with { Client = Ownership.Authorize(Caller.Of(http), JobAction.Read, asked) };
+    }
 
     /// <exception cref="ProblemException">The state or order is invalid.</exception>
     public async Task<JobReader> CreateReaderAsync(
@@ -82,15 +106,22 @@ internal sealed record Selection
         };
         (bool isNewestFirst, bool isOneList) = Query.ParseListOrder(order);
         UInt128[]? batches = ParseBatch();
+        if (isNewestFirst)
+        {
+            batches = batches?.Reverse().ToArray();
+        }
+
+        JobSearch? search = string.IsNullOrEmpty(Search) ? null : new JobSearch(Search);
+        int[]? clients = Client is null ? null : jobs.Read(tables => tables.Clients.NumbersOf(Client));
         var filter = new JobFilter(
             jobState,
-            isNewestFirst ? batches?.Reverse().ToArray() : batches,
-            string.IsNullOrEmpty(Search) ? null : new JobSearch(Search),
-            Client is null ? null : jobs.Read(tables => tables.Clients.NumbersOf(Client)),
+            batches,
+            search,
+            clients,
             isNewestFirst,
-            state == JobStates.Paused,
-            isOneList,
-            IsSuperseded ? true : null);
+            IsPausedOnly: state == JobStates.Paused,
+            IsChronological: isOneList,
+            IsSuperseded: IsSuperseded ? true : null);
         JobId[]? ids = ParseIds();
         if (state == JobStates.Running)
         {
@@ -98,7 +129,23 @@ internal sealed record Selection
             ids = ids is null ? running : [.. ids.Intersect(running)];
         }
 
-        return new JobReader(filter, isNewestFirst ? ids?.Reverse().ToArray() : ids, Client);
+        if (isNewestFirst)
+        {
+            ids = ids?.Reverse().ToArray();
+        }
+
+        return new JobReader(filter, ids, Client);
+    }
+
+    private static JobId ParseId(string text)
+    {
+        if (JobId.TryParse(text, out JobId id))
+        {
+            return id;
+        }
+
+        throw new ProblemException(
+            Problems.JobIdInvalid($"'{Query.Excerpt(text)}' is not a job ID: send the whole UUID that the enqueue returned."));
     }
 }
 
@@ -111,9 +158,11 @@ internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client)
     public PageCursor Start => Ids is null ? Filter.Start : default;
 
     /// <summary>A batch's list leaves out superseded jobs, unless they are asked for. Changes and pulls include them.</summary>
-    public JobReader OfList() => Filter is { Batches: not null, IsSuperseded: null }
-        ? this with { Filter = Filter with { IsSuperseded = false } }
-        : this;
+    public JobReader OfList()
+    {
+        bool hidesSuperseded = Filter is { Batches: not null, IsSuperseded: null };
+        return hidesSuperseded ? this with { Filter = Filter with { IsSuperseded = false } } : this;
+    }
 
     public JobReader IgnoringPauses() => this with { Filter = Filter with { IsPausedOnly = false } };
 
@@ -125,10 +174,16 @@ internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client)
         PagesOf(tables).Find(limit, from, slots);
 
     /// <summary>Finds the selected jobs among those of one page.</summary>
-    public void FindAmong(JobTables tables, JobId[] page, List<int> slots) =>
-        (this with { Ids = Ids is null ? page : [.. page.Intersect(Ids)] }).Find(tables, page.Length, default, slots);
+    public void FindAmong(JobTables tables, JobId[] page, List<int> slots)
+    {
+        JobReader reader = this with { Ids = Ids is null ? page : [.. page.Intersect(Ids)] };
+        reader.Find(tables, page.Length, from: default, slots);
+    }
 
     /// <summary>Between two pages, a client may be forgotten and its number given to another.</summary>
-    private JobPages PagesOf(JobTables tables) =>
-        new(tables, Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) }, Ids);
+    private JobPages PagesOf(JobTables tables)
+    {
+        JobFilter filter = Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) };
+        return new JobPages(tables, filter, Ids);
+    }
 }

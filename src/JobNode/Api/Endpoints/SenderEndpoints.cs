@@ -58,7 +58,8 @@ internal static class SenderEndpoints
         Sender sender = Identify(http, batch, source, run: null);
         sender.SourceKey = StoredKeys.OfSource(sender.Source);
         sender.Files = Query.ParseFiles(files);
-        sender.LeaseMs = (uint)(string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease)).TotalMilliseconds;
+        TimeSpan duration = string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease);
+        sender.LeaseMs = (uint)duration.TotalMilliseconds;
         var options = RunOptions.Parse(run, sender.Files, machine, replace, ownKeys);
         backpressure.Check();
         string? warning = null;
@@ -67,16 +68,25 @@ internal static class SenderEndpoints
             warning = await runs.PrepareAsync(http, sender, options);
         }
 
-        Code code = (await router.SendAsync(ToBegin(sender, voters), http.RequestAborted)).Code;
-        if (code is not (Code.Ok or Code.Duplicate))
+        Outcome outcome = await router.SendAsync(ToBegin(sender, voters), http.RequestAborted);
+        if (outcome.Code == Code.TooManySenders)
         {
-            return code == Code.TooManySenders ? Problems.TooManySenders() : Problems.RunEnded();
+            return Problems.TooManySenders();
+        }
+
+        if (outcome.Code is not (Code.Ok or Code.Duplicate))
+        {
+            return Problems.RunEnded();
         }
 
         leases.Renew(sender, TimeSpan.FromMilliseconds(sender.LeaseMs));
         string detail = $"Batch {sender.Batch} waits for the jobs of {sender.Source}.";
-        return new JsonResponse(
-            run is null ? new RunView(detail) : new RunView(detail, RunId.Format(run, sender.Client), sender.Client, warning));
+        if (run is null)
+        {
+            return new JsonResponse(new RunView(detail));
+        }
+
+        return new JsonResponse(new RunView(detail, RunId.Format(run, sender.Client), sender.Client, warning));
     }
 
     private static Command ToBegin(Sender sender, VoterSet voters)
@@ -92,13 +102,32 @@ internal static class SenderEndpoints
     private static JsonResponse Renew(
         HttpContext http, string? batch, string? source, string? lease, string? run, ReplicatedJobs jobs, SenderLeases leases)
     {
-        TimeSpan? duration = string.IsNullOrEmpty(lease) ? null : lease is "0" or "0s" ? TimeSpan.Zero : Query.ParseLease(lease);
-        Sender[] senders = run is null ? Find(http, jobs, batch, source ?? "") : Find(jobs, Identify(http, batch, source, run));
-        Array.ForEach(senders, sender => leases.Renew(sender, duration ?? TimeSpan.FromMilliseconds(sender.LeaseMs)));
-        return new JsonResponse(new Done(senders.Length == 0 ? "The batch does not wait for this sender."
-            : duration == TimeSpan.Zero ? "The sender has stopped, so the batch is incomplete."
-            : "The lease was renewed."));
+        TimeSpan? duration = ParseRenewal(lease);
+        Sender[] senders = run is null
+            ? FindWithinReach(http, jobs, batch, source ?? "")
+            : FindOfRun(jobs, Identify(http, batch, source, run));
+        if (senders.Length == 0)
+        {
+            return new JsonResponse(new Done("The batch does not wait for this sender."));
+        }
+
+        foreach (Sender sender in senders)
+        {
+            leases.Renew(sender, duration ?? TimeSpan.FromMilliseconds(sender.LeaseMs));
+        }
+
+        bool hasStopped = duration == TimeSpan.Zero;
+        string detail = hasStopped ? "The sender has stopped, so the batch is incomplete." : "The lease was renewed.";
+        return new JsonResponse(new Done(detail));
     }
+
+    /// <returns>The new duration of the lease, or null to keep the one that the sender began with.</returns>
+    private static TimeSpan? ParseRenewal(string? lease) => lease switch
+    {
+        null or "" => null,
+        "0" or "0s" => TimeSpan.Zero,
+        _ => Query.ParseLease(lease),
+    };
 
     private static async Task<IResult> FinishAsync(
         HttpContext http,
@@ -114,16 +143,20 @@ internal static class SenderEndpoints
             return new JsonResponse(await runs.FinishAsync(http, Identify(http, batch, source, run)));
         }
 
-        Sender[] senders = Find(http, jobs, batch, source);
+        Sender[] senders = FindWithinReach(http, jobs, batch, source);
+        if (senders.Length == 0)
+        {
+            string whose = Caller.Of(http).IsOperator ? "" : " of yours";
+            return new JsonResponse(new Done($"Batch {batch} was not waiting for any sender{whose}."));
+        }
+
         foreach (Sender[] chunk in senders.Chunk(Limits.MaxSendersPerClient))
         {
             await router.SendAsync([.. chunk.Select(sender => new Command { RemoveSender = sender })], http.RequestAborted);
             WriteProgress.Of(http).Add(chunk.Length, "sender", "removed");
         }
 
-        return new JsonResponse(new Done(senders.Length == 0
-            ? $"Batch {batch} was not waiting for any sender{(Caller.Of(http).IsOperator ? "" : " of yours")}."
-            : $"Batch {batch} no longer waits for {HumanFormat.Count(senders.Length, "sender")}."));
+        return new JsonResponse(new Done($"Batch {batch} no longer waits for {HumanFormat.Count(senders.Length, "sender")}."));
     }
 
     private static Sender Identify(HttpContext http, string? batch, string? source, string? run)
@@ -141,23 +174,34 @@ internal static class SenderEndpoints
     }
 
     /// <summary>Finds the sender of a run, unless a later run has replaced it.</summary>
-    private static Sender[] Find(ReplicatedJobs jobs, Sender named) => jobs.Read<Sender[]>(tables =>
-        tables.Senders.Find(named.BatchKey.ToUInt128(), named.Client, named.Source) is { } found && found.Run == named.Run
-            ? [found]
-            : []);
+    private static Sender[] FindOfRun(ReplicatedJobs jobs, Sender named) => jobs.Read<Sender[]>(tables =>
+    {
+        Sender? found = tables.Senders.Find(named.BatchKey.ToUInt128(), named.Client, named.Source);
+        return found is not null && found.Run == named.Run ? [found] : [];
+    });
 
     /// <summary>
     /// Finds the caller's senders, or an operator's choice of anybody's. Without tokens everybody is an operator, and a client is
     /// its address, which may change when it fails over to another node.
     /// </summary>
-    private static Sender[] Find(HttpContext http, ReplicatedJobs jobs, string? batch, string? source)
+    private static Sender[] FindWithinReach(HttpContext http, ReplicatedJobs jobs, string? batch, string? source)
     {
         Caller caller = Caller.Of(http);
         UInt128 key = StoredKeys.OfBatch(Query.RequireBatch(batch));
-        source = source is null ? null : Query.ParseSource(source);
+        if (source is not null)
+        {
+            source = Query.ParseSource(source);
+        }
+
         return jobs.Read<Sender[]>(tables =>
-            source is not null && tables.Senders.Find(key, caller.Name, source) is { } own ? [own]
-            : [.. tables.Senders.Of(key, Ownership.Authorize(caller, JobAction.Change, client: null))
-                .Where(sender => source is null || sender.Source == source)]);
+        {
+            if (source is not null && tables.Senders.Find(key, caller.Name, source) is { } own)
+            {
+                return [own];
+            }
+
+            string? client = Ownership.Authorize(caller, JobAction.Change, client: null);
+            return [.. tables.Senders.Of(key, client).Where(sender => source is null || sender.Source == source)];
+        });
     }
 }

@@ -34,16 +34,17 @@ internal sealed class SenderLeases(RaftNode raft, ReplicatedJobs jobs, Proposer 
     /// <summary>Forgets a stopped sender after the retention period, once its client has no jobs in the batch.</summary>
     public async Task RunAsync(CancellationToken leading)
     {
-        for (; ; await Task.Delay(SweepInterval, time, leading))
+        while (true)
         {
-            // Taken first, so that the lease of a sender that is added meanwhile is not among them.
+            // The leases are copied before the senders are read, so that a sender that is added meanwhile keeps its lease.
             var unused = new Dictionary<(string, string, string), Lease>(_leases);
             Sender[] senders = jobs.Read(tables => tables.Senders.All.ToArray());
             foreach (Sender sender in senders)
             {
                 unused.Remove(KeyOf(sender));
-                if (Overdue(sender) > options.Retention
-                    && !jobs.Read(tables => tables.Batches.HasJobsOf(sender.Client, sender.BatchKey.ToUInt128())))
+                bool isAbandoned = Overdue(sender) > options.Retention
+                    && !jobs.Read(tables => tables.Batches.HasJobsOf(sender.Client, sender.BatchKey.ToUInt128()));
+                if (isAbandoned)
                 {
                     await proposer.ProposeAsync([new Command { RemoveSender = sender }], leading);
                 }
@@ -53,12 +54,14 @@ internal sealed class SenderLeases(RaftNode raft, ReplicatedJobs jobs, Proposer 
             {
                 _leases.TryRemove(lease);
             }
+
+            await Task.Delay(SweepInterval, time, leading);
         }
     }
 
     private static (string, string, string) KeyOf(Sender sender) => (sender.Batch, sender.Client, sender.Source);
 
-    /// <summary>How long ago a sender's lease ran out; negative while it is alive.</summary>
+    /// <summary>Returns how long ago a sender's lease ran out, which is negative while the sender is alive.</summary>
     private TimeSpan Overdue(Sender sender)
     {
         if (!_leases.TryGetValue(KeyOf(sender), out Lease lease) || lease.Term != raft.Term)

@@ -8,7 +8,7 @@ internal sealed class SourcePath(string source)
     /// <summary>Bounds the memory of a run.</summary>
     private const int MaxParents = 8;
 
-    /// <summary>With its trailing slash. Empty if the source is no path.</summary>
+    /// <summary>The source's directory, with its trailing slash. It is empty if the source is not a path.</summary>
     private readonly string _directory = source[..(source.LastIndexOf('/') + 1)];
 
     /// <summary>A client reports a wildcard whenever its arguments are all that one matches, even if they were typed.</summary>
@@ -39,12 +39,17 @@ internal sealed class SourcePath(string source)
     public ReadOnlySpan<char> RelativeName(ReadOnlySpan<char> name)
     {
         name = TrimDots(name);
-        for (ReadOnlySpan<char> tail = _directory.AsSpan().TrimStart('/'); !tail.IsEmpty; tail = tail[(tail.IndexOf('/') + 1)..])
+
+        // The name may start with any tail of the directory: data/ana/inbox/, ana/inbox/ or inbox/.
+        ReadOnlySpan<char> tail = _directory.AsSpan().TrimStart('/');
+        while (!tail.IsEmpty)
         {
             if (name.StartsWith(tail, StringComparison.Ordinal))
             {
                 return TrimDots(name[tail.Length..]);
             }
+
+            tail = tail[(tail.IndexOf('/') + 1)..];
         }
 
         return name;

@@ -61,7 +61,7 @@ internal static class UnrelatedRuns
         Run run = tables.Runs[slot];
         return tables.Runs.EarlierThan(run).FindAll(older => older.Successor != run.Number && !HasFirstFileOf(older));
 
-        // This works even if all its jobs have expired, and their names with them.
+        // This works even if all jobs of the older run have expired, and their names with them.
         bool HasFirstFileOf(Run older) => tables.Jobs.FindByKey(older.FirstKey) is { } job && tables.Labels.RunOf(job.Id) == slot;
     }
 

@@ -4,8 +4,8 @@ using JobNode.Settings;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>
-/// What a request that runs on the leader has done so far. A write may take many commands, and start again on the next leader,
-/// so neither its last error nor its last attempt tells the client the truth.
+/// Records what a request that runs on the leader has done so far. A write may take many commands, and start again on the next
+/// leader, so neither its last error nor its last attempt tells the client the truth.
 /// </summary>
 internal sealed class WriteProgress
 {
@@ -27,7 +27,8 @@ internal sealed class WriteProgress
     {
         if (http.Features.Get<WriteProgress>() is not { } progress)
         {
-            http.Features.Set(progress = new WriteProgress());
+            progress = new WriteProgress();
+            http.Features.Set(progress);
         }
 
         return progress;
@@ -39,18 +40,42 @@ internal sealed class WriteProgress
         if (count > 0)
         {
             Count += count;
-            Add($"{HumanFormat.Count(Count, $"{noun} was", $"{noun}s were")} {verb}");
+            MayHaveEffect = true;
+            string subject = HumanFormat.Count(Count, $"{noun} was", $"{noun}s were");
+            _done = $"{subject} {verb}";
         }
     }
 
     /// <summary>Records that a pause rule has changed. If jobs were changed too, the message reports those instead.</summary>
-    public void AddRule(string clause) => Add(Count == 0 ? clause : _done);
+    public void AddRule(string clause)
+    {
+        MayHaveEffect = true;
+        if (Count == 0)
+        {
+            _done = clause;
+        }
+    }
 
     /// <summary>Returns a problem that does not deny or hide what was done.</summary>
-    public Problem Explain(Problem problem) => !MayHaveEffect ? problem
-        : problem.Status == StatusCodes.Status503ServiceUnavailable ? Problems.OutcomeUnknown(_done)
-        : problem.WithSentence(
-            _done.Length == 0 ? "An earlier attempt was interrupted, and may have taken effect." : $"Before that, {_done}.");
+    public Problem Explain(Problem problem)
+    {
+        if (!MayHaveEffect)
+        {
+            return problem;
+        }
+
+        if (problem.Status == StatusCodes.Status503ServiceUnavailable)
+        {
+            return Problems.OutcomeUnknown(_done);
+        }
+
+        if (_done.Length == 0)
+        {
+            return problem.WithSentence("An earlier attempt was interrupted, and may have taken effect.");
+        }
+
+        return problem.WithSentence($"Before that, {_done}.");
+    }
 
     public string ToHeader() => MayHaveEffect ? $"{Count} {Uri.EscapeDataString(_done)}" : Nothing;
 
@@ -60,9 +85,9 @@ internal sealed class WriteProgress
         string[] words = value.Split(' ', 2);
         if (long.TryParse(words[0], CultureInfo.InvariantCulture, out long count))
         {
-            (MayHaveEffect, Count, _done) = (true, count, words.Length > 1 ? Uri.UnescapeDataString(words[1]) : "");
+            MayHaveEffect = true;
+            Count = count;
+            _done = words.Length > 1 ? Uri.UnescapeDataString(words[1]) : "";
         }
     }
-
-    private void Add(string clause) => (MayHaveEffect, _done) = (true, clause);
 }
