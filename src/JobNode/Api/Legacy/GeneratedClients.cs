@@ -46,8 +46,10 @@ internal static class GeneratedClients
     /// <summary>The data used to be the last argument, after the idempotency key.</summary>
     private static void MoveNewerParametersAfterData(OpenApiOperation enqueue)
     {
-        foreach ((int index, OpenApiParameter parameter) in enqueue.Parameters!.Cast<OpenApiParameter>()
-            .SkipWhile(parameter => parameter.Name != ApiHeaders.IdempotencyKey).Skip(1).Index())
+        IEnumerable<OpenApiParameter> newer = enqueue.Parameters!.Cast<OpenApiParameter>()
+            .SkipWhile(parameter => parameter.Name != ApiHeaders.IdempotencyKey)
+            .Skip(1);
+        foreach ((int index, OpenApiParameter parameter) in newer.Index())
         {
             parameter.Extensions =
                 new Dictionary<string, IOpenApiExtension> { ["x-position"] = new JsonNodeExtension(PositionAfterData + index) };

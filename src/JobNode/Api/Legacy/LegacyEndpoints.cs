@@ -44,9 +44,12 @@ internal static partial class LegacyEndpoints
     public static bool WantsStatusStream(HttpRequest request)
     {
         string accept = request.Headers.Accept.ToString();
-        return accept.Length == 0
-            ? !request.Query.ContainsKey("last")
-            : accept.Contains(EventStream, StringComparison.OrdinalIgnoreCase);
+        if (accept.Length == 0)
+        {
+            return !request.Query.ContainsKey("last");
+        }
+
+        return accept.Contains(EventStream, StringComparison.OrdinalIgnoreCase);
     }
 
     /// <summary>Streams the status as server-sent events, one per change.</summary>
@@ -54,7 +57,8 @@ internal static partial class LegacyEndpoints
     {
         using var cts = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, lifetime.ApplicationStopping);
         http.Response.ContentType = EventStream;
-        for (string last = ""; !cts.IsCancellationRequested;)
+        string last = "";
+        while (!cts.IsCancellationRequested)
         {
             string status = JsonSerializer.Serialize(await view.DescribeAllAsync(cts.Token), ApiJson.Default.ClusterStatus);
             if (status != last)
@@ -74,9 +78,13 @@ internal static partial class LegacyEndpoints
         using Stream file = typeof(LegacyEndpoints).Assembly.GetManifestResourceStream("JobNode.Api.http.md")!;
         using var reader = new StreamReader(file);
         string text = reader.ReadToEnd();
-        return text.Contains($"`{http.Request.Path}`", StringComparison.Ordinal) || http.Request.Path == "/problems"
-            ? Results.Text(text[text.IndexOf("## Errors", StringComparison.Ordinal)..])
-            : Problems.PathUnknown();
+        bool isDocumented = text.Contains($"`{http.Request.Path}`", StringComparison.Ordinal) || http.Request.Path == "/problems";
+        if (!isDocumented)
+        {
+            return Problems.PathUnknown();
+        }
+
+        return Results.Text(text[text.IndexOf("## Errors", StringComparison.Ordinal)..]);
     }
 
     [LoggerMessage(1, LogLevel.Warning, "A client still calls POST /members/ID/promote, which no longer has any effect: remove "

@@ -16,13 +16,27 @@ internal sealed class LegacyFields(ClusterMonitor monitor)
     public bool MayHaveOldKeys => monitor.Report?.Totals is not { LacksOldKeys: true };
 
     /// <summary>Returns the caller's hash bucket, or 0 once clients are told apart by name.</summary>
-    public uint BucketOf(Caller caller) => monitor.Report?.Totals is { HasNamedClients: true } ? 0
-        : (uint)(caller.Token is { } token ? LegacyBuckets.Of(token) : LegacyBuckets.Of(caller.Address));
+    public uint BucketOf(Caller caller)
+    {
+        if (monitor.Report?.Totals is { HasNamedClients: true })
+        {
+            return 0;
+        }
+
+        return (uint)(caller.Token is { } token ? LegacyBuckets.Of(token) : LegacyBuckets.Of(caller.Address));
+    }
 
     /// <returns>All keys under which the pull's batch may be stored.</returns>
     public UInt128[] AddTo(Pull pull, Caller caller, string? key, string? batch)
     {
         pull.Client.Client = BucketOf(caller);
-        return MayHaveOldKeys ? LegacySpellings.AddTo(pull, caller.IsConfined ? null : key, batch) : [pull.BatchKey.ToUInt128()];
+        if (!MayHaveOldKeys)
+        {
+            return [pull.BatchKey.ToUInt128()];
+        }
+
+        // The old forms of a key are shared by all clients, so a confined caller must not replay them.
+        string? sharedKey = caller.IsConfined ? null : key;
+        return LegacySpellings.AddTo(pull, sharedKey, batch);
     }
 }

@@ -36,12 +36,21 @@ internal static class LegacySpellings
 
     /// <summary>Returns the keys under which a state may hold the job with this Idempotency-Key.</summary>
     /// <exception cref="ProblemException">The key is too long.</exception>
-    public static IEnumerable<UInt128> EnqueueKeys(JobTables tables, string text) => Query.ParseKey(text, "enqueue") switch
+    public static IEnumerable<UInt128> EnqueueKeys(JobTables tables, string text)
     {
-        var key when key == UInt128.Zero => [],
-        var key when !tables.LegacyRules.MayHaveOldKeys => [key],
-        _ => KeyVariants(text, "enqueue").Select(key => key.ToUInt128()),
-    };
+        UInt128 key = Query.ParseKey(text, "enqueue");
+        if (key == UInt128.Zero)
+        {
+            return [];
+        }
+
+        if (!tables.LegacyRules.MayHaveOldKeys)
+        {
+            return [key];
+        }
+
+        return KeyVariants(text, "enqueue").Select(variant => variant.ToUInt128());
+    }
 
     /// <summary>
     /// Returns the keys this batch may be stored under. The last is used for new jobs; zero means all jobs. Up to 0.4, names were
@@ -54,7 +63,8 @@ internal static class LegacySpellings
     public static string DisplayName(string stored)
     {
         string name = UnicodeNfc.Compose(stored).Trim();
-        return name == stored || !NameVariants(name, name).Contains(StoredKeys.OfBatch(stored)) ? stored : name;
+        bool isOldSpelling = name != stored && KeysListedAs(name).Contains(StoredKeys.OfBatch(stored));
+        return isOldSpelling ? name : stored;
     }
 
     /// <summary>Returns the keys of all spellings that are listed under a <see cref="DisplayName"/>.</summary>
@@ -64,7 +74,12 @@ internal static class LegacySpellings
     public static UInt128[] AddTo(Pull pull, string? key, string? batch)
     {
         // Version 0.5 issued a second pull if the batch name was not normalized.
-        pull.OldKeys.Add(Names.Normalize(batch) == (batch ?? "") ? [] : KeyVariants(key, "pull", part: 1));
+        bool isNormalized = Names.Normalize(batch) == (batch ?? "");
+        if (!isNormalized)
+        {
+            pull.OldKeys.Add(KeyVariants(key, "pull", part: 1));
+        }
+
         pull.OldKeys.Add(KeyVariants(key, "pull"));
         UInt128[] batches = BatchKeys(batch);
         pull.OldBatchKeys.Add(batches[..^1].Select(old => old.ToBytes()));

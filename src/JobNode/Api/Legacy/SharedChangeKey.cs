@@ -11,6 +11,8 @@ internal static class SharedChangeKey
     /// Beside an older voter, 0.14 to 0.16 recorded it too, with a second key which says that the caller's own one decides.
     /// </remarks>
     public static bool IsRecorded(JobTables tables, string? text, string request) =>
-        tables.Deliveries.Pulls.Records.Find(Query.ParseKey(text, $"change {request}")) >= 0
-        && tables.Deliveries.Pulls.Records.Find(Query.ParseKey(text, $"scoped change {request}")) < 0;
+        HasRecord(tables, text, $"change {request}") && !HasRecord(tables, text, $"scoped change {request}");
+
+    private static bool HasRecord(JobTables tables, string? text, string scope) =>
+        tables.Deliveries.Pulls.Records.Find(Query.ParseKey(text, scope)) >= 0;
 }
