@@ -45,10 +45,10 @@ internal sealed partial class EventHistory
         }
     }
 
-    /// <summary>Incremented on every change.</summary>
+    /// <summary>A counter that increases with every change.</summary>
     public int Version => _version;
 
-    /// <summary>Merges events and samples into the history. Idempotent.</summary>
+    /// <summary>Merges events and samples into the history. Adding the same data again changes nothing.</summary>
     public void Add(EventHistoryData data)
     {
         // Drop implausible timestamps, so that a bad clock or a corrupt file cannot evict everything else.

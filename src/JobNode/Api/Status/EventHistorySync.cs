@@ -12,7 +12,9 @@ internal sealed class EventHistorySync(
     EventHistory history, BackgroundWriter writer, StatusView view, LeaderClient leaderClient, TimeProvider time)
     : BackgroundService
 {
-    /// <summary>Overlap of an incremental sync. Older entries have reached every node, except those that just started.</summary>
+    /// <summary>
+    /// An incremental sync overlaps the last one by this much. Older entries have reached every node that has not just started.
+    /// </summary>
     private const int RecentMs = 10 * 60_000;
 
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);

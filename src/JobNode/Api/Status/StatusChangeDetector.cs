@@ -3,10 +3,10 @@ namespace JobNode.Api.Status;
 /// <summary>Derives events by diffing successive status samples, taken once a second.</summary>
 internal sealed class StatusChangeDetector
 {
-    /// <summary>Samples for which a change must persist. A new leader needs a moment to hear from every node.</summary>
+    /// <summary>A change must persist for this many samples, since a new leader needs a moment to hear from every node.</summary>
     private const int DebounceSamples = 3;
 
-    /// <summary>Keyed by cluster address.</summary>
+    /// <summary>The known nodes, by cluster address.</summary>
     private readonly Dictionary<string, TrackedNode> _nodes = [];
 
     private string? _leader;
@@ -26,7 +26,7 @@ internal sealed class StatusChangeDetector
 
         var events = new List<ClusterEvent>();
 
-        // Neither does any node during an election.
+        // During an election, no node has a reliable view of the others.
         if (status.Leader is not null || status.Verdict.Health == ClusterHealth.Down)
         {
             foreach ((EventKind kind, MemberStatus node, string text) in CompareNodes(status.Nodes))

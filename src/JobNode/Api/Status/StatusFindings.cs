@@ -14,7 +14,7 @@ internal static class StatusFindings
     {
         List<string> findings = [.. DescribeUnreachable(status.Nodes, maxNames)];
 
-        // Only a newer CLI sees this, since it words the verdict itself.
+        // Only a newer CLI can find a node too old, since it words the verdict itself.
         if (status.Nodes.FirstOrDefault(node => node.Alive && Upgrades.IsTooOld(node.Version)) is { } old)
         {
             findings.Add($"{Verdict.NameOf(old)} is too old: {Upgrades.DescribeOld(old.Version)}");

@@ -97,21 +97,25 @@ internal sealed class StatusView(
         // The leader's totals still include the nodes that only this node knows to be unreachable, such as the leader itself.
         Member[] lost =
             [.. reachable.IntersectBy(nodes.Where(node => !node.Alive).Select(node => node.Address), member => member.Address)];
+        string? leaderApi = nodes.Find(node => node.Address == leader)?.ApiAddress ?? leader;
+        string? stateDigest = me.IsVoter ? checksum.ToString("x32") : null;
+        double? etaSeconds = cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft;
+        IReadOnlyList<string>? refusals = isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null;
         return new ClusterStatus(
             DescribeSelf(me, leader, DescribeRejectedNodes(authFailures, nodes)),
-            Leader: leader is null ? null : nodes.Find(node => node.Address == leader)?.ApiAddress ?? leader,
+            Leader: leaderApi,
             log.Term,
             log.CommitIndex,
             AppliedIndex: index,
-            StateDigest: me.IsVoter ? checksum.ToString("x32") : null,
+            stateDigest,
             queue,
             nodes,
             IterationsPerSecond: Math.Max(0, totals.FullRate - lost.Sum(member => member.FullRate)),
             IterationsPerSecondNow: Math.Max(0, totals.Rate - lost.Sum(member => member.Rate)),
             IterationsRemaining: iterations,
-            EtaSeconds: cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft,
+            etaSeconds,
             NodesWanted: ScaleTarget.Of(cluster, options.DrainTarget).Nodes,
-            Refusals: isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null,
+            refusals,
             FedShare: isCurrent ? cluster.FedShare : 0);
     }
 
@@ -301,5 +305,11 @@ internal sealed class StatusView(
         [.. member.Warnings],
         Differs: NullIfEmpty(member.Divergence),
         Stalled: member.IsStalled,
-        CannotVote: member.IsVoter || member.ComputeOnly ? null : Candidates.FindDisqualification(member, voting, queueBytes));
+        CannotVote: FindReasonNotToVote(member, voting, queueBytes));
+
+    private static string? FindReasonNotToVote(Member member, Member[] voting, long queueBytes)
+    {
+        bool isCandidate = !member.IsVoter && !member.ComputeOnly;
+        return isCandidate ? Candidates.FindDisqualification(member, voting, queueBytes) : null;
+    }
 }

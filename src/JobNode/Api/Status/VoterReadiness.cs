@@ -14,7 +14,7 @@ namespace JobNode.Api.Status;
 internal sealed class VoterReadiness(
     StatusView status, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeHealth health)
 {
-    /// <summary>Latched, because under load a healthy follower is often a few entries behind.</summary>
+    /// <summary>This flag stays set, because under load a healthy follower is often a few entries behind.</summary>
     private volatile bool _hasCaughtUp;
 
     /// <returns>Null if this node is ready, and either votes and has caught up or is not needed as a voter.</returns>

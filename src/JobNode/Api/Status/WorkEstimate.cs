@@ -41,12 +41,13 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
     private static async Task<IResult> RespondAsync(
         HttpContext http, string? iterations, string? hash, string? jobs, ClusterMonitor monitor, NodeOptions options)
     {
-        if (!InputParser.TryParseCount(iterations ?? "", out ulong count, out string? hint)
-            || count == 0 || count > options.MaxIterations)
+        bool isCount = InputParser.TryParseCount(iterations ?? "", out ulong count, out string? hint);
+        if (!isCount || count == 0 || count > options.MaxIterations)
         {
-            return Problems.IterationsInvalid(hint is not null
+            string detail = hint is not null
                 ? $"The number of iterations is unclear: {hint}."
-                : $"Iterations must be a whole number from 1 to {options.MaxIterations:N0}, such as 1000, 5M or 1e9.");
+                : $"Iterations must be a whole number from 1 to {options.MaxIterations:N0}, such as 1000, 5M or 1e9.";
+            return Problems.IterationsInvalid(detail);
         }
 
         Report report = await monitor.FetchFullReportAsync(http.RequestAborted) ?? new Report();
