@@ -100,12 +100,20 @@ internal sealed partial class ApiTokens(
     {
         string presented = BearerOf(http);
         string[] scopes = ScopesOf(http, presented);
-        string[] actions = [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(action =>
-            scopes.Contains("admin")
-            || scopes.Contains(action)
-            || (action == "cancel" && presented.Length > 0 && scopes.Contains("enqueue")))];
+        string[] actions = ["enqueue", "cancel", "pull", "admin"];
         Caller caller = Caller.Of(http);
-        return new CallerView(caller.Name, actions, caller.IsConfined, caller.IsOperator);
+        return new CallerView(caller.Name, Array.FindAll(actions, IsPermitted), caller.IsConfined, caller.IsOperator);
+
+        bool IsPermitted(string action)
+        {
+            if (scopes.Contains("admin") || scopes.Contains(action))
+            {
+                return true;
+            }
+
+            // The scope enqueue includes cancelling, but not for anonymous callers.
+            return action == "cancel" && presented.Length > 0 && scopes.Contains("enqueue");
+        }
     }
 
     private string[] ScopesOf(HttpContext http, string presented)
@@ -212,26 +220,21 @@ internal sealed partial class ApiTokens(
     private Problem? CheckToken(HttpContext http, RequiredScope? required, TokenFile tokens)
     {
         string presented = BearerOf(http);
-        bool hasToken = presented.Length > 0;
-        string? scope = required?.Name;
         TokenFile.Token? token = tokens.Find(presented);
-        Caller caller = Caller.Of(http);
-        if (!hasToken && token is not null && required?.NeedsToken != true && (scope is null || token.HasScope(scope)))
+        if (presented.Length == 0)
         {
-            http.Features.Set(caller.WithToken(token));
-            return caller.IsForwarded ? null : CheckOrigin(http.Request);
+            return CheckAnonymous(http, required, token);
         }
 
-        if (!hasToken || token is null)
+        if (token is null)
         {
-            http.Response.Headers.WWWAuthenticate = hasToken ? "Bearer error=\"invalid_token\"" : "Bearer";
-            return Problems.TokenNeeded(hasToken
-                ? "This token is not in the node's --api-token-file: ask the cluster's operator for a valid one."
-                : "This request needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file "
-                    + "FILE or JOBNODE_TOKEN.");
+            http.Response.Headers.WWWAuthenticate = "Bearer error=\"invalid_token\"";
+            return Problems.TokenNeeded(
+                "This token is not in the node's --api-token-file: ask the cluster's operator for a valid one.");
         }
 
-        http.Features.Set(caller.WithToken(token));
+        http.Features.Set(Caller.Of(http).WithToken(token));
+        string? scope = required?.Name;
         if (scope is null || token.HasScope(scope))
         {
             return null;
@@ -241,5 +244,23 @@ internal sealed partial class ApiTokens(
         return Problems.Forbidden(
             $"This token lacks the scope {scope}: use one that has it, or add it to the token's line in the node's "
             + "--api-token-file.");
+    }
+
+    /// <summary>Checks a request without a token against the token file's line for anonymous callers, if it has one.</summary>
+    private Problem? CheckAnonymous(HttpContext http, RequiredScope? required, TokenFile.Token? anonymous)
+    {
+        if (anonymous is null || !IsGranted(anonymous))
+        {
+            http.Response.Headers.WWWAuthenticate = "Bearer";
+            return Problems.TokenNeeded(
+                "This request needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file "
+                + "FILE or JOBNODE_TOKEN.");
+        }
+
+        Caller caller = Caller.Of(http);
+        http.Features.Set(caller.WithToken(anonymous));
+        return caller.IsForwarded ? null : CheckOrigin(http.Request);
+
+        bool IsGranted(TokenFile.Token line) => required is null || (!required.NeedsToken && line.HasScope(required.Name));
     }
 }

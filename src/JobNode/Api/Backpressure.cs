@@ -20,7 +20,7 @@ internal sealed class Backpressure(
     ClusterMonitor monitor,
     TimeProvider time)
 {
-    /// <summary>Timestamp of the last single enqueue, plus one second.</summary>
+    /// <summary>The timestamp of the last single enqueue, plus one second.</summary>
     private long _singleJobsUntil = long.MinValue;
 
     /// <summary>True while this node is receiving single enqueues. Bulk enqueues back off in their favor.</summary>

@@ -35,18 +35,30 @@ internal sealed record Caller(string Name, IPAddress Address)
         new(ClientAccount.NameOf(address ?? IPAddress.None), address ?? IPAddress.None);
 
     /// <summary>Applies a token. The line for anonymous callers grants its scopes, but no name.</summary>
-    public Caller WithToken(TokenFile.Token token) => this with
+    public Caller WithToken(TokenFile.Token token)
     {
-        Name = token.IsAnonymous ? Name : token.Name,
-        Token = token.IsAnonymous ? Token : token,
-        HasGlobalPriority = token.HasScope("priority"),
-        IsOperator = token.HasScope("admin"),
-        IsConfined = token.IsConfined,
-    };
+        TokenFile.Token? namingToken = token.IsAnonymous ? Token : token;
+        return this with
+        {
+            Name = token.IsAnonymous ? Name : token.Name,
+            Token = namingToken,
+            HasGlobalPriority = token.HasScope("priority"),
+            IsOperator = token.HasScope("admin"),
+            IsConfined = token.IsConfined,
+        };
+    }
 
     /// <summary>Returns a job, or null if it does not exist or is hidden from the caller.</summary>
-    public JobRecord? Find(JobTables tables, JobId id) =>
-        tables.Jobs.Find(id) is { } job && (!IsConfined || tables.Clients.NameOf(job.Client) == Name) ? job : null;
+    public JobRecord? Find(JobTables tables, JobId id)
+    {
+        if (tables.Jobs.Find(id) is not { } job)
+        {
+            return null;
+        }
+
+        bool isHidden = IsConfined && tables.Clients.NameOf(job.Client) != Name;
+        return isHidden ? null : job;
+    }
 
     /// <summary>Adds the caller to a cancellation or an acknowledgement.</summary>
     public Command Sign(Command command)

@@ -8,7 +8,7 @@ namespace JobNode.Api;
 internal sealed class JsonResponse(object value) : IResult
 {
     /// <summary>
-    /// Backed by pooled memory. A thousand results would otherwise land on the large object heap and trigger full GCs.
+    /// The buffer uses pooled memory. A thousand results would otherwise land on the large object heap and trigger full GCs.
     /// </summary>
     [ThreadStatic]
     private static PoolingBufferWriter<byte>? s_json;
@@ -18,8 +18,10 @@ internal sealed class JsonResponse(object value) : IResult
 
     public Task ExecuteAsync(HttpContext httpContext)
     {
-        PoolingBufferWriter<byte> json = s_json ??= new PoolingBufferWriter<byte>();
-        Utf8JsonWriter writer = s_writer ??= new Utf8JsonWriter(json);
+        s_json ??= new PoolingBufferWriter<byte>();
+        s_writer ??= new Utf8JsonWriter(s_json);
+        PoolingBufferWriter<byte> json = s_json;
+        Utf8JsonWriter writer = s_writer;
         try
         {
             writer.Reset(json);

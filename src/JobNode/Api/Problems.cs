@@ -10,14 +10,14 @@ namespace JobNode.Api;
 
 /// <summary>An error response (RFC 9457). Endpoints return it like any other result.</summary>
 /// <param name="name">The last segment of its <c>type</c>. Clients depend on it, so it never changes.</param>
-/// <param name="status">HTTP status.</param>
+/// <param name="status">The HTTP status code.</param>
 /// <param name="title">A short summary, constant per name.</param>
 /// <param name="detail">What is wrong with this request, and what to do.</param>
 /// <param name="retryAfterSeconds">The Retry-After value; null to omit the header.</param>
 internal sealed class Problem(string name, int status, string title, string detail, int? retryAfterSeconds = null)
     : IResult
 {
-    // Leaves quotation marks readable, which is safe because this JSON is never embedded in a web page.
+    // This encoder leaves quotation marks readable, which is safe because the JSON is never embedded in a web page.
     private static readonly ApiJson Json = new(new JsonSerializerOptions
     {
         PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
@@ -36,10 +36,12 @@ internal sealed class Problem(string name, int status, string title, string deta
     public Problem WithSentence(string sentence) => new(name, status, title, $"{detail} {sentence}", retryAfterSeconds);
 
     /// <summary>Serializes the problem as a single line.</summary>
-    public string ToJson(HttpResponse response) => JsonSerializer.Serialize(
-        new ProblemView(
-            $"/problems/{name}", title, status, Printable.Of(detail), response.Headers[ClusterHeaders.Node].ToString()),
-        Json.ProblemView);
+    public string ToJson(HttpResponse response)
+    {
+        string node = response.Headers[ClusterHeaders.Node].ToString();
+        var view = new ProblemView($"/problems/{name}", title, status, Printable.Of(detail), node);
+        return JsonSerializer.Serialize(view, Json.ProblemView);
+    }
 
     public async Task ExecuteAsync(HttpContext httpContext)
     {
@@ -57,11 +59,11 @@ internal sealed class Problem(string name, int status, string title, string deta
 /// <summary>All problem types, as listed in docs/http.md. Every detail includes a remedy.</summary>
 internal static class Problems
 {
-    /// <summary>Suffix for details about uploads.</summary>
+    /// <summary>The example that ends a detail about an upload.</summary>
     public const string EnqueueExample =
         "for example: curl -X PUT \"http://HOST:5000/enqueue?iterations=3\" -F \"data=@file\"";
 
-    /// <summary>Suffix for details about pulls.</summary>
+    /// <summary>The example that ends a detail about a pull.</summary>
     public const string PullExample = "for example: curl -X POST \"http://HOST:5000/pullCompleted?top=10\"";
 
     // Client errors: retrying the same request does not help.
@@ -175,21 +177,23 @@ internal static class Problems
     public static Problem MembershipRefused(string detail) =>
         new("membership-refused", 409, "Membership change rejected", detail);
 
-    public static Problem TooManyJobs(int maxJobs, bool isPerClient) => new("too-many-jobs", 429, "Too many jobs",
-        (isPerClient
+    public static Problem TooManyJobs(int maxJobs, bool isPerClient)
+    {
+        string limit = isPerClient
             ? $"You have {maxJobs} unfinished or unpulled jobs, the limit per client (--max-jobs-per-client)"
-            : $"The cluster has {maxJobs} unfinished or unpulled jobs, this node's limit (--max-jobs)")
-        + ": pull results, then send the job again.",
-        30);
+            : $"The cluster has {maxJobs} unfinished or unpulled jobs, this node's limit (--max-jobs)";
+        return new("too-many-jobs", 429, "Too many jobs", $"{limit}: pull results, then send the job again.",
+            retryAfterSeconds: 30);
+    }
 
     public static Problem TooManySenders() => new("too-many-senders", 429, "Too many senders",
         $"Too many batches are still being sent or are incomplete: the limit is {Limits.MaxSendersPerClient} per client, and "
         + $"{Limits.MaxSenders} in all. Finish some, or accept them as they are with 'jobnode batches --close NAME'.",
-        30);
+        retryAfterSeconds: 30);
 
     public static Problem TooManyConnections() => new("too-many-connections", 503, "Too many connections",
         "The connection limit for this node or for your address has been reached: close some connections, or use another node.",
-        5);
+        retryAfterSeconds: 5);
 
     public static Problem Internal() => new("internal", 500, "Internal error",
         "The node failed to process the request; see its log for the cause. Retry, possibly on another node: with the same "
@@ -200,53 +204,56 @@ internal static class Problems
         $"A voter may not support this request: {node}. Nothing was changed. Upgrade that voter, or start it if it is down, "
         + "and then try again.");
 
-    public static Problem NotReady(string detail) => new("not-ready", 503, "Node not ready", detail, 1);
+    public static Problem NotReady(string detail) => new("not-ready", 503, "Node not ready", detail, retryAfterSeconds: 1);
 
     public static Problem NoQuorum() => new("no-quorum", 503, "No quorum",
         "This node cannot reach a majority of the voters, so nothing was accepted. Try again, possibly on another node; "
         + "if the problem persists, start the nodes that are down (GET /status lists them).",
-        2);
+        retryAfterSeconds: 2);
 
     /// <param name="done">What is known to have taken effect, such as "12 jobs were cancelled".</param>
-    public static Problem OutcomeUnknown(string? done = null) => new("outcome-unknown", 503, "Outcome unknown",
-        string.IsNullOrEmpty(done)
+    public static Problem OutcomeUnknown(string? done = null)
+    {
+        string detail = string.IsNullOrEmpty(done)
             ? "The leader was lost while processing the request, which may or may not take effect: send it again with the same "
                 + "Idempotency-Key, so that it takes effect only once."
             : $"The leader was lost after {done}, and more of the request may have taken effect: send it again, with the same "
-                + "Idempotency-Key, to finish it.",
-        2);
+                + "Idempotency-Key, to finish it.";
+        return new("outcome-unknown", 503, "Outcome unknown", detail, retryAfterSeconds: 2);
+    }
 
     public static Problem Stopping() => new("node-stopping", 503, "Node stopping",
-        "This node is shutting down and accepts no more requests: use another node.", 1);
+        "This node is shutting down and accepts no more requests: use another node.",
+        retryAfterSeconds: 1);
 
     public static Problem QueueFull() => new("queue-full", 507, "Queue full",
         "The queue is at capacity, or its last tenth is reserved for other clients because you hold most of it: pull results, "
         + "then send the job again after ten minutes, when pulled jobs can be evicted.",
-        30);
+        retryAfterSeconds: 30);
 
     public static Problem TooManyBatches() => new("too-many-batches", 507, "Too many batches",
         $"Until every voter runs jobnode 0.14, the limit is {LegacyRules.MaxBatches} batches, and a batch counts until all its "
         + "jobs have expired (--retention): upgrade the voters, or send the job with an existing batch or none.",
-        30);
+        retryAfterSeconds: 30);
 
     public static Problem TooManyClients() => new("too-many-clients", 507, "Too many clients",
         $"The cluster has reached its limit of {Limits.MaxClients} clients with jobs, and a client counts until its last job has "
         + "expired (--retention): try again later, or share a token name with a client that has jobs.",
-        30);
+        retryAfterSeconds: 30);
 
     public static Problem TooManyPauses() => new("too-many-pauses", 507, "Too many pauses",
         $"There are too many pauses: the limit is {Limits.MaxPausesPerClient} batches per client, and {Limits.MaxPausesPerKind} "
         + "in all. Resume some with 'jobnode resume --batch NAME', or add state=pending to pause only existing jobs.",
-        30);
+        retryAfterSeconds: 30);
 
     public static Problem MemoryLow(string node, string explanation) => new("memory-low", 507, "Memory low",
         $"{node} has reached its memory limit (--max-memory), so new jobs are refused. {explanation}",
-        30);
+        retryAfterSeconds: 30);
 
     public static Problem DiskLow() => new("disk-low", 507, "Disk space low",
         "Most voters are short of disk space, so the cluster accepts no new jobs, but results can still be pulled. Free some "
         + "space on the nodes that GET /status warns about, or try again later.",
-        30);
+        retryAfterSeconds: 30);
 
     /// <summary>Writes a problem for an error status that the framework would send without a body.</summary>
     public static Task WriteForStatusAsync(HttpContext http)

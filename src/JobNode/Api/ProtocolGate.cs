@@ -30,15 +30,24 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
         long startedAt = time.GetTimestamp();
         while (!voters.Supports(feature))
         {
-            if (voters.Protocol >= LogProtocol.Oldest || time.GetElapsedTime(startedAt) > NegotiationTimeout)
+            bool isNegotiated = voters.Protocol >= LogProtocol.Oldest;
+            if (isNegotiated || time.GetElapsedTime(startedAt) > NegotiationTimeout)
             {
-                Report report = monitor.Report ?? throw new ProblemException(Problems.NotReady(
-                    "This node has not heard from the leader yet: try again, possibly on another node."));
-                throw new ProblemException(Problems.NodeOutdated(
-                    report.Totals is { Outdated.Length: > 0 } totals ? totals.Outdated : report.Members.FindOutdated()));
+                throw new ProblemException(ExplainRefusal());
             }
 
             await Task.Delay(PollInterval, time, token);
         }
+    }
+
+    private Problem ExplainRefusal()
+    {
+        if (monitor.Report is not { } report)
+        {
+            return Problems.NotReady("This node has not heard from the leader yet: try again, possibly on another node.");
+        }
+
+        string outdated = report.Totals is { Outdated.Length: > 0 } totals ? totals.Outdated : report.Members.FindOutdated();
+        return Problems.NodeOutdated(outdated);
     }
 }

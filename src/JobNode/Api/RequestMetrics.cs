@@ -44,14 +44,16 @@ internal static class RequestMetrics
         TimeProvider time = http.Time;
         long startedAt = time.GetTimestamp();
         await next(http);
-        if (http.Response is { HasStarted: false, StatusCode: >= 400, ContentLength: null, ContentType: null })
+        bool isBareError = http.Response is { HasStarted: false, StatusCode: >= 400, ContentLength: null, ContentType: null };
+        if (isBareError)
         {
             await Problems.WriteForStatusAsync(http);
         }
 
         string route = (http.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "other";
-        Interlocked.Increment(
-            ref Requests.GetOrAdd((route, http.Request.Method, http.Response.StatusCode), _ => new StrongBox<long>()).Value);
+        StrongBox<long> count =
+            Requests.GetOrAdd((route, http.Request.Method, http.Response.StatusCode), _ => new StrongBox<long>());
+        Interlocked.Increment(ref count.Value);
         Duration.Record(time.GetElapsedTime(startedAt).TotalSeconds, new KeyValuePair<string, object?>("route", route));
     }
 }
