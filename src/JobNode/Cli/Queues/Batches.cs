@@ -26,9 +26,12 @@ internal static class Batches
         string path = $"/batches/{Uri.EscapeDataString(name)}{query}";
 
         // A URL cannot have . or .. as a path segment.
-        return name is "." or ".."
-            ? await FindInListAsync(client, selection, cancellation)
-            : await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
+        if (name is "." or "..")
+        {
+            return await FindInListAsync(client, selection, cancellation);
+        }
+
+        return await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
     }
 
     /// <summary>Reads the selected clients' batches, in no particular order. A search may return more than it matches.</summary>
@@ -49,8 +52,9 @@ internal static class Batches
             {
                 // Nodes up to 0.16 can only list all batches at once.
                 string whole = (selection with { Search = null }).AppendTo("/batches");
-                page = new BatchPage(
-                    await client.GetAsync(whole, ApiJson.Default.ListBatchView, cancellation, selection.PrefersOwnJobs), null);
+                List<BatchView> all =
+                    await client.GetAsync(whole, ApiJson.Default.ListBatchView, cancellation, selection.PrefersOwnJobs);
+                page = new BatchPage(all, null);
             }
 
             foreach (BatchView batch in page.Batches)
@@ -71,8 +75,9 @@ internal static class Batches
     {
         foreach (SenderView sender in senders ?? [])
         {
-            yield return $"{sender.Client} {(sender.Stopped ? "stopped before it had sent all of" : "is still sending")} "
-                + $"{sender.Source}{(sender.Files > 0 ? $" ({HumanFormat.Count(sender.Files, "file")})" : "")}.";
+            string activity = sender.Stopped ? "stopped before it had sent all of" : "is still sending";
+            string files = sender.Files > 0 ? $" ({HumanFormat.Count(sender.Files, "file")})" : "";
+            yield return $"{sender.Client} {activity} {sender.Source}{files}.";
         }
 
         if (senders?.Any(sender => sender.Stopped) == true)
@@ -82,27 +87,55 @@ internal static class Batches
         }
     }
 
-    /// <summary>A line with the batch's progress. Scripts parse it, so its words stay for them, and new counts go last.</summary>
-    public static string Describe(BatchView batch, bool isForScript = false) =>
-        $"{batch.Name}: {HumanFormat.Percent(batch.Progress)}, {DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} "
-        + $"{(isForScript ? "done" : "completed")}, {batch.Completed} to pull, "
-        + $"{batch.Pending} {(isForScript ? "to do" : "pending")}, {batch.Cancelled} cancelled"
-        + (batch.Paused > 0 ? $", {batch.Paused} paused" : "")
-        + (batch.Expired > 0 ? $", {batch.Expired} expired" : "")
-        + (batch.Superseded > 0 ? $", {batch.Superseded} superseded" : "")
-        + (batch.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "");
+    /// <summary>Returns a line with the batch's progress.</summary>
+    /// <remarks>Scripts parse the line, so they get the words that they rely on, and new counts go last.</remarks>
+    public static string Describe(BatchView batch, bool isForScript = false)
+    {
+        string completedWord = isForScript ? "done" : "completed";
+        string pendingWord = isForScript ? "to do" : "pending";
+        List<string> parts =
+        [
+            HumanFormat.Percent(batch.Progress),
+            $"{DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} {completedWord}",
+            $"{batch.Completed} to pull",
+            $"{batch.Pending} {pendingWord}",
+            $"{batch.Cancelled} cancelled",
+        ];
+        if (batch.Paused > 0)
+        {
+            parts.Add($"{batch.Paused} paused");
+        }
+
+        if (batch.Expired > 0)
+        {
+            parts.Add($"{batch.Expired} expired");
+        }
+
+        if (batch.Superseded > 0)
+        {
+            parts.Add($"{batch.Superseded} superseded");
+        }
+
+        if (batch.EtaSeconds is { } left)
+        {
+            parts.Add($"{HumanFormat.Estimate(left)} left");
+        }
+
+        return $"{batch.Name}: {string.Join(", ", parts)}";
+    }
 
     /// <inheritdoc cref="ReadAsync"/>
     private static async Task<BatchView> FindInListAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
     {
         string name = Normalize(selection.Batch!);
 
-        // The preference hides a batch in which the caller has no jobs from the list, although not from a read by name.
+        // With "Prefer: own-jobs", the list hides a batch in which the caller has no jobs. A read by name would find it.
         foreach (bool isAllClients in (bool[])[selection.IsAllClients, true])
         {
             var search = new JobSelection { Search = name, Client = selection.Client, IsAllClients = isAllClients };
-            if (await ListAsync(client, search, cancellation).FirstOrDefaultAsync(each => each.Name == name, cancellation)
-                is { } found)
+            BatchView? found =
+                await ListAsync(client, search, cancellation).FirstOrDefaultAsync(each => each.Name == name, cancellation);
+            if (found is not null)
             {
                 return found;
             }

@@ -23,9 +23,15 @@ internal static class BatchesVerb
         Option<string?> close = verb.Define(
             Flags.Filter("--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."));
         verb.DefineJson("Print the array that GET /batches returns, on one line.");
-        return verb.WithApiAction((parsed, client, cancellation) => parsed.GetValue(close) is { } name
-            ? CloseAsync(parsed, client, name, cancellation)
-            : ListAsync(parsed, client, selection.Read(parsed), cancellation));
+        return verb.WithApiAction((parsed, client, cancellation) =>
+        {
+            if (parsed.GetValue(close) is { } name)
+            {
+                return CloseAsync(parsed, client, name, cancellation);
+            }
+
+            return ListAsync(parsed, client, selection.Read(parsed), cancellation);
+        });
     }
 
     /// <summary>Scripts get the headers and states that they rely on.</summary>
@@ -36,23 +42,27 @@ internal static class BatchesVerb
             : new("~/NAME", "STATE", ">PROGRESS", ">JOBS", ">LEFT", "?>TO PULL", "?CLIENTS");
         foreach (BatchView batch in batches)
         {
-            IReadOnlyList<string> owners = batch.Owners ?? [];
+            string state = batch.State == BatchStates.Done && !isForScript ? "completed" : batch.State!;
             table.AddRow(
                 Style.Plain,
                 batch.Name,
-                batch.State == BatchStates.Done && !isForScript ? "completed" : batch.State!,
+                state,
                 HumanFormat.Percent(batch.Progress),
                 $"{Batches.DoneOf(batch)}/{batch.Total}",
                 Terminal.ShortEstimate(batch.EtaSeconds),
                 $"{batch.Completed}",
-                owners.Count > 2 ? $"{owners[0]} and {owners.Count - 1} others" : string.Join(", ", owners));
+                DescribeOwners(batch.Owners ?? []));
         }
 
         return table;
     }
 
+    private static string DescribeOwners(IReadOnlyList<string> owners) =>
+        owners.Count > 2 ? $"{owners[0]} and {owners.Count - 1} others" : string.Join(", ", owners);
+
     private static async Task CloseAsync(ParseResult parsed, ApiClient client, string name, CancellationToken cancellation)
     {
+        // The read fails if there is no such batch.
         await Batches.ReadAsync(client, new JobSelection { Batch = name, IsAllClients = true }, cancellation);
         await client.ChangeAsync(parsed, HttpMethod.Delete, $"/senders?batch={Uri.EscapeDataString(name)}", cancellation);
     }
@@ -71,12 +81,19 @@ internal static class BatchesVerb
         }
 
         Terminal.Open(parsed.Out).Write(BuildTable(batches, isForScript: !Terminal.IsTerminal(parsed.Out)));
-        parsed.WriteNotices([.. batches.Where(batch => batch.State == BatchStates.Incomplete).Select(batch =>
-            $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name, selection))}")]);
-        if (selection.MayHideOthers && await Batches.ListAsync(client, selection.OfAllClients, cancellation)
-            .AnyAsync(batch => batch.Owners!.Any(owner => owner != selection.Client), cancellation))
+        IEnumerable<BatchView> incomplete = batches.Where(batch => batch.State == BatchStates.Incomplete);
+        parsed.WriteNotices([.. incomplete.Select(batch => DescribeIncomplete(batch, selection))]);
+        if (selection.MayHideOthers && await HaveOtherClientsBatchesAsync(client, selection, cancellation))
         {
             parsed.WriteNotice("other clients have jobs in batches too; --all-clients counts everybody's.");
         }
     }
+
+    private static string DescribeIncomplete(BatchView batch, JobSelection selection) =>
+        $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name, selection))}";
+
+    private static ValueTask<bool> HaveOtherClientsBatchesAsync(
+        ApiClient client, JobSelection own, CancellationToken cancellation) =>
+        Batches.ListAsync(client, own.OfAllClients, cancellation)
+            .AnyAsync(batch => batch.Owners!.Any(owner => owner != own.Client), cancellation);
 }

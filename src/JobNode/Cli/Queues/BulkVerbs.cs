@@ -49,16 +49,19 @@ internal static class BulkVerbs
                 "Select jobs in this state; pending means all unfinished ones.", [.. JobStates.Unfinished, JobStates.Superseded]);
         Option<bool> yes = verb.Define(Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."));
         verb.DefineJson("Print the node's responses, a line of JSON each.");
-        Option<int?>? priority = name != "prioritize" ? null
-            : Flags.Number("--priority", "From 0 to 9; higher runs first.", 0, Limits.MaxPriority).Required();
-        verb.WithApiAction((parsed, client, cancellation) => RunAsync(
-            name,
-            priority is null ? $"/jobs/{name}" : $"/jobs/priority?priority={parsed.GetValue(priority)}",
-            selection.Read(parsed),
-            parsed.GetValue(yes) ? null : parsed.Answers,
-            parsed,
-            client,
-            cancellation));
+        Option<int?>? priority = null;
+        if (name == "prioritize")
+        {
+            priority = Flags.Number("--priority", "From 0 to 9; higher runs first.", 0, Limits.MaxPriority).Required();
+        }
+
+        verb.WithApiAction((parsed, client, cancellation) =>
+        {
+            string route = priority is null ? $"/jobs/{name}" : $"/jobs/priority?priority={parsed.GetValue(priority)}";
+            JobSelection jobs = selection.Read(parsed);
+            TextReader? answers = parsed.GetValue(yes) ? null : parsed.Answers;
+            return RunAsync(name, route, jobs, answers, parsed, client, cancellation);
+        });
         if (priority is not null)
         {
             verb.Add(priority);
@@ -85,22 +88,13 @@ internal static class BulkVerbs
         await client.ConnectAsync(cancellation);
         if (selection.Ids.Count > 0)
         {
-            // Cancelling a single job is idempotent, so it needs no key.
-            return await (selection with { Ids = [.. selection.Ids.Distinct()] }).ForEachIdAsync(parsed, async (text, _) =>
-            {
-                string id = await ShortIds.ExpandAsync(client, text, cancellation);
-                await (verb == "cancel"
-                    ? client.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation)
-                    : client.ChangeAsync(
-                        parsed,
-                        HttpMethod.Post,
-                        $"{route}{(route.Contains('?') ? '&' : '?')}id={JobSelection.ParseId(id)}",
-                        cancellation,
-                        ApiClient.NewKey()));
-            });
+            JobSelection distinct = selection with { Ids = [.. selection.Ids.Distinct()] };
+            return await distinct.ForEachIdAsync(
+                parsed, (id, _) => ChangeOneAsync(verb, route, id, parsed, client, cancellation));
         }
 
-        if (verb == "cancel" && selection is { Batch: not null, Client: null, Search: null, State: null })
+        bool selectsWholeBatch = selection is { Batch: not null, Client: null, Search: null, State: null };
+        if (verb == "cancel" && selectsWholeBatch)
         {
             await RequireBatchAsync(selection, client, cancellation);
         }
@@ -116,14 +110,34 @@ internal static class BulkVerbs
         return 0;
     }
 
+    private static async Task ChangeOneAsync(
+        string verb, string route, string typedId, ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        string id = await ShortIds.ExpandAsync(client, typedId, cancellation);
+        if (verb == "cancel")
+        {
+            // Cancelling a single job is idempotent, so it needs no key.
+            await client.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation);
+            return;
+        }
+
+        char separator = route.Contains('?') ? '&' : '?';
+        string path = $"{route}{separator}id={JobSelection.ParseId(id)}";
+        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey());
+    }
+
     /// <summary>Fails if a batch does not exist, or if none of it would be selected because it belongs to others.</summary>
     /// <remarks>Scripts rely on this exit code of <c>cancel --batch</c>, as they do on the 200 of the route behind it.</remarks>
     private static async Task RequireBatchAsync(JobSelection selection, ApiClient client, CancellationToken cancellation)
     {
-        if (await Batches.ReadAsync(client, selection, cancellation) is { Owners: { } owners } batch
-            && selection.PrefersOwnJobs
-            && await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation) is { MayChangeOthers: false } caller
-            && !owners.Contains(caller.Name))
+        BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
+        if (batch.Owners is null || !selection.PrefersOwnJobs)
+        {
+            return;
+        }
+
+        CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
+        if (caller is { MayChangeOthers: false } && !batch.Owners.Contains(caller.Name))
         {
             throw new CliException($"the batch {batch.Name} has only jobs of other clients. To cancel those, add --all-clients.");
         }
@@ -141,9 +155,8 @@ internal static class BulkVerbs
     {
         while (true)
         {
-            ChangedJobs dryRun = ApiClient.Deserialize(
-                await client.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation, ownJobs: ownJobs),
-                ApiJson.Default.ChangedJobs);
+            string json = await client.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation, ownJobs: ownJobs);
+            ChangedJobs dryRun = ApiClient.Deserialize(json, ApiJson.Default.ChangedJobs);
 
             // A pause also holds future jobs, so it is worth a question even if it matches none now.
             if (dryRun.Jobs > 0 || verb == "pause")
@@ -152,7 +165,8 @@ internal static class BulkVerbs
 
                 // Reading from a terminal is not cancellable.
                 string? answer = await Task.Run(answers.ReadLine, cancellation).WaitAsync(cancellation);
-                if (answer?.Trim() is not ['y' or 'Y', ..])
+                bool isYes = answer?.Trim() is ['y' or 'Y', ..];
+                if (!isYes)
                 {
                     parsed.WriteNotice("nothing was changed.");
                     return;

@@ -6,7 +6,7 @@ namespace JobNode.Cli.Queues;
 /// <summary>How many of the selected jobs are unfinished, paused (and so unfinished too), or ready to pull.</summary>
 internal readonly record struct JobCounts(long Pending, long Paused, long Completed)
 {
-    /// <summary>Null unless a batch is selected.</summary>
+    /// <summary>The selected batch, or null if none is selected.</summary>
     public BatchView? Batch { get; init; }
 
     /// <summary>Counts by batch and client; the other filters do not apply.</summary>
@@ -19,9 +19,9 @@ internal readonly record struct JobCounts(long Pending, long Paused, long Comple
             return new JobCounts(batch.Pending, batch.Paused, batch.Completed) { Batch = batch };
         }
 
-        // The route has no "client" parameter, but the preference spares it the rows of all others.
-        List<ClientView> rows = await client.GetAsync(
-            "/clients", ApiJson.Default.ListClientView, cancellation, selection.PrefersOwnJobs || selection.MayHideOthers);
+        // The route has no "client" parameter, but "Prefer: own-jobs" leaves out the rows of all other clients.
+        bool ownJobs = selection.PrefersOwnJobs || selection.MayHideOthers;
+        List<ClientView> rows = await client.GetAsync("/clients", ApiJson.Default.ListClientView, cancellation, ownJobs);
         rows.RemoveAll(row => selection.Client is not null && row.Name != selection.Client);
         return new JobCounts(rows.Sum(row => row.Pending), rows.Sum(row => row.Paused), rows.Sum(row => row.Completed));
     }

@@ -19,7 +19,7 @@ internal sealed class JobPoller(
     /// <summary>The most IDs that <c>GET /jobs</c> accepts.</summary>
     private const int PageSize = 100;
 
-    /// <summary>Enough single reads to hide round-trip latency.</summary>
+    /// <summary>This many reads of single jobs are enough to hide the round-trip latency.</summary>
     private const int MaxConcurrentReads = 16;
     private const int MaxConcurrentPages = 8;
 
@@ -55,13 +55,23 @@ internal sealed class JobPoller(
             Report();
         }
 
-        (ListedResult? done, job.Done, job.IsTaken) = (job.Done, null, job.Done is not null);
-        return done ?? throw job.Failure ?? new CliException(job.View! switch
+        if (job.TakeResult() is { } done)
         {
-            { State: JobStates.Cancelled } => $"job {job.Id} was cancelled.",
-            var view => $"job {job.Id} is not finished yet: it is {(view.Paused ? JobStates.Paused : view.State)}, at "
-                + $"{HumanFormat.Percent(view.Progress)}.",
-        });
+            return done;
+        }
+
+        throw job.Failure ?? new CliException(DescribeUnfinished(job.Id, job.View!));
+    }
+
+    private static string DescribeUnfinished(string id, JobView view)
+    {
+        if (view.State == JobStates.Cancelled)
+        {
+            return $"job {id} was cancelled.";
+        }
+
+        string state = view.Paused ? JobStates.Paused : view.State;
+        return $"job {id} is not finished yet: it is {state}, at {HumanFormat.Percent(view.Progress)}.";
     }
 
     /// <returns>Whether the wait has timed out. That round reads every job, so that no finished one is missed.</returns>
@@ -72,19 +82,28 @@ internal sealed class JobPoller(
         bool hasTimedOut = _retries.HasTimedOut;
         Entry[][] pages = [.. unsettled[..^1].Chunk(PageSize)];
         int read = 0;
-        for (bool hasMore = true; read < pages.Length && ((hasMore && read < MaxPagesPerRound) || hasTimedOut);)
+        while (read < pages.Length)
         {
             // If the last job has finished, so have most others.
             bool expectsResults = unsettled[^1].IsSettled;
-            Entry[][] next = pages[read..Math.Min(pages.Length, read + (expectsResults ? MaxConcurrentPages : 1))];
+            int concurrentPages = expectsResults ? MaxConcurrentPages : 1;
+            Entry[][] next = pages[read..Math.Min(pages.Length, read + concurrentPages)];
             await Task.WhenAll(next.Select(page => ReadPageAsync(page, expectsResults, cancellation)));
             read += next.Length;
-            hasMore = Array.Exists(next[^1], job => job.IsSettled);
+
+            bool foundFinishedJobs = Array.Exists(next[^1], job => job.IsSettled);
+            bool readsOn = hasTimedOut || (foundFinishedJobs && read < MaxPagesPerRound);
+            if (!readsOn)
+            {
+                break;
+            }
         }
 
-        if (read < pages.Length)
+        // The remaining pages take turns, one per round.
+        int unread = pages.Length - read;
+        if (unread > 0)
         {
-            await ReadPageAsync(pages[read + (_rounds % (pages.Length - read))], expectsResults: false, cancellation);
+            await ReadPageAsync(pages[read + (_rounds % unread)], expectsResults: false, cancellation);
         }
 
         _rounds++;
@@ -105,7 +124,8 @@ internal sealed class JobPoller(
             if (jobs.Length > 1)
             {
                 string path = $"/jobs?{QueryOf(jobs)}";
-                foreach (JobView view in (await client.GetAsync(path, ApiJson.Default.JobPage, cancellation)).Jobs)
+                JobPage page = await client.GetAsync(path, ApiJson.Default.JobPage, cancellation);
+                foreach (JobView view in page.Jobs)
                 {
                     found[view.Id] = view;
                 }
@@ -143,7 +163,11 @@ internal sealed class JobPoller(
         {
             ResultPage page = await client.GetAsync($"/results?{QueryOf(jobs)}", ApiJson.Default.ResultPage, cancellation);
             Dictionary<string, ListedResult> found = page.Jobs.ToDictionary(job => job.Id, StringComparer.OrdinalIgnoreCase);
-            Array.ForEach(jobs, job => job.Done = found.GetValueOrDefault(job.Id) is { Result: not null } done ? done : null);
+            foreach (Entry job in jobs)
+            {
+                ListedResult? listed = found.GetValueOrDefault(job.Id);
+                job.Done = listed?.Result is null ? null : listed;
+            }
         }
         catch (CliException failure) when (!failure.IsTransient)
         {
@@ -176,28 +200,53 @@ internal sealed class JobPoller(
         // What was read in earlier rounds is stale: those estimates are too long, and those jobs may have been resumed.
         JobView[] fresh = [.. unsettled.Where(job => job.Round == _rounds - 1).Select(job => job.View).OfType<JobView>()];
         bool isPaused = Array.Exists(fresh, view => view.Paused);
-        (int total, int settled) = (OthersCompleted + _jobs.Length, OthersCompleted + _jobs.Length - unsettled.Length);
-        bar.Show(
-            total > 1 ? $"{settled} of {total} jobs completed{(isPaused ? ", paused" : "")}"
-                : isPaused ? "Paused"
-                : _jobs[0].View?.State == JobStates.Running ? "Running" : "Pending",
-            (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / total,
-            fresh.Max(view => view.EtaSeconds));
+        int total = OthersCompleted + _jobs.Length;
+        int settled = total - unsettled.Length;
+        double progress = (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / total;
+        bar.Show(DescribeProgress(settled, total, isPaused), progress, fresh.Max(view => view.EtaSeconds));
         if (isPaused && !_hasReportedPause)
         {
-            string? batch = Array.TrueForAll(paused, view => view.Batch == paused[0].Batch) ? paused[0].Batch : null;
-            parsed.WriteNotice(paused is [var only] ? PausedJobs.Describe(only, parsed)
-                : $"waiting for jobs that are paused. To resume them, run: {PausedJobs.ResumeCommand(batch, parsed)}");
+            parsed.WriteNotice(DescribePause(paused));
+            _hasReportedPause = true;
+        }
+        else if (paused.Length == 0)
+        {
+            _hasReportedPause = false;
+        }
+    }
+
+    private string DescribeProgress(int settled, int total, bool isPaused)
+    {
+        if (total > 1)
+        {
+            return $"{settled} of {total} jobs completed{(isPaused ? ", paused" : "")}";
         }
 
-        _hasReportedPause = isPaused || (_hasReportedPause && paused.Length > 0);
+        if (isPaused)
+        {
+            return "Paused";
+        }
+
+        return _jobs[0].View?.State == JobStates.Running ? "Running" : "Pending";
+    }
+
+    private string DescribePause(JobView[] paused)
+    {
+        if (paused.Length == 1)
+        {
+            return PausedJobs.Describe(paused[0], parsed);
+        }
+
+        bool isOneBatch = Array.TrueForAll(paused, view => view.Batch == paused[0].Batch);
+        string? batch = isOneBatch ? paused[0].Batch : null;
+        return $"waiting for jobs that are paused. To resume them, run: {PausedJobs.ResumeCommand(batch, parsed)}";
     }
 
     private sealed class Entry(string id)
     {
         public string Id => id;
 
-        /// <summary>The latest that is known of a job without a result; null before the first read.</summary>
+        /// <summary>The latest view of a job that has no result. It is null before the first read.</summary>
         public JobView? View { get; private set; }
 
         /// <summary>The round in which <see cref="View"/> was read.</summary>
@@ -206,18 +255,36 @@ internal sealed class JobPoller(
         /// <summary>Why the job cannot be read.</summary>
         public CliException? Failure { get; set; }
 
-        /// <summary>Set once the job has its result.</summary>
+        /// <summary>The job's result, from when it is read until it is taken.</summary>
         public ListedResult? Done { get; set; }
 
         /// <summary>Whether the caller has taken the result, which is then released.</summary>
-        public bool IsTaken { get; set; }
+        public bool IsTaken { get; private set; }
 
         public bool IsSettled => IsTaken || Done is not null || Failure is not null || View is { State: JobStates.Cancelled };
 
         public void Update(JobView view, int round)
         {
-            Done = view.Result is null ? null : new(view.Id, view.Name, view.State, view.Result, view.Iterations, view.Hash);
-            (View, Round) = (Done is null ? view : null, round);
+            Round = round;
+            if (view.Result is null)
+            {
+                Done = null;
+                View = view;
+            }
+            else
+            {
+                Done = new ListedResult(view.Id, view.Name, view.State, view.Result, view.Iterations, view.Hash);
+                View = null;
+            }
+        }
+
+        /// <summary>Returns the result, if the job has one, and releases it.</summary>
+        public ListedResult? TakeResult()
+        {
+            ListedResult? done = Done;
+            Done = null;
+            IsTaken = done is not null;
+            return done;
         }
     }
 }

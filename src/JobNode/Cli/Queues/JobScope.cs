@@ -6,8 +6,9 @@ using JobNode.Cli.Output;
 namespace JobNode.Cli.Queues;
 
 /// <summary>
-/// Whose jobs a command with several requests is about. A node decides "your own, if you have any" anew for each request, so one
-/// job that arrives or expires would silently switch a running command. This asks once, and names the answer from then on.
+/// Decides whose jobs a command with several requests is about. A node decides "your own, if you have any" anew for each request,
+/// so one job that arrives or expires would silently switch a running command. This class asks once, and then names the clients
+/// in every request.
 /// </summary>
 internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelection selection)
 {
@@ -26,7 +27,7 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
 
         try
         {
-            // The cheapest list: only the running jobs are scanned.
+            // This list is the cheapest, because only the running jobs are scanned.
             bool hasJobs = false;
             await client.SendAsync(
                 HttpMethod.Get,
@@ -35,8 +36,15 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
                 ownJobs: true,
                 onHeaders: headers => hasJobs = headers.Contains(ApiHeaders.PreferenceApplied));
             CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
-            Selection = caller.OwnJobsOnly ? Selection
-                : Selection with { Client = hasJobs ? caller.Name : null, IsAllClients = !hasJobs, IsDefaultScope = true };
+            if (!caller.OwnJobsOnly)
+            {
+                Selection = Selection with
+                {
+                    Client = hasJobs ? caller.Name : null,
+                    IsAllClients = !hasJobs,
+                    IsDefaultScope = true,
+                };
+            }
         }
         catch (CliException failure) when (!failure.IsTransient)
         {
@@ -47,7 +55,8 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
         return Selection;
     }
 
-    /// <summary>Call once the command has found jobs. Says, once, if they may be other clients' although no flag asks.</summary>
+    /// <summary>Warns once if the command covers all clients although no flag asks for that.</summary>
+    /// <remarks>Call it after the command has found jobs.</remarks>
     public void WarnOfOtherClients()
     {
         if (!_hasWarned && Selection is { IsDefaultScope: true, IsAllClients: true })

@@ -38,28 +38,44 @@ internal sealed record JobSelection
     /// <summary>Whether requests carry <c>Prefer: own-jobs</c>.</summary>
     public bool PrefersOwnJobs => Client is null && !IsAllClients;
 
-    public bool HasFilter => (Batch ?? Client ?? Search ?? State) is not null;
+    public bool HasFilter => Batch is not null || Client is not null || Search is not null || State is not null;
 
     /// <summary>The flags that select the same cluster, batch and clients in a suggested command, with a leading space.</summary>
-    public string AsFlags => (Batch is null ? "" : $" --batch {Shell.Quote(Batch)}")
-        + (IsDefaultScope ? ""
-            : Client is not null ? $" --client {Shell.Quote(Client)}"
-            : IsAllClients ? " --all-clients"
-            : "")
-        + Connection;
+    public string AsFlags => BatchFlag + ClientFlag + Connection;
+
+    private string BatchFlag => Batch is null ? "" : $" --batch {Shell.Quote(Batch)}";
+
+    private string ClientFlag => this switch
+    {
+        { IsDefaultScope: true } => "",
+        { Client: { } name } => $" --client {Shell.Quote(name)}",
+        { IsAllClients: true } => " --all-clients",
+        _ => "",
+    };
 
     /// <summary>Returns the canonical form of a job ID.</summary>
     /// <exception cref="CliException">The text is not a complete ID.</exception>
-    public static string ParseId(string text) => JobId.TryParse(text, out JobId id) ? id.ToString() : throw new CliException(
-        $"'{text}' is not a job ID. {ShortIds.Advice} To select jobs by name, use --search.");
+    public static string ParseId(string text)
+    {
+        if (!JobId.TryParse(text, out JobId id))
+        {
+            throw new CliException($"'{text}' is not a job ID. {ShortIds.Advice} To select jobs by name, use --search.");
+        }
+
+        return id.ToString();
+    }
 
     /// <summary>Appends the filter to the query of a path.</summary>
     public string AppendTo(string path)
     {
-        foreach ((string name, string? value) in (ReadOnlySpan<(string, string?)>)
-            [("state", State), ("batch", Batch), ("client", Client), ("search", Search)])
+        ReadOnlySpan<(string, string?)> filters = [("state", State), ("batch", Batch), ("client", Client), ("search", Search)];
+        foreach ((string name, string? value) in filters)
         {
-            path += value is null ? "" : $"{(path.Contains('?') ? '&' : '?')}{name}={Uri.EscapeDataString(value)}";
+            if (value is not null)
+            {
+                char separator = path.Contains('?') ? '&' : '?';
+                path += $"{separator}{name}={Uri.EscapeDataString(value)}";
+            }
         }
 
         return path;
@@ -76,20 +92,28 @@ internal sealed record JobSelection
             {
                 await action(id, index);
             }
-            catch (CliException failure) when (
-                failure is { Code: ExitCode.Failed, Problem: null or { Type: "/problems/job-id-invalid" } }
-                && Ids.Count == 1 && Suggestions.ForBatch(id, parsed) is { Length: > 0 } hint)
+            catch (CliException failure) when (Ids.Count == 1 && MayBeBatchName(failure))
             {
+                string hint = Suggestions.ForBatch(id, parsed);
+                if (hint.Length == 0)
+                {
+                    throw;
+                }
+
                 throw new CliException(failure.Message + hint);
             }
             catch (CliException failure) when (failure.Code == ExitCode.Failed && Ids.Count > 1)
             {
-                parsed.WriteNotice(
-                    $"{(failure.Message.Contains(id, StringComparison.Ordinal) ? "" : $"{id}: ")}{failure.Message}");
+                bool namesJob = failure.Message.Contains(id, StringComparison.Ordinal);
+                parsed.WriteNotice(namesJob ? failure.Message : $"{id}: {failure.Message}");
                 code = ExitCode.Failed;
             }
         }
 
         return code;
     }
+
+    /// <summary>Whether the failure could be the result of a batch's name in place of an ID.</summary>
+    private static bool MayBeBatchName(CliException failure) =>
+        failure is { Code: ExitCode.Failed, Problem: null or { Type: "/problems/job-id-invalid" } };
 }

@@ -85,7 +85,8 @@ internal static class JobsVerb
     private static async Task DescribeAsync(
         ParseResult parsed, ApiClient client, string id, int index, CancellationToken cancellation)
     {
-        string path = $"/jobs/{JobSelection.ParseId(await ShortIds.ExpandAsync(client, id, cancellation))}";
+        string wholeId = await ShortIds.ExpandAsync(client, id, cancellation);
+        string path = $"/jobs/{JobSelection.ParseId(wholeId)}";
         string json = await client.SendAsync(HttpMethod.Get, path, cancellation);
         if (parsed.AsJson)
         {
@@ -96,28 +97,39 @@ internal static class JobsVerb
         JobView job = ApiClient.Deserialize(json, ApiJson.Default.JobView);
         List<JobHistoryEntry> history =
             await client.GetAsync($"{path}/history", ApiJson.Default.ListJobHistoryEntry, cancellation);
-        (string Label, string? Value)[] lines =
+        string separator = index == 0 ? "" : "\n";
+        await parsed.Out.WriteLineAsync(separator + Terminal.Format(parsed.Out, DetailLines(job, history)));
+        if (job.Paused)
+        {
+            parsed.WriteNotice(PausedJobs.Describe(job, parsed));
+        }
+    }
+
+    private static IEnumerable<string> DetailLines(JobView job, List<JobHistoryEntry> history)
+    {
+        string onNode = job.Node is null ? "" : $" on {job.Node}";
+        string timeLeft = job.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "";
+        string? starts = job.StartsInSeconds is { } start ? $"in {HumanFormat.Estimate(start)}" : null;
+        List<(string Label, string? Value)> lines =
         [
             ("id", job.Id),
             ("name", job.Name),
             ("batch", job.Batch),
             ("client", job.Client),
-            ("state", StateOf(job) + (job.Node is null ? "" : $" on {job.Node}")),
-            ("progress", $"{HumanFormat.Percent(job.Progress)} of {HumanFormat.Count(job.Iterations, "iteration")}"
-                + (job.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "")),
+            ("state", StateOf(job) + onNode),
+            ("progress", $"{HumanFormat.Percent(job.Progress)} of {HumanFormat.Count(job.Iterations, "iteration")}{timeLeft}"),
             ("hash", job.Hash),
-            ("starts", job.StartsInSeconds is { } start ? $"in {HumanFormat.Estimate(start)}" : null),
+            ("starts", starts),
             ("priority", $"{job.Priority}"),
             ("result", job.Result),
-            .. history.Select(
-                (step, i) => (i == 0 ? "history" : "", $"{Terminal.ToLocalTime(step.Time, TimeFormat)}  {step.Text}")),
         ];
-        await parsed.Out.WriteLineAsync((index == 0 ? "" : "\n") + Terminal.Format(
-            parsed.Out, lines.Where(line => line.Value is not null).Select(line => $"{line.Label,-10}{line.Value}")));
-        if (job.Paused)
+        foreach ((int index, JobHistoryEntry step) in history.Index())
         {
-            parsed.WriteNotice(PausedJobs.Describe(job, parsed));
+            string label = index == 0 ? "history" : "";
+            lines.Add((label, $"{Terminal.ToLocalTime(step.Time, TimeFormat)}  {step.Text}"));
         }
+
+        return lines.Where(line => line.Value is not null).Select(line => $"{line.Label,-10}{line.Value}");
     }
 
     private static async Task ListAsync(
@@ -130,14 +142,15 @@ internal static class JobsVerb
 
         var scope = new JobScope(parsed, client, selection);
         selection = await scope.FixAsync(cancellation);
-        string query = selection.AppendTo($"/jobs?limit={(isAll ? MaxPageSize : limit ?? DefaultLimit)}");
+        int pageSize = isAll ? MaxPageSize : limit ?? DefaultLimit;
+        string query = selection.AppendTo($"/jobs?limit={pageSize}");
         string? cursor = null;
         int found = 0;
         if (selection.Batch is not null && !parsed.AsJson)
         {
             BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
-            await parsed.Out.WriteLineAsync(
-                Terminal.Format(parsed.Out, Batches.Describe(batch, isForScript: !Terminal.IsTerminal(parsed.Out)), ""));
+            string progress = Batches.Describe(batch, isForScript: !Terminal.IsTerminal(parsed.Out));
+            await parsed.Out.WriteLineAsync(Terminal.Format(parsed.Out, progress, ""));
         }
 
         do
@@ -157,7 +170,8 @@ internal static class JobsVerb
             cursor = page.NextCursor;
             found += page.Jobs.Count;
         }
-        while (cursor is not null && (isAll || found == 0)); // a search can return empty pages
+        while (cursor is not null && (isAll || found == 0)); // A search can return empty pages.
+
         if (cursor is not null && !parsed.AsJson)
         {
             parsed.WriteNotice("there are more jobs; use --all or --limit to see them.");

@@ -10,9 +10,13 @@ internal static class PausedJobs
     public static string Describe(JobView job, ParseResult parsed) =>
         $"job {job.Id} is paused. To resume it, run: jobnode resume {job.Id}{ConnectionFlags.Repeat(parsed)}";
 
-    public static string Describe(long count, JobSelection selection) =>
-        $"{(count == 1 ? "1 job is paused. To resume it" : $"{count} jobs are paused. To resume them")}, run: "
-        + ResumeCommand(selection);
+    public static string Describe(long count, JobSelection selection)
+    {
+        string command = ResumeCommand(selection);
+        return count == 1
+            ? $"1 job is paused. To resume it, run: {command}"
+            : $"{count} jobs are paused. To resume them, run: {command}";
+    }
 
     public static string ResumeCommand(string? batch, ParseResult parsed) =>
         ResumeCommand(new JobSelection { Batch = batch, Connection = ConnectionFlags.Repeat(parsed) });

@@ -60,7 +60,7 @@ internal sealed class PullExec(
         }
     }
 
-    /// <summary>Names a result whose command has failed, and extends its lease if the others need the time.</summary>
+    /// <summary>Reports a result whose command has failed, and extends its lease if the other results need the time.</summary>
     private async Task PostponeAsync(PulledJob job, string key, int code, TimeSpan delay, CancellationToken cancellation)
     {
         string failure = $"the command exited with {code} for {job.Name ?? job.Id}, so it will be redelivered";
@@ -96,8 +96,7 @@ internal sealed class PullExec(
         // A second Ctrl-C exits immediately and kills the child.
         bool isExiting = false;
         AppDomain.CurrentDomain.ProcessExit += OnProcessExit;
-        await using var renewal = new LeaseRenewal(
-            token => _retries.RunAsync(() => PullAsync(key, _lease, "0", token), token), _lease, client.Time, parsed.WriteNotice);
+        await using var renewal = new LeaseRenewal(RenewAsync, _lease, client.Time, parsed.WriteNotice);
         try
         {
             await using Stream input = command.StandardInput.BaseStream;
@@ -118,6 +117,9 @@ internal sealed class PullExec(
 
         return command.ExitCode;
 
+        Task<List<PulledJob>> RenewAsync(CancellationToken token) =>
+            _retries.RunAsync(() => PullAsync(key, _lease, "0", token), token);
+
         void OnProcessExit(object? sender, EventArgs exit)
         {
             isExiting = true;
@@ -128,7 +130,7 @@ internal sealed class PullExec(
     /// <summary>Leases one result. Reusing the key of an earlier pull renews that lease.</summary>
     private async Task<List<PulledJob>> PullAsync(string key, TimeSpan lease, string wait, CancellationToken cancellation)
     {
-        // Refresh the list of failover nodes.
+        // Reading the status also refreshes the list of failover nodes.
         (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
         string json = await pull.PullAsync(1, key, cancellation, $"&lease={Math.Ceiling(lease.TotalSeconds)}s&wait={wait}");
         List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);

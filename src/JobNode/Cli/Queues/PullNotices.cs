@@ -23,11 +23,12 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
 
     private JobSelection Selection => scope.Selection;
 
-    /// <param name="isAll">Whether it was meant to return everything.</param>
+    /// <param name="isAll">Whether the pull was meant to return everything.</param>
     /// <param name="cancellation">Ends the command.</param>
     public async Task AfterPullAsync(bool isAll, CancellationToken cancellation)
     {
         bool isEmpty = Pulled == 0;
+        bool isBatch = Selection.Batch is not null;
         if (await CountAsync(Selection, reportsUnknownBatch: isEmpty, cancellation) is not { } left)
         {
             return;
@@ -36,33 +37,37 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
         WriteBatchNotices(left.Batch);
         if (left.Completed > 0)
         {
-            parsed.WriteNotice($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left"
-                + (isEmpty || isAll ? ": leased by a consumer, or completed just now."
-                    : $". To get the rest, run: jobnode pull{Selection.AsFlags} --all"));
+            string ending = isEmpty || isAll
+                ? ": leased by a consumer, or completed just now."
+                : $". To get the rest, run: jobnode pull{Selection.AsFlags} --all";
+            parsed.WriteNotice($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left{ending}");
         }
 
         // Whoever takes a few results off the whole queue expects other jobs to be running.
-        if (left.Pending > 0 && (Selection.Batch is not null || isAll))
+        bool expectsEveryResult = isBatch || isAll;
+        if (left.Pending > 0 && expectsEveryResult)
         {
-            parsed.WriteNotice($"{HumanFormat.Count(left.Pending, "more job is", "more jobs are")} not finished yet."
-                + (Selection.Batch is null ? "" : $" To wait for the batch, run: jobnode wait{Selection.AsFlags}"));
+            string advice = isBatch ? $" To wait for the batch, run: jobnode wait{Selection.AsFlags}" : "";
+            parsed.WriteNotice($"{HumanFormat.Count(left.Pending, "more job is", "more jobs are")} not finished yet.{advice}");
         }
 
-        if (left.Paused > 0 && (Selection.Batch is not null || isAll || isEmpty))
+        if (left.Paused > 0 && (expectsEveryResult || isEmpty))
         {
             parsed.WriteNotice(PausedJobs.Describe(left.Paused, Selection));
         }
 
-        if (left.Completed == 0 && (isEmpty || (isAll && Selection.Batch is not null)))
+        bool isWholeBatch = isBatch && isAll;
+        if (left.Completed == 0 && (isEmpty || isWholeBatch))
         {
             await WarnOfOtherClientsAsync(cancellation);
         }
     }
 
-    /// <summary>For a continuous pull that finds nothing. Makes a request only if the cluster's counts have changed.</summary>
+    /// <summary>Explains why a continuous pull finds nothing. It makes a request only if the cluster's counts change.</summary>
     public async Task WhileIdleAsync(ClusterStatus status, CancellationToken cancellation)
     {
-        if (status.Queue.Completed > 0 && status.Queue.Completed != _completedInCluster && !_hasReportedOthers)
+        bool hasNewResults = status.Queue.Completed > 0 && status.Queue.Completed != _completedInCluster;
+        if (hasNewResults && !_hasReportedOthers)
         {
             _completedInCluster = status.Queue.Completed;
             await WarnOfOtherClientsAsync(cancellation);
@@ -75,9 +80,17 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
         }
 
         _pausedInCluster = status.Queue.Paused;
-        JobCounts? left = status.Queue.Paused == 0 && Selection.Batch is null ? null
-            : await CountAsync(Selection, reportsUnknownBatch: isFirst, cancellation);
-        WriteBatchNotices(isFirst ? left?.Batch : null);
+        JobCounts? left = null;
+        if (status.Queue.Paused != 0 || Selection.Batch is not null)
+        {
+            left = await CountAsync(Selection, reportsUnknownBatch: isFirst, cancellation);
+        }
+
+        if (isFirst)
+        {
+            WriteBatchNotices(left?.Batch);
+        }
+
         long paused = left?.Paused ?? 0;
         if (paused > 0 && !_hasReportedPause)
         {
@@ -89,12 +102,21 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
 
     private async Task WarnOfOtherClientsAsync(CancellationToken cancellation)
     {
-        if (Selection.MayHideOthers
-            && await CountAsync(Selection.OfAllClients, reportsUnknownBatch: false, cancellation)
-                is { Completed: > 0 and long others }
+        if (!Selection.MayHideOthers)
+        {
+            return;
+        }
 
-            // The caller's own jobs may have finished in the meantime.
-            && await CountAsync(Selection, reportsUnknownBatch: false, cancellation) is { Completed: 0 })
+        JobCounts? all = await CountAsync(Selection.OfAllClients, reportsUnknownBatch: false, cancellation);
+        long others = all?.Completed ?? 0;
+        if (others <= 0)
+        {
+            return;
+        }
+
+        // The caller's own jobs may have finished in the meantime.
+        JobCounts? own = await CountAsync(Selection, reportsUnknownBatch: false, cancellation);
+        if (own is { Completed: 0 })
         {
             _hasReportedOthers = true;
             parsed.WriteNotice(
@@ -123,7 +145,8 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
                 + $"For only the files as they were last sent, run: jobnode results{Selection.AsFlags}");
         }
 
-        if (batch.Pulled - Pulled is > 0 and long earlier)
+        long earlier = batch.Pulled - Pulled;
+        if (earlier > 0)
         {
             parsed.WriteNotice($"{HumanFormat.Count(earlier, "result of this batch was", "results of this batch were")} pulled "
                 + $"earlier. To list all of them, run: jobnode results{Selection.AsFlags}");

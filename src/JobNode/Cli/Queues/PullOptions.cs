@@ -29,10 +29,10 @@ internal sealed record PullOptions
         { IsFollowing: true, Key: not null } => "--follow chooses its own keys: remove --idempotency-key.",
         { IsFollowing: false, Count: not null } => "--count needs --follow. To limit a single pull, use --top.",
         { Command: null, LeaseSeconds: not null } => "--lease needs --exec. Without it, results are not redelivered.",
-        { Command: null } => null,
-        _ when string.IsNullOrWhiteSpace(Command) => "--exec is empty: specify the command to run, in quotes.",
-        { IsFollowing: false } => "--exec needs --follow. For a single result, add --count 1, too.",
-        { Top: not null } => "--exec takes one result at a time: remove --top.",
+        { Command: not null } when string.IsNullOrWhiteSpace(Command) =>
+            "--exec is empty: specify the command to run, in quotes.",
+        { Command: not null, IsFollowing: false } => "--exec needs --follow. For a single result, add --count 1, too.",
+        { Command: not null, Top: not null } => "--exec takes one result at a time: remove --top.",
         _ => null,
     };
 }

@@ -23,15 +23,15 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>Long enough for a reader such as <c>head</c> to exit once it has its lines.</summary>
+    /// <summary>This is long enough for a reader such as <c>head</c> to exit once it has its lines.</summary>
     private static readonly TimeSpan ReaderExitTimeout = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Null if the command does not write to the process's standard output.</summary>
+    /// <summary>The process's standard output, or null if the command writes elsewhere.</summary>
     private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? StandardOutput.Open() : null;
 
     private readonly JobScope _scope = new(parsed, client, options.Selection);
 
-    /// <summary>The last pull whose output may not have been read.</summary>
+    /// <summary>The key of the last pull whose output may not have been read.</summary>
     private string? _doubtedKey;
 
     public static Verb Create()
@@ -83,9 +83,12 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
                 Command = parsed.GetValue(exec),
                 LeaseSeconds = parsed.GetValue(lease),
             };
-            return options.FindUsageError() is { } error
-                ? throw new CliException(ExitCode.Usage, error)
-                : new PullVerb(parsed, client, options).RunAsync(cancellation);
+            if (options.FindUsageError() is { } error)
+            {
+                throw new CliException(ExitCode.Usage, error);
+            }
+
+            return new PullVerb(parsed, client, options).RunAsync(cancellation);
         });
     }
 
@@ -93,13 +96,23 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     {
         await client.ConnectAsync(cancellation);
         var notices = new PullNotices(parsed, client, _scope);
-        if (options.IsFollowing)
+        if (!options.IsFollowing)
         {
-            await (options.Command is null ? FollowAsync(notices, cancellation)
-                : new PullExec(this, notices, options, parsed, client).RunAsync(cancellation));
-            return;
+            await PullReadyAsync(notices, cancellation);
         }
+        else if (options.Command is null)
+        {
+            await FollowAsync(notices, cancellation);
+        }
+        else
+        {
+            await new PullExec(this, notices, options, parsed, client).RunAsync(cancellation);
+        }
+    }
 
+    /// <summary>Pulls once or, with <c>--all</c>, until no result is ready.</summary>
+    private async Task PullReadyAsync(PullNotices notices, CancellationToken cancellation)
+    {
         if (!HasReader())
         {
             throw new CliException("the output cannot be written, so no results were pulled.");
@@ -107,12 +120,13 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
 
         bool isAll = options.IsAll;
         int top = isAll ? Limits.MaxJobsPerCommand : options.Top ?? DefaultTop;
+        int attempts = isAll ? Retries.DefaultAttempts : 1;
         int count;
         do
         {
             cancellation.ThrowIfCancellationRequested();
             string pullKey = options.Key ?? NewKey();
-            string json = await PullOrAdviseAsync(top, pullKey, isAll ? Retries.DefaultAttempts : 1, cancellation);
+            string json = await PullOrAdviseAsync(top, pullKey, attempts, cancellation);
             count = Print(json, pullKey, raw: parsed.AsJson && !isAll);
             notices.Pulled += count;
             if (!HasReader(count, pullKey, ReaderExitTimeout))
@@ -121,6 +135,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             }
         }
         while (isAll && count == top);
+
         await notices.AfterPullAsync(isAll, cancellation);
     }
 
@@ -147,6 +162,8 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
 
         // The key of a pull that has not been answered yet.
         string? key = null;
+
+        // The key and size of the last pull that returned results.
         string lastKey = "";
         int lastCount = 0;
         long remaining = options.Count ?? long.MaxValue;
@@ -155,7 +172,8 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             int top = (int)Math.Min(options.Top ?? DefaultFollowTop, remaining);
             try
             {
-                if (await retries.RunAsync(() => PollAsync(top), cancellation) < top)
+                int pulled = await retries.RunAsync(() => PollAsync(top), cancellation);
+                if (pulled < top)
                 {
                     await Task.Delay(PollInterval, client.Time, cancellation);
                 }
@@ -166,6 +184,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             }
         }
 
+        // This call is made for its notice, in case the reader has missed the last results.
         HasReader(lastCount, lastKey);
         if (key is not null)
         {
@@ -198,8 +217,14 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             {
                 // Ctrl-C must not discard a response that is in flight.
                 key ??= NewKey();
-                count = Print(await PullAsync(top, key, CancellationToken.None), key, raw: false);
-                (lastCount, lastKey) = count > 0 ? (count, key) : (lastCount, lastKey);
+                string json = await PullAsync(top, key, CancellationToken.None);
+                count = Print(json, key, raw: false);
+                if (count > 0)
+                {
+                    lastCount = count;
+                    lastKey = key;
+                }
+
                 key = null;
                 remaining -= count;
                 notices.Pulled += count;
@@ -268,8 +293,15 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     /// </summary>
     private bool HasReader(int count = 0, string key = "", TimeSpan timeout = default)
     {
-        bool? isOpen = _stdout is null ? true : _stdout.HasReader(count > 1 ? timeout : TimeSpan.Zero);
-        if (isOpen != true && count > 1 && key != _doubtedKey)
+        if (_stdout is null)
+        {
+            return true;
+        }
+
+        bool hasSeveralResults = count > 1;
+        bool? isOpen = _stdout.HasReader(hasSeveralResults ? timeout : TimeSpan.Zero);
+        bool mayHaveMissedResults = hasSeveralResults && isOpen != true;
+        if (mayHaveMissedResults && key != _doubtedKey)
         {
             _doubtedKey = key;
             string doubt = isOpen is null

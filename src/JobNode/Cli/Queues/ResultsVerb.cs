@@ -15,7 +15,7 @@ namespace JobNode.Cli.Queues;
 /// <summary><c>jobnode results</c>: prints every result of a batch, and fails unless the list is complete.</summary>
 internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelection selection)
 {
-    /// <summary>About 250 KB, so that a page arrives within the request timeout on a slow link.</summary>
+    /// <summary>A page has about 250 KB, so that it arrives within the request timeout on a slow link.</summary>
     private const int PageSize = 1000;
 
     private const int MaxNamedPending = 2;
@@ -24,7 +24,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     private readonly string? _outputFile = InputFiles.IdentityOf(StandardStream.Output);
     private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? Path.GetFullPath("/");
 
-    /// <summary>A hash of the first result for each hash of a path, since a batch may have millions.</summary>
+    /// <summary>The first result for each path. Both are stored as hashes, since a batch may have millions.</summary>
     private readonly Dictionary<ulong, ulong> _resultsByPath = [];
 
     private readonly List<string> _warnings = [];
@@ -100,32 +100,34 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             _output.Flush();
         }
         while (page.NextCursor is not null);
+
         parsed.WriteNotices(_warnings);
         WarnOfMixedRuns(page);
         parsed.WriteNotices(_missing);
 
-        // Also fails if there is no such batch, which GET /results lists as empty.
-        BatchView whole = await parsed.RetryAsync(
-            () => Batches.ReadAsync(client, _selection.MayHideOthers ? _selection.OfAllClients : _selection, cancellation),
-            cancellation);
-        if (_selection.MayHideOthers && whole.Owners?.Count > 1 && whole.Total > _listed + page.Expired)
+        // This read also fails if there is no such batch, which GET /results lists as empty.
+        JobSelection wholeBatch = _selection.MayHideOthers ? _selection.OfAllClients : _selection;
+        BatchView whole = await parsed.RetryAsync(() => Batches.ReadAsync(client, wholeBatch, cancellation), cancellation);
+        bool hasJobsOfOthers = whole.Owners?.Count > 1 && whole.Total > _listed + page.Expired;
+        if (_selection.MayHideOthers && hasJobsOfOthers)
         {
             parsed.WriteNotice("other clients have jobs in this batch too; --all-clients would include them.");
         }
 
-        if (DescribeGaps(page) is [_, ..] gaps)
+        List<string> gaps = DescribeGaps(page);
+        if (gaps.Count > 0)
         {
-            throw new CliException($"the list is incomplete{(pulls ? ", so nothing was pulled" : "")}. {string.Join(' ', gaps)}");
+            string consequence = pulls ? ", so nothing was pulled" : "";
+            throw new CliException($"the list is incomplete{consequence}. {string.Join(' ', gaps)}");
         }
 
         if (pulls)
         {
             await PullAsync(parsed, client, _unpulled, cancellation);
-        }
-
-        if (pulls && whole.Superseded > 0)
-        {
-            await SupersededResults.PullAsync(parsed, client, _selection, cancellation);
+            if (whole.Superseded > 0)
+            {
+                await SupersededResults.PullAsync(parsed, client, _selection, cancellation);
+            }
         }
 
         return 0;
@@ -147,7 +149,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         }
     }
 
-    /// <summary>Explains the node's verdict. Nodes up to 0.17 give only its reasons.</summary>
+    /// <summary>Says why the list is incomplete, if it is. Nodes up to 0.17 send only the reasons, and no verdict.</summary>
     private List<string> DescribeGaps(ResultPage last)
     {
         const string Resend = "send those files again or, for jobs without a file, use a new batch or 'enqueue --replace'.";
@@ -169,7 +171,9 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         }
 
         gaps.AddRange(Batches.DescribeSenders(senders, _selection.Batch!, _selection));
-        if ((_pending > 0 || senders.Count > 0) && !senders.Any(sender => sender.Stopped))
+        bool isInProgress = _pending > 0 || senders.Count > 0;
+        bool hasStoppedSender = senders.Any(sender => sender.Stopped);
+        if (isInProgress && !hasStoppedSender)
         {
             gaps.Add($"To wait for the batch, run: jobnode wait{_selection.AsFlags}");
         }
@@ -198,15 +202,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         _listed++;
         if (job.Result is null)
         {
-            bool isCancelled = job.State == JobStates.Cancelled;
-            _hasCancelled |= isCancelled;
-            _pending += isCancelled ? 0 : 1;
-            if (isCancelled || _pending <= MaxNamedPending)
-            {
-                _missing.Add($"{(job.Name is null ? $"job {job.Id}" : $"{job.Name} (job {job.Id})")} "
-                    + $"{(isCancelled ? "was cancelled" : "is not finished yet")}.");
-            }
-
+            AddMissing(job);
             return;
         }
 
@@ -219,8 +215,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         {
             _output.AddLine(JsonSerializer.Serialize(job, ApiJson.Default.ListedResult));
         }
-        else if (job.Name is not null && Path.GetFileName(job.Name.AsSpan()).SequenceEqual(Path.GetFileName(_outputFile))
-            && InputFiles.IdentityOf(StoredName.Unescape(job.Name)) == _outputFile)
+        else if (job.Name is not null && IsOutputFile(job.Name))
         {
             _warnings.Add($"{job.Name} was skipped, because this command writes to it.");
         }
@@ -233,17 +228,49 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         {
             _missing.Add(warning);
         }
-        else if (job.Name is not null && HasOtherResult(job.Name, job.Result))
+        else if (job.Name is not null)
         {
-            _firstAmbiguousName ??= job.Name;
-            _ambiguousNames++;
+            CheckForOtherResult(job.Name, job.Result);
         }
     }
 
-    private bool HasOtherResult(string name, string result)
+    /// <summary>Records a job without a result. The notices name every cancelled job, but only the first pending ones.</summary>
+    private void AddMissing(ListedResult job)
+    {
+        if (job.State == JobStates.Cancelled)
+        {
+            _hasCancelled = true;
+            _missing.Add($"{NameOf(job)} was cancelled.");
+            return;
+        }
+
+        _pending++;
+        if (_pending <= MaxNamedPending)
+        {
+            _missing.Add($"{NameOf(job)} is not finished yet.");
+        }
+    }
+
+    private static string NameOf(ListedResult job) => job.Name is null ? $"job {job.Id}" : $"{job.Name} (job {job.Id})";
+
+    private bool IsOutputFile(string name)
+    {
+        // Comparing the names first spares most jobs a visit to the file system.
+        bool hasSameFileName = Path.GetFileName(name.AsSpan()).SequenceEqual(Path.GetFileName(_outputFile));
+        return hasSameFileName && InputFiles.IdentityOf(StoredName.Unescape(name)) == _outputFile;
+    }
+
+    /// <summary>Remembers the first result of each path, and counts the later ones that differ from it.</summary>
+    private void CheckForOtherResult(string name, string result)
     {
         ulong path = Hash(Path.GetFullPath(name, _directory));
-        return !_resultsByPath.TryAdd(path, Hash(result)) && _resultsByPath[path] != Hash(result);
+        ulong resultHash = Hash(result);
+        bool isFirst = _resultsByPath.TryAdd(path, resultHash);
+        if (!isFirst && _resultsByPath[path] != resultHash)
+        {
+            _firstAmbiguousName ??= name;
+            _ambiguousNames++;
+        }
 
         static ulong Hash(string text) => XxHash3.HashToUInt64(MemoryMarshal.AsBytes(text.AsSpan()));
     }

@@ -68,17 +68,31 @@ internal sealed class SelectionFlags(Verb verb)
         if (_ids is not null && parsed.GetValue(_ids) is { Length: > 0 } ids)
         {
             Option<string?>?[] filters = [_batch, _client, _search, _state];
-            return Array.Find(filters, flag => ValueOf(flag) is not null && !parsed.IsFromVariable(flag!)) is { } filter
-                ? throw new CliException(ExitCode.Usage, $"specify either job IDs or a filter such as {filter.Name}, not both.")
-                : new JobSelection { Ids = ids, Connection = ConnectionFlags.Repeat(parsed) };
+            Option<string?>? filter = Array.Find(filters, flag => ValueOf(flag) is not null && !parsed.IsFromVariable(flag!));
+            if (filter is not null)
+            {
+                throw new CliException(ExitCode.Usage, $"specify either job IDs or a filter such as {filter.Name}, not both.");
+            }
+
+            return new JobSelection { Ids = ids, Connection = ConnectionFlags.Repeat(parsed) };
         }
 
-        (string? client, bool isAllClients) = (ValueOf(_client), ValueOf(_allClients));
+        string? client = ValueOf(_client);
+        bool isAllClients = ValueOf(_allClients);
         if (client is not null && isAllClients)
         {
-            (client, isAllClients) = parsed.IsFromVariable(_allClients!) ? (client, false)
-                : parsed.IsFromVariable(_client!) ? (default(string), true)
-                : throw new CliException(ExitCode.Usage, "--client and --all-clients cannot be used together.");
+            if (parsed.IsFromVariable(_allClients!))
+            {
+                isAllClients = false;
+            }
+            else if (parsed.IsFromVariable(_client!))
+            {
+                client = null;
+            }
+            else
+            {
+                throw new CliException(ExitCode.Usage, "--client and --all-clients cannot be used together.");
+            }
         }
 
         return new JobSelection

@@ -25,7 +25,8 @@ internal static class ShortIds
     public static async Task<string> ExpandAsync(ApiClient client, string text, CancellationToken cancellation)
     {
         (UInt128 suffix, UInt128 mask) = JobId.ParseSuffix(text);
-        if (mask == 0 || JobId.TryParse(text, out _))
+        bool isShortId = mask != 0 && !JobId.TryParse(text, out _);
+        if (!isShortId)
         {
             return text;
         }
@@ -38,17 +39,26 @@ internal static class ShortIds
         {
             string cursor = page is null ? "" : $"&cursor={Uri.EscapeDataString(page.NextCursor!)}";
             page = await client.GetAsync(path + cursor, ApiJson.Default.JobPage, cancellation);
-            found.UnionWith(
-                page.Jobs.Select(job => job.Id).Where(id => JobId.TryParse(id, out JobId job) && (job.Value & mask) == suffix));
+            found.UnionWith(page.Jobs.Select(job => job.Id).Where(HasSuffix));
         }
         while (page.NextCursor is not null);
-        return found.Count switch
+
+        if (found.Count == 0)
         {
-            1 => found.Min!,
-            0 => throw new CliException($"no job that you may see has an ID that ends in {text}. It may have expired; "
-                + "'jobnode jobs' lists the others. A short ID is the end of an ID, not its start."),
-            _ => throw new CliException($"{found.Count} jobs have an ID that ends in {text}. Specify more of it: "
-                + $"{string.Join(", ", found.Take(MaxCandidates))}{(found.Count > MaxCandidates ? ", ..." : ".")}"),
-        };
+            throw new CliException($"no job that you may see has an ID that ends in {text}. It may have expired; "
+                + "'jobnode jobs' lists the others. A short ID is the end of an ID, not its start.");
+        }
+
+        if (found.Count > 1)
+        {
+            string candidates = string.Join(", ", found.Take(MaxCandidates));
+            string ending = found.Count > MaxCandidates ? ", ..." : ".";
+            throw new CliException(
+                $"{found.Count} jobs have an ID that ends in {text}. Specify more of it: {candidates}{ending}");
+        }
+
+        return found.Min!;
+
+        bool HasSuffix(string id) => JobId.TryParse(id, out JobId job) && (job.Value & mask) == suffix;
     }
 }

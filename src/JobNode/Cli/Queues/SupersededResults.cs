@@ -6,7 +6,9 @@ using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
 
-/// <summary>A result stays in the queue, and counts against its client's quota, until it is pulled. So does a superseded one.
+/// <summary>
+/// Pulls the results that a batch's list leaves out. Like any result, a superseded one stays in the queue, and counts against its
+/// client's quota, until it is pulled.
 /// </summary>
 internal static class SupersededResults
 {
@@ -30,6 +32,7 @@ internal static class SupersededResults
             cursor = page.NextCursor;
         }
         while (cursor is not null);
+
         if (pulled > 0)
         {
             parsed.WriteNotice($"also pulled {HumanFormat.Count(pulled, "superseded result")}, which the list leaves out.");

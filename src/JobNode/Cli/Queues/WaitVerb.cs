@@ -62,24 +62,39 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         var retries = Retries.ForWait(parsed, timeout);
         List<string> ids = [];
         int lookupCode = await selection.ForEachIdAsync(parsed, async (id, _) =>
-            ids.Add(await retries.RunAsync(() => ShortIds.ExpandAsync(client, id, cancellation), cancellation)));
-        var waiter = new JobPoller(parsed, client, ids, bar, timeout);
-        int code = await (selection with { Ids = ids }).ForEachIdAsync(parsed, async (_, index) =>
         {
-            ListedResult job = await waiter.WaitAsync(index, cancellation);
-            if (parsed.AsJson || !asSums)
-            {
-                parsed.PrintLine(
-                    parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation) : job.Result!);
-                return;
-            }
-
-            var sums = new Sums(parsed);
-            sums.AddJob(job.Result!, job.Name, job.Id);
-            sums.Flush();
-            parsed.WriteNotices(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
+            string wholeId = await retries.RunAsync(() => ShortIds.ExpandAsync(client, id, cancellation), cancellation);
+            ids.Add(wholeId);
         });
-        return Math.Max(lookupCode, code);
+
+        var poller = new JobPoller(parsed, client, ids, bar, timeout);
+        JobSelection found = selection with { Ids = ids };
+        int waitCode = await found.ForEachIdAsync(parsed, async (_, index) =>
+        {
+            ListedResult job = await poller.WaitAsync(index, cancellation);
+            if (parsed.AsJson)
+            {
+                string json = await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation);
+                parsed.PrintLine(json);
+            }
+            else if (asSums)
+            {
+                PrintSum(job);
+            }
+            else
+            {
+                parsed.PrintLine(job.Result!);
+            }
+        });
+        return Math.Max(lookupCode, waitCode);
+    }
+
+    private void PrintSum(ListedResult job)
+    {
+        var sums = new Sums(parsed);
+        sums.AddJob(job.Result!, job.Name, job.Id);
+        sums.Flush();
+        parsed.WriteNotices(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
     }
 
     private async Task<int> WaitForBatchAsync(ProgressTask bar, CancellationToken cancellation)
@@ -92,18 +107,19 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         BatchView batch = await ReadAsync();
         scope.WarnOfOtherClients();
         long cancelledBefore = batch.Cancelled;
-        bool isPaused = false;
+        bool wasPaused = false;
         for (int delayMs = FirstPollMs; IsInProgress(batch); delayMs = Math.Min(2 * delayMs, MaxPollMs))
         {
             string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} completed"
                 + (batch.Senders?.Count > 0 ? ", more coming" : "");
             bar.Show(done, batch.Progress, batch.EtaSeconds);
-            if (batch.Paused > 0 && !isPaused)
+            bool isPaused = batch.Paused > 0;
+            if (isPaused && !wasPaused)
             {
                 parsed.WriteNotice(PausedJobs.Describe(batch.Paused, selection));
             }
 
-            isPaused = batch.Paused > 0;
+            wasPaused = isPaused;
             if (retries.HasTimedOut)
             {
                 throw new CliException($"the batch is not finished yet. {Describe(batch)}");
@@ -129,8 +145,8 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             throw new CliException($"jobs of the batch were cancelled. {Batches.Describe(batch)}.");
         }
 
-        parsed.WriteNotice($"{Batches.Describe(batch)}."
-            + (batch.Completed == 0 ? "" : $" To get the results, run: jobnode results{selection.AsFlags}"));
+        string advice = batch.Completed == 0 ? "" : $" To get the results, run: jobnode results{selection.AsFlags}";
+        parsed.WriteNotice($"{Batches.Describe(batch)}.{advice}");
         return 0;
 
         static bool IsInProgress(BatchView batch) =>
