@@ -28,7 +28,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         using var interrupts = new Interrupts(Time, handlesHangUp: arguments is not ["serve", ..]);
         try
         {
-            return await RunVerbAsync(ParsedArguments.Parse(CommandTree.Build(serve), arguments, Variables), interrupts.Token);
+            var parsed = ParsedArguments.Parse(CommandTree.Build(serve), arguments, Variables);
+            return await RunVerbAsync(parsed, interrupts.Token);
         }
         catch (OperationCanceledException) when (interrupts.Token.IsCancellationRequested)
         {
@@ -36,30 +37,38 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         }
         catch (IOException error) when (StandardOutput.IsBrokenPipe(error))
         {
-            // The reader exited early, as in 'jobnode jobs | head'. Not an error.
+            // The reader exited early, as in 'jobnode jobs | head'. That is not an error.
             return 0;
         }
         catch (Exception error)
         {
-            await WriteMessageAsync(error switch
-            {
-                FileNotFoundException { FileName: null } => "the current directory no longer exists. Change to another one.",
-                CliException or IOException or InvalidDataException or UnauthorizedAccessException
-                    or PlatformNotSupportedException or Win32Exception => error.Message,
-                _ => $"this should not have happened: {error.Message.TrimEnd('.')}. "
-                    + "Please report it with the command and the output of 'jobnode version'.",
-            });
-            return (error as CliException)?.Code ?? ExitCode.Failed;
+            await WriteMessageAsync(MessageOf(error));
+            return ExitCodeOf(error);
         }
     }
+
+    private static string MessageOf(Exception error) => error switch
+    {
+        FileNotFoundException { FileName: null } => "the current directory no longer exists. Change to another one.",
+        CliException or IOException or InvalidDataException or UnauthorizedAccessException
+            or PlatformNotSupportedException or Win32Exception => error.Message,
+        _ => $"this should not have happened: {error.Message.TrimEnd('.')}. "
+            + "Please report it with the command and the output of 'jobnode version'.",
+    };
+
+    private static int ExitCodeOf(Exception error) => error is CliException failure ? failure.Code : ExitCode.Failed;
 
     private async Task<int> RunVerbAsync(ParsedArguments arguments, CancellationToken cancellation)
     {
         ParseResult parsed = arguments.Result;
-        foreach (string warning in
-            LegacyNames.FindWarnings(parsed, Variables).Append(Variables.FindUnknown(parsed)).OfType<string>())
+        foreach (string warning in LegacyNames.FindWarnings(parsed, Variables))
         {
             await WriteMessageAsync(warning);
+        }
+
+        if (Variables.FindUnknown(parsed) is { } unknown)
+        {
+            await WriteMessageAsync(unknown);
         }
 
         if (parsed.Action is ParseErrorAction)
@@ -82,14 +91,19 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         {
             return await parsed.InvokeAsync(settings, cancellation);
         }
-        catch (Exception error) when (error is CliException or IOException
-            && FindRelatedVariable(error, arguments.UsedVariables) is { Name: not null } cause)
+        catch (Exception error) when (error is CliException or IOException)
         {
+            (string? name, string value) = FindRelatedVariable(error, arguments.UsedVariables);
+            if (name is null)
+            {
+                throw;
+            }
+
+            string period = error.Message.EndsWith('?') ? "" : ".";
             throw new CliException(
-                (error as CliException)?.Code ?? ExitCode.Failed,
-                $"{error.Message.TrimEnd('.')}{(error.Message.EndsWith('?') ? "" : ".")} "
-                + $"The variable {cause.Name} is set to {cause.Value}: change it, or run "
-                + $"'{Shell.UnsetCommand(cause.Name)}'.");
+                ExitCodeOf(error),
+                $"{error.Message.TrimEnd('.')}{period} The variable {name} is set to {value}: change it, or run "
+                + $"'{Shell.UnsetCommand(name)}'.");
         }
     }
 

@@ -63,8 +63,10 @@ internal static class CommandTree
         return root;
     }
 
-    /// <summary>For example <c>jobnode members remove</c>.</summary>
-    public static string PathOf(Command command) => command.Parents.OfType<Command>().FirstOrDefault() is { } parent
-        ? $"{PathOf(parent)} {command.Name}"
-        : "jobnode";
+    /// <summary>Returns the words that run a command, such as <c>jobnode members remove</c>.</summary>
+    public static string PathOf(Command command)
+    {
+        Command? parent = command.Parents.OfType<Command>().FirstOrDefault();
+        return parent is null ? "jobnode" : $"{PathOf(parent)} {command.Name}";
+    }
 }

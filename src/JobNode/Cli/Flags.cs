@@ -21,10 +21,12 @@ internal static class Flags
         Option<string?> flag = Text(name, valueName, description);
         flag.Validators.Add(result =>
         {
+            bool isBlank = result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value));
+
             // Without quotes, the variable vanishes and the next flag becomes the value.
             IEnumerable<Option> flags = flag.Parents.OfType<Command>().SelectMany(command => command.Options);
-            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)
-                || flags.Any(other => other.Name == token.Value.Split('=')[0])))
+            bool isNextFlag = result.Tokens.Any(token => flags.Any(other => other.Name == token.Value.Split('=')[0]));
+            if (isBlank || isNextFlag)
             {
                 result.AddError($"{name} is empty. Specify a value, or omit the flag.");
             }
@@ -135,7 +137,8 @@ internal static class Flags
         (string text, out string? hint) =>
         {
             bool isTime = InputParser.TryParseDuration(text, needsUnit: false, out TimeSpan time, out hint);
-            return isTime && time.TotalSeconds >= 1 && time.TotalSeconds <= max ? (int)time.TotalSeconds : null;
+            bool isValid = isTime && time.TotalSeconds >= 1 && time.TotalSeconds <= max;
+            return isValid ? (int)time.TotalSeconds : null;
         },
         $"seconds from 1 to {max}",
         implicitValue);
@@ -179,10 +182,16 @@ internal static class Flags
 
     /// <summary>Reads an argument that names a file or directory.</summary>
     /// <exception cref="CliException">It is empty, which usually comes from an unset shell variable.</exception>
-    public static string GetPath(this ParseResult parsed, Argument<string> path) =>
-        parsed.GetRequiredValue(path) is { Length: > 0 } text
-            ? text
-            : throw new CliException($"the {path.Name} argument is empty. Specify a path.");
+    public static string GetPath(this ParseResult parsed, Argument<string> path)
+    {
+        string text = parsed.GetRequiredValue(path);
+        if (string.IsNullOrEmpty(text))
+        {
+            throw new CliException($"the {path.Name} argument is empty. Specify a path.");
+        }
+
+        return text;
+    }
 
     /// <summary>Adds a short form, such as -i.</summary>
     public static Option<T> Alias<T>(this Option<T> option, string alias)
@@ -223,8 +232,11 @@ internal static class Flags
             },
         };
 
-    private static void Reject(ArgumentResult result, string name, string text, string? hint, string expected) => result.AddError(
-        $"Invalid value '{Printable.WithoutPassword(text)}' for {name}: {(hint is null ? "" : hint + "; ")}expected {expected}.");
+    private static void Reject(ArgumentResult result, string name, string text, string? hint, string expected)
+    {
+        string reason = hint is null ? "" : $"{hint}; ";
+        result.AddError($"Invalid value '{Printable.WithoutPassword(text)}' for {name}: {reason}expected {expected}.");
+    }
 
     /// <summary>Returns null if the text is invalid (<see cref="InputParser"/>).</summary>
     public delegate T? ValueParser<T>(string text, out string? hint);

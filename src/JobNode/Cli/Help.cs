@@ -5,7 +5,7 @@ using JobNode.Cli.Output;
 
 namespace JobNode.Cli;
 
-/// <summary>The commands by task, or the standard help of one command. Both end with examples.</summary>
+/// <summary>Prints the commands by task, or the standard help of one command. Both end with examples.</summary>
 internal sealed class Help(HelpAction standard, IReadOnlyList<(string Task, Command[] Commands)> groups)
     : SynchronousCommandLineAction
 {
@@ -18,7 +18,7 @@ internal sealed class Help(HelpAction standard, IReadOnlyList<(string Task, Comm
         "jobnode top                                     # the same, live",
     ];
 
-    /// <summary>Width in columns. Defaults to the terminal's.</summary>
+    /// <summary>The width in columns. It defaults to the terminal's.</summary>
     public int? Width { get; set; }
 
     public override bool ClearsParseErrors => true;

@@ -32,7 +32,8 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
             [['[', 's', ..] suggest, var line] => [suggest, line.Replace('=', ' ')],
             _ => words,
         };
-        words = SplitEmptyValues(words, root.Parse(words, NoResponseFiles).CommandResult.Command);
+        Command command = root.Parse(words, NoResponseFiles).CommandResult.Command;
+        words = SplitEmptyValues(words, command);
         (string[] all, List<(string Name, string Value)> used) =
             AddVariables(words, root.Parse(words, NoResponseFiles), variables);
         return new ParsedArguments(root.Parse(all, NoResponseFiles), [.. all.TakeWhile(word => word != EndOfFlags)], used)
@@ -48,9 +49,14 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
         Command command = parsed.CommandResult.Command;
         var flags = new List<string>();
         var used = new List<(string Name, string Value)>();
-        foreach (Option option in command.Options.Where(
-            option => option is not HelpOption && parsed.GetResult(option) is null or { Implicit: true }))
+        foreach (Option option in command.Options.Where(option => option is not HelpOption))
         {
+            bool isGiven = parsed.GetResult(option) is { Implicit: false };
+            if (isGiven)
+            {
+                continue;
+            }
+
             string name = Variables.NameOf(option);
             (string? value, string? variable) = LegacyNames.FindValue(option, parsed, variables) ?? (variables.Find(name), name);
             if (value is null)
@@ -65,10 +71,16 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
             }
         }
 
+        // The flags go right after the words that name the command.
         int depth = CommandTree.PathOf(command).Count(c => c == ' ');
-        IEnumerable<string> all = [.. arguments.Take(depth), .. flags, .. arguments.Skip(depth)];
-        int count = all.TakeWhile(argument => argument != EndOfFlags).Count();
-        return ([.. all.Take(count).Select(argument => NormalizeSwitch(argument, command)), .. all.Skip(count)], used);
+        string[] all = [.. arguments.Take(depth), .. flags, .. arguments.Skip(depth)];
+        int flagsEnd = FindEndOfFlags(all);
+        for (int i = 0; i < flagsEnd; i++)
+        {
+            all[i] = NormalizeSwitch(all[i], command);
+        }
+
+        return (all, used);
     }
 
     /// <summary>System.CommandLine would take the argument after <c>--client=</c> as its value.</summary>
@@ -76,10 +88,25 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
     {
         HashSet<string> empty = [.. command.Options.Where(option => option.ValueType == typeof(string))
             .SelectMany(option => option.Aliases.Append(option.Name)).Select(name => $"{name}=")];
-        int count = arguments.TakeWhile(argument => argument != EndOfFlags).Count();
-        return [.. arguments.SelectMany<string, string>(
-            (word, i) => i < count && empty.Contains(word) ? [word[..^1], ""] : [word])];
+        int flagsEnd = FindEndOfFlags(arguments);
+        List<string> words = [];
+        foreach ((int index, string word) in arguments.Index())
+        {
+            if (index < flagsEnd && empty.Contains(word))
+            {
+                words.AddRange([word[..^1], ""]);
+            }
+            else
+            {
+                words.Add(word);
+            }
+        }
+
+        return [.. words];
     }
+
+    /// <summary>Returns the index of <c>--</c>, or the number of arguments if there is none.</summary>
+    private static int FindEndOfFlags(string[] arguments) => arguments.TakeWhile(argument => argument != EndOfFlags).Count();
 
     /// <summary>
     /// System.CommandLine accepts only true and false, and would parse the "yes" of --insecure=yes as positional.

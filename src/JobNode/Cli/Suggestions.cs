@@ -42,19 +42,19 @@ internal static class Suggestions
         return Ask([.. meant.Select(name => $"'{CommandTree.PathOf(parent)} {name}'")]);
     }
 
-    public static string ForFlag(string flag, Command command) => Ask(
-    [
-        .. FindSimilar(
-            flag.Split('=')[0].TrimStart('-'),
-            [.. command.Options.Where(option => !option.Hidden).Select(option => option.Name.TrimStart('-'))])
-            .Select(name => $"--{name}"),
-    ]);
+    public static string ForFlag(string flag, Command command)
+    {
+        string word = flag.Split('=')[0].TrimStart('-');
+        string[] names = [.. command.Options.Where(option => !option.Hidden).Select(option => option.Name.TrimStart('-'))];
+        return Ask([.. FindSimilar(word, names).Select(name => $"--{name}")]);
+    }
 
     /// <summary>Suggests --batch for a word that may be the name of a batch, if the command could select one.</summary>
     public static string ForBatch(string word, ParseResult parsed)
     {
         Option? batch = parsed.CommandResult.Command.Options.FirstOrDefault(option => option.Name == "--batch");
-        if (batch is null || parsed.GetResult(batch) is { Tokens.Count: > 0 } || JobId.TryParse(word, out _))
+        bool canAddBatch = batch is not null && parsed.GetResult(batch) is not { Tokens.Count: > 0 };
+        if (!canAddBatch || JobId.TryParse(word, out _))
         {
             return "";
         }

@@ -14,22 +14,15 @@ internal static class UsageErrors
     {
         ParseResult parsed = arguments.Result;
         Command command = parsed.CommandResult.Command;
-        if (command.Subcommands.Count > 0 && parsed.UnmatchedTokens is [[not '-', ..] word, ..])
+        if (command.Subcommands.Count > 0 && parsed.UnmatchedTokens is [var word, ..] && IsPositional(word))
         {
             throw new CliException(
                 ExitCode.Usage, $"Unknown command '{Echo(word)}'.{Suggestions.ForCommand(word, command)} {HelpHint(command)}");
         }
 
         // The parser's own report would color standard error whenever standard output is a terminal.
-        List<string> lines =
-        [
-            .. parsed.Errors.Select(error => parsed.UnmatchedTokens.Aggregate(
-                error.Message, (message, token) => message.Replace($"'{token}'", $"'{Echo(token)}'", StringComparison.Ordinal))),
-            .. parsed.UnmatchedTokens.Where(token => token.StartsWith('-'))
-                .Select(flag => Suggestions.ForFlag(flag, command).TrimStart())
-                .Append(parsed.UnmatchedTokens is [[not '-', ..] name] ? Suggestions.ForBatch(name, parsed).TrimStart() : "")
-                .Where(hint => hint.Length > 0),
-        ];
+        List<string> lines = [.. parsed.Errors.Select(error => HideSecrets(error.Message, parsed.UnmatchedTokens))];
+        lines.AddRange(FindHints(parsed).Select(hint => hint.TrimStart()).Where(hint => hint.Length > 0));
         if (arguments.UsedVariables is { Count: > 0 } variables)
         {
             lines.Add($"Set by environment variables: {string.Join(", ", variables.Select(used => used.Name))}");
@@ -64,11 +57,43 @@ internal static class UsageErrors
         }
     }
 
+    private static bool IsPositional(string word) => word.Length > 0 && word[0] != '-';
+
+    /// <summary>Yields the <see cref="Suggestions"/> for the words that the parser did not recognize.</summary>
+    private static IEnumerable<string> FindHints(ParseResult parsed)
+    {
+        foreach (string flag in parsed.UnmatchedTokens.Where(token => token.StartsWith('-')))
+        {
+            yield return Suggestions.ForFlag(flag, parsed.CommandResult.Command);
+        }
+
+        if (parsed.UnmatchedTokens is [var only] && IsPositional(only))
+        {
+            yield return Suggestions.ForBatch(only, parsed);
+        }
+    }
+
+    /// <summary>Applies <see cref="Echo"/> to the words that a message of the parser quotes.</summary>
+    private static string HideSecrets(string message, IReadOnlyList<string> words)
+    {
+        foreach (string word in words)
+        {
+            message = message.Replace($"'{word}'", $"'{Echo(word)}'", StringComparison.Ordinal);
+        }
+
+        return message;
+    }
+
     /// <summary>Quotes a word without what may be a secret: the password of an address, or the value of a flag.</summary>
-    private static string Echo(string word) =>
-        word.StartsWith("--", StringComparison.Ordinal) && word.Split('=', 2) is [var flag, _]
-            ? $"{flag}=..."
-            : Printable.WithoutPassword(word);
+    private static string Echo(string word)
+    {
+        if (word.StartsWith("--", StringComparison.Ordinal) && word.Split('=', 2) is [var flag, _])
+        {
+            return $"{flag}=...";
+        }
+
+        return Printable.WithoutPassword(word);
+    }
 
     private static string HelpHint(Command command) => $"Run '{CommandTree.PathOf(command)} --help' for usage.";
 }

@@ -48,17 +48,21 @@ internal sealed partial class Variables
     public string? FindUnknown(ParseResult parsed)
     {
         string[] flags = [.. AllOptions(parsed.RootCommandResult.Command).Select(option => NameOf(option)[Prefix.Length..])];
-        string[] unknown =
-        [
-            .. _values.Keys
-                .Except([.. flags.Select(flag => Prefix + flag), .. NonFlagVariables], StringComparer.OrdinalIgnoreCase)
-                .Select(name => Spelling.FindNearest(name[Prefix.Length..], flags) is { } nearest
-                    ? $"{name} (did you mean {Prefix}{nearest}?)"
-                    : name),
-        ];
-        return unknown.Length == 0 || parsed.CommandResult.Command == parsed.RootCommandResult.Command
-            ? null
-            : $"ignored unknown variables: {string.Join(", ", unknown)}";
+        string[] known = [.. flags.Select(flag => Prefix + flag), .. NonFlagVariables];
+        string[] unknown = [.. _values.Keys.Except(known, StringComparer.OrdinalIgnoreCase).Select(WithSuggestion)];
+        bool hasCommand = parsed.CommandResult.Command != parsed.RootCommandResult.Command;
+        if (unknown.Length == 0 || !hasCommand)
+        {
+            return null;
+        }
+
+        return $"ignored unknown variables: {string.Join(", ", unknown)}";
+
+        string WithSuggestion(string name)
+        {
+            string? nearest = Spelling.FindNearest(name[Prefix.Length..], flags);
+            return nearest is null ? name : $"{name} (did you mean {Prefix}{nearest}?)";
+        }
     }
 
     private static IEnumerable<Option> AllOptions(Command command) =>

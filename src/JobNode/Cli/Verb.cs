@@ -5,9 +5,7 @@ using JobNode.Cli.Output;
 namespace JobNode.Cli;
 
 /// <summary>A command with examples in its help.</summary>
-/// <remarks>
-/// A flag is an object that the action reads, so a wrong name or type does not compile (<c>TypedFlagTests</c>).
-/// </remarks>
+/// <remarks>A flag is an object that the action reads, so a wrong name or type does not compile.</remarks>
 internal sealed class Verb(string name, string description, params string[] examples) : Command(name, description)
 {
     public IReadOnlyList<string> Examples { get; } = examples;
@@ -45,7 +43,7 @@ internal sealed class Verb(string name, string description, params string[] exam
         });
     }
 
-    /// <summary>Overload for actions that report failure only by throwing.</summary>
+    /// <summary>This overload is for actions that report failure only by throwing.</summary>
     public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task> action) =>
         WithApiAction(async (parsed, client, cancellation) =>
         {

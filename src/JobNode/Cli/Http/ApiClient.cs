@@ -88,9 +88,11 @@ internal sealed class ApiClient(Connection connection) : IDisposable
         {
             await using Stream source = await response.Content.ReadAsStreamAsync(token);
             byte[] buffer = new byte[1 << 16];
-            while (await HttpTransport.ReadAsync(source, buffer, token) is var count and > 0)
+            int count = await HttpTransport.ReadAsync(source, buffer, token);
+            while (count > 0)
             {
                 await destination.WriteAsync(buffer.AsMemory(0, count), token);
+                count = await HttpTransport.ReadAsync(source, buffer, token);
             }
 
             return response.Headers;

@@ -20,11 +20,18 @@ internal static class Changes
         string? key = null,
         bool ownJobs = false)
     {
-        string json = await Retries.ForRequest(parsed, attempts: key is null ? 1 : 2).RunAsync(
+        var retries = Retries.ForRequest(parsed, attempts: key is null ? 1 : 2);
+        string json = await retries.RunAsync(
             () => client.SendAsync(method, path, cancellation, key, ownJobs: ownJobs),
             cancellation,
             isFinal: failure => failure is { Code: ExitCode.NoLeader, Problem: not null });
-        await parsed.Out.WriteLineAsync(
-            parsed.AsJson ? json : Terminal.Format(parsed.Out, ApiClient.Deserialize(json, ApiJson.Default.Done).Detail));
+        if (parsed.AsJson)
+        {
+            await parsed.Out.WriteLineAsync(json);
+            return;
+        }
+
+        Done done = ApiClient.Deserialize(json, ApiJson.Default.Done);
+        await parsed.Out.WriteLineAsync(Terminal.Format(parsed.Out, done.Detail));
     }
 }

@@ -29,17 +29,26 @@ internal sealed class ConnectionFlags(Verb verb)
     private readonly Option<string?> _tokenFile =
         verb.Define(Flags.Path("--token-file", "FILE", $"File with the API token; or set {TokenVariable} to the token."));
 
-    /// <summary>Exists only for JOBNODE_TOKEN. Hidden because command lines are visible to all local users.</summary>
+    /// <summary>This flag exists only for JOBNODE_TOKEN. It is hidden because all local users can see a command line.</summary>
     private readonly Option<string?> _token = verb.Define(new Option<string?>("--token") { Hidden = true });
 
     /// <summary>The flags that a suggested command needs to reach the same cluster, with a leading space.</summary>
     public static string Repeat(ParseResult parsed)
     {
         ConnectionFlags flags = ((Verb)parsed.CommandResult.Command).Connection!;
-        return string.Concat(new[] { flags._node, flags._ca, flags._tokenFile }.Select(flag =>
-            parsed.GetValue(flag) is { } value && !parsed.IsFromVariable(flag)
-                ? $" {flag.Name} {Shell.Quote(flag == flags._node ? WithoutUsers(value) : value)}"
-                : ""));
+        return RepeatFlag(flags._node) + RepeatFlag(flags._ca) + RepeatFlag(flags._tokenFile);
+
+        string RepeatFlag(Option<string?> flag)
+        {
+            string? value = parsed.GetValue(flag);
+            if (value is null || parsed.IsFromVariable(flag))
+            {
+                return "";
+            }
+
+            string shown = flag == flags._node ? WithoutUsers(value) : value;
+            return $" {flag.Name} {Shell.Quote(shown)}";
+        }
     }
 
     /// <summary>Whether the user gave several addresses, which a command about one node must refuse.</summary>
@@ -65,10 +74,11 @@ internal sealed class ConnectionFlags(Verb verb)
 
         // A pipe or a terminal has no length, and cannot be read twice.
         bool canReread = tokenFile is not (null or "-") && File.Exists(tokenFile) && HasLength(tokenFile);
+        string? token = tokenFile is null ? ParseTokenVariable(ValueOf(parsed, flags => flags._token)) : ReadToken(tokenFile);
         return new ApiClient(new Connection(new ConnectionSettings
         {
             Nodes = nodes,
-            Token = tokenFile is null ? ParseTokenVariable(ValueOf(parsed, flags => flags._token)) : ReadToken(tokenFile),
+            Token = token,
             ReadToken = canReread ? () => ReadToken(tokenFile!) : null,
             CaCertificates = ca is null ? null : CertificateFile.Read(ca),
             Names = Names,
@@ -86,8 +96,11 @@ internal sealed class ConnectionFlags(Verb verb)
     private static string WithoutUsers(string nodes) =>
         string.Join(',', NodeAddress.Split(nodes).Select(NodeAddress.WithoutUser));
 
-    private static bool HasLength(string path) =>
-        (File.ResolveLinkTarget(path, returnFinalTarget: true) ?? new FileInfo(path)) is FileInfo { Exists: true, Length: > 0 };
+    private static bool HasLength(string path)
+    {
+        FileSystemInfo target = File.ResolveLinkTarget(path, returnFinalTarget: true) ?? new FileInfo(path);
+        return target is FileInfo { Exists: true, Length: > 0 };
+    }
 
     private static string ReadToken(string file) => new TokenFile(file, hasScopes: false).First;
 

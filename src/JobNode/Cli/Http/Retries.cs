@@ -7,7 +7,7 @@ namespace JobNode.Cli.Http;
 /// <summary>The retry policies of the commands, which differ only in when they give up.</summary>
 internal sealed class Retries : RetryPolicy<CliException>
 {
-    /// <summary>Enough to outlast an election. Attempts are counted, not timed, because a single one may be slow.</summary>
+    /// <summary>This many attempts outlast an election. They are counted, not timed, because a single one may be slow.</summary>
     public const int DefaultAttempts = 6;
 
     /// <summary>A consumer may make room at any moment, so the delay that the node asks for is ignored.</summary>
@@ -31,7 +31,7 @@ internal sealed class Retries : RetryPolicy<CliException>
 
     /// <summary>Keeps a wait going across node restarts and elections, because accepted jobs are durable.</summary>
     /// <param name="parsed">The command line.</param>
-    /// <param name="timeout">For the whole wait; null for none.</param>
+    /// <param name="timeout">The limit for the whole wait, or null for none.</param>
     public static Retries ForWait(ParseResult parsed, TimeSpan? timeout = null) => new(parsed)
     {
         Timeout = timeout,
@@ -46,7 +46,7 @@ internal sealed class Retries : RetryPolicy<CliException>
         OnOutage = failure => parsed.WriteNotice($"{failure.Message} Waiting up to a minute for room."),
     };
 
-    /// <summary>For a consumer, which never gives up.</summary>
+    /// <summary>Retries forever, because a consumer never gives up.</summary>
     public static Retries ForConsumer(ParseResult parsed, ApiClient client) => new(parsed)
     {
         OnOutage = failure => parsed.WriteNotice($"no answer from {failure.Node}; trying {client.Node}. No result is lost."),

@@ -1,5 +1,6 @@
 // Needed for scripts written for version 0.1, and for flags renamed since.
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using JobNode.Cli.Output;
 
 namespace JobNode.Cli.Legacy;
@@ -57,19 +58,21 @@ internal static class LegacyNames
                     result.AddError($"Required argument missing for option: '{flag}'.");
                 }
             });
-            root.Subcommands.Single(command => command.Name == verb).Add(legacy);
+            FindCommand(verb).Add(legacy);
         }
 
         foreach ((string verb, string name, int code, string replacement) in Verbs)
         {
-            root.Subcommands.Single(command => command.Name == verb).Add(
-                new Verb(name, "No longer needed.") { Hidden = true, TreatUnmatchedTokensAsErrors = false }
-                    .WithAction((parsed, _) =>
-                    {
-                        parsed.WriteNotice($"'{verb} {name}' no longer exists: {replacement}.");
-                        return Task.FromResult(code);
-                    }));
+            var removed = new Verb(name, "No longer needed.") { Hidden = true, TreatUnmatchedTokensAsErrors = false };
+            removed.WithAction((parsed, _) =>
+            {
+                parsed.WriteNotice($"'{verb} {name}' no longer exists: {replacement}.");
+                return Task.FromResult(code);
+            });
+            FindCommand(verb).Add(removed);
         }
+
+        Command FindCommand(string name) => root.Subcommands.Single(command => command.Name == name);
     }
 
     /// <summary>Finds a value for a flag that was not given, from its old name or its old variable.</summary>
@@ -78,20 +81,33 @@ internal static class LegacyNames
     {
         if (option is LegacyFlag)
         {
-            // Its variable goes to its replacement.
+            // The variable of a legacy flag supplies the flag's replacement instead.
             return (null, null);
         }
 
         LegacyFlag[] old = [.. LegacyFlagsOf(parsed).Where(flag => flag.Replacement == option.Name)];
-        if (old.Select(flag => parsed.GetResult(flag)).FirstOrDefault(result => result is not null) is { Tokens: [var token] })
+        OptionResult? given = old.Select(flag => parsed.GetResult(flag)).FirstOrDefault(result => result is not null);
+        if (given is { Tokens: [var token] })
         {
             return (token.Value is "" ? null : token.Value, null);
         }
 
-        return variables.Find(Variables.NameOf(option)) is null
-            && old.Select(flag => Variables.NameOf(flag)).FirstOrDefault(name => variables.Find(name) is not null) is { } found
-            ? (variables.Find(found), found)
-            : null;
+        bool hasOwnVariable = variables.Find(Variables.NameOf(option)) is not null;
+        if (hasOwnVariable)
+        {
+            return null;
+        }
+
+        foreach (LegacyFlag flag in old)
+        {
+            string variable = Variables.NameOf(flag);
+            if (variables.Find(variable) is { } value)
+            {
+                return (value, variable);
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Returns a warning for each legacy flag or variable in use.</summary>
@@ -103,11 +119,23 @@ internal static class LegacyNames
         foreach (LegacyFlag old in LegacyFlagsOf(parsed).Where(old => !QuietAliases.Contains(old.Name)))
         {
             bool isFlag = parsed.GetResult(old) is not null;
-            if (isFlag || (!current.Contains(old.Name) && variables.Find(Variables.NameOf(old)) is not null))
+            bool isVariable = !current.Contains(old.Name) && variables.Find(Variables.NameOf(old)) is not null;
+            if (!isFlag && !isVariable)
             {
-                yield return !old.IsRenamed ? $"{old.Name} no longer has an effect: {old.Replacement}."
-                    : isFlag ? $"{old.Name} is deprecated: use {old.Replacement}."
-                    : $"{Variables.NameOf(old)} is deprecated: use {Variables.NameOf(old.Replacement)}.";
+                continue;
+            }
+
+            if (!old.IsRenamed)
+            {
+                yield return $"{old.Name} no longer has an effect: {old.Replacement}.";
+            }
+            else if (isFlag)
+            {
+                yield return $"{old.Name} is deprecated: use {old.Replacement}.";
+            }
+            else
+            {
+                yield return $"{Variables.NameOf(old)} is deprecated: use {Variables.NameOf(old.Replacement)}.";
             }
         }
     }

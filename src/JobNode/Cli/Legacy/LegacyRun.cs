@@ -17,22 +17,28 @@ namespace JobNode.Cli.Legacy;
 /// <summary>Gives each file the part of its <see cref="ContentKeys"/> that the node cannot derive.</summary>
 internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs)
 {
-    /// <summary>More than one, because a file may have been edited.</summary>
+    /// <summary>Several files are probed, because one may have been edited.</summary>
     private const int MaxProbes = 3;
 
-    /// <summary>By the start of the digest, to save memory.</summary>
+    /// <summary>The number of files with each digest. The key is only the start of the digest, to save memory.</summary>
     private readonly Dictionary<ulong, int> _copies = new(options.Function == HashFunction.Sha512 ? inputs.Files.Count : 0);
     private readonly Dictionary<int, string> _keys = [];
     private bool _hasProbed;
 
-    /// <summary>Call it with every file once, in order, before the file is sent.</summary>
+    /// <summary>Derives the keys of these files. Call it with every file once, in order, before the file is sent.</summary>
     public async Task AddAsync(List<HashedFile> files, CancellationToken cancellation)
     {
         if (options.Function == HashFunction.Sha512)
         {
             foreach (HashedFile file in files)
             {
-                if (!inputs.Files[file.Index].IsStream && Number(file) is { } suffix)
+                if (inputs.Files[file.Index].IsStream)
+                {
+                    continue;
+                }
+
+                string? suffix = CountCopy(file);
+                if (suffix is not null)
                 {
                     _keys[file.Index] = $"{file.Digest}{suffix}";
                 }
@@ -48,15 +54,20 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     /// <summary>Returns the line field "legacyKey", or null if it is not needed.</summary>
     public string? KeyOf(int index) => _keys.GetValueOrDefault(index);
 
-    private string? Number(HashedFile file) =>
-        ++CollectionsMarshal.GetValueRefOrAddDefault(_copies, BitConverter.ToUInt64(file.Digest.Bytes), out _) is > 1 and int copy
-            ? $"-{copy}"
-            : null;
+    /// <summary>Counts a file as a copy of its content.</summary>
+    /// <returns>The suffix of its key: null for the first copy, then -2, -3 and so on.</returns>
+    private string? CountCopy(HashedFile file)
+    {
+        ref int copies = ref CollectionsMarshal.GetValueRefOrAddDefault(_copies, BitConverter.ToUInt64(file.Digest.Bytes), out _);
+        copies++;
+        return copies > 1 ? $"-{copies}" : null;
+    }
 
     /// <summary>A SHA-256 run needs each file's SHA-512 too. That is computed only if a few files show such a run.</summary>
     private async Task ResumeSha256Async(CancellationToken cancellation)
     {
-        if (!await parsed.RetryAsync(() => ExistsAsync(cancellation), cancellation))
+        bool exists = await parsed.RetryAsync(() => ExistsAsync(cancellation), cancellation);
+        if (!exists)
         {
             return;
         }
@@ -64,38 +75,26 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
         parsed.WriteNotice("continuing a run that jobnode 0.13 began, which takes one more pass over the files.");
         foreach (HashedFile file in await HashAsync([.. Enumerable.Range(0, inputs.Files.Count)], cancellation))
         {
-            _keys[file.Index] = $"{file.Digest}{Number(file)}";
+            string? suffix = CountCopy(file);
+            _keys[file.Index] = $"{file.Digest}{suffix}";
         }
     }
 
     private async Task<bool> ExistsAsync(CancellationToken cancellation)
     {
-        // Nodes up to 0.16 do not know.
+        // Nodes up to 0.16 cannot say whether the cluster has any such runs.
         if (await FindAsync(OldRuns.Path, cancellation) == "false")
         {
             return false;
         }
 
-        string path = new JobSelection { Batch = options.Batch }.AppendTo("/jobs?limit=1000");
-        HashSet<string> names =
-        [
-            .. (await client.GetAsync(path, ApiJson.Default.JobPage, cancellation, ownJobs: true)).Jobs
-                .Where(job => job.Hash == options.Function.Name && job.Iterations == options.Iterations)
-                .Select(job => Path.GetFileName(job.Name ?? "")),
-        ];
-        int[] probes = names.Count == 0 ? [] :
-        [
-            .. inputs.Files.Index()
-                .Where(file => names.Contains(Path.GetFileName(file.Item.Name)))
-                .OrderBy(file => file.Item.Size)
-                .Take(MaxProbes)
-                .Select(file => file.Index),
-        ];
+        int[] probes = await ChooseProbesAsync(cancellation);
         foreach (HashedFile file in await HashAsync(probes, cancellation))
         {
+            CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
             var job = new Job
             {
-                ClientName = (await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation)).Name,
+                ClientName = caller.Name,
                 Batch = Batches.Normalize(options.Batch ?? ""),
                 Hash = options.Function.Kind,
                 Iterations = options.Iterations,
@@ -110,6 +109,32 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
         }
 
         return false;
+    }
+
+    /// <summary>Returns the indexes of the smallest files that are named like a job with the same settings.</summary>
+    private async Task<int[]> ChooseProbesAsync(CancellationToken cancellation)
+    {
+        string path = new JobSelection { Batch = options.Batch }.AppendTo("/jobs?limit=1000");
+        JobPage page = await client.GetAsync(path, ApiJson.Default.JobPage, cancellation, ownJobs: true);
+        HashSet<string> names =
+        [
+            .. page.Jobs
+                .Where(job => job.Hash == options.Function.Name && job.Iterations == options.Iterations)
+                .Select(job => Path.GetFileName(job.Name ?? "")),
+        ];
+        if (names.Count == 0)
+        {
+            return [];
+        }
+
+        return
+        [
+            .. inputs.Files.Index()
+                .Where(file => names.Contains(Path.GetFileName(file.Item.Name)))
+                .OrderBy(file => file.Item.Size)
+                .Take(MaxProbes)
+                .Select(file => file.Index),
+        ];
     }
 
     /// <returns>The response, or null for a 404.</returns>
@@ -129,10 +154,16 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     private async Task<IEnumerable<HashedFile>> HashAsync(int[] indexes, CancellationToken cancellation)
     {
         int[] files = Array.FindAll(indexes, index => !inputs.Files[index].IsStream);
-        List<HashedFile> hashed = files.Length == 0 ? []
-            : await new FileHasher(HashFunction.Sha512, files.Length, i => inputs.Files[files[i]].Open())
-                .Start(cancellation).ReadAllAsync(cancellation).ToListAsync(cancellation);
-        return hashed.Where(file => file.Error is null).Select(file => file with { Index = files[file.Index] })
+        if (files.Length == 0)
+        {
+            return [];
+        }
+
+        var hasher = new FileHasher(HashFunction.Sha512, files.Length, i => inputs.Files[files[i]].Open());
+        List<HashedFile> hashed = await hasher.Start(cancellation).ReadAllAsync(cancellation).ToListAsync(cancellation);
+        return hashed
+            .Where(file => file.Error is null)
+            .Select(file => file with { Index = files[file.Index] })
             .OrderBy(file => file.Index);
     }
 }

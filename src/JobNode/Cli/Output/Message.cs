@@ -10,7 +10,9 @@ internal sealed class Message(string text, Style? style = null) : Renderable
     protected override IEnumerable<Segment> Render(RenderOptions options, int maxWidth)
     {
         string printable = Printable.Of(text);
-        foreach (string line in maxWidth < Terminal.RedirectedWidth ? WordWrap.Lines(printable, maxWidth) : [printable])
+        bool isRedirected = maxWidth >= Terminal.RedirectedWidth;
+        List<string> lines = isRedirected ? [printable] : WordWrap.Lines(printable, maxWidth);
+        foreach (string line in lines)
         {
             yield return new Segment(line, style ?? Style.Plain);
             yield return Segment.LineBreak;

@@ -42,21 +42,27 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
     /// <summary>Cuts the start off a line that is too wide, because paths in one directory differ at the end.</summary>
     private static string KeepEnd(string text, int width)
     {
+        if (text.Length == 0 || text.GetCellWidth() <= width)
+        {
+            return text;
+        }
+
+        // The ellipsis takes one cell.
         string end = text;
-        while (end.GetCellWidth() > (end == text ? width : width - 1) && end.Length > 0)
+        do
         {
             end = end[StringInfo.GetNextTextElementLength(end)..];
         }
+        while (end.GetCellWidth() > width - 1 && end.Length > 0);
 
-        return end == text ? text : $"…{end}";
+        return $"…{end}";
     }
 
     /// <summary>Chooses the columns to show. The one that wraps gets the width that the others leave.</summary>
     private (int Index, int Width)[] LayOut(string[] titles, int maxWidth)
     {
         bool isRedirected = maxWidth >= Terminal.RedirectedWidth;
-        int[] full =
-            [.. titles.Select((title, i) => _rows.Select(row => row.Cells[i].GetCellWidth()).Append(title.Length).Max())];
+        int[] full = [.. titles.Select((title, i) => FullWidthOf(i, title))];
         List<int> visible = [.. Enumerable.Range(0, headers.Length)
             .Where(i => !isRedirected || !headers[i].Contains('+'))
             .Where(i => !headers[i].Contains('*') || _rows.Exists(row => row.Cells[i].Length > 0))];
@@ -66,10 +72,13 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
         }
 
         bool Wraps(int i) => headers[i].Contains('~');
+
+        // Returns the width that is left over if the wrapping column takes the given one.
         int SpareWith(Func<int, int> wrapped) =>
             maxWidth + ColumnGap - visible.Sum(i => ColumnGap + (Wraps(i) ? wrapped(i) : full[i]));
 
-        while (SpareWith(i => Math.Min(full[i], Math.Max(WrappedWidth, maxWidth / 2))) < 0)
+        int claimedWidth = Math.Max(WrappedWidth, maxWidth / 2);
+        while (SpareWith(i => Math.Min(full[i], claimedWidth)) < 0)
         {
             int optional = visible.FindLastIndex(i => headers[i].Contains('?'));
             if (optional < 0)
@@ -86,8 +95,12 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
             visible.RemoveAt(Math.Max(1, visible.FindLastIndex(i => !Wraps(i))));
         }
 
-        return [.. visible.Select(i => (i, Wraps(i) ? Math.Min(full[i], SpareWith(_ => 0)) : full[i]))];
+        int spare = SpareWith(_ => 0);
+        return [.. visible.Select(i => (i, Wraps(i) ? Math.Min(full[i], spare) : full[i]))];
     }
+
+    private int FullWidthOf(int column, string title) =>
+        _rows.Select(row => row.Cells[column].GetCellWidth()).Append(title.Length).Max();
 
     /// <summary>A path stays on one line, even if it has spaces.</summary>
     private List<string> Fit(string text, int column, int width)

@@ -22,8 +22,9 @@ internal sealed class Sums(ParseResult parsed)
     public bool IsFull => _lines.WrittenCount >= 1 << 16;
 
     /// <summary>Says that a job's name does not lead to its file. Returns null if the name is whole.</summary>
-    public static string? WarnOfShortened(string? name) => !StoredName.IsShortened(name) ? null
-        : $"{name} is only the end of a path that was too long to store, so its line cannot be checked.";
+    public static string? WarnOfShortened(string? name) => StoredName.IsShortened(name)
+        ? $"{name} is only the end of a path that was too long to store, so its line cannot be checked."
+        : null;
 
     /// <summary>Adds a job under its name, or its ID if it has none. sha512sum would take "-" for standard input.</summary>
     public void AddJob(string result, string? name, string id) => Add(result, name == "-" ? "./-" : name ?? id);

@@ -32,8 +32,19 @@ internal static class Terminal
         public TimeProvider Time => parsed.Invocation.Time;
 
         /// <summary>Where to read the answer to a prompt; null if nobody is there to answer.</summary>
-        public TextReader? Answers => parsed.Invocation.Answers
-            ?? (!Console.IsInputRedirected && IsTerminal(parsed.Error) ? Console.In : null);
+        public TextReader? Answers
+        {
+            get
+            {
+                if (parsed.Invocation.Answers is { } answers)
+                {
+                    return answers;
+                }
+
+                bool isInteractive = !Console.IsInputRedirected && IsTerminal(parsed.Error);
+                return isInteractive ? Console.In : null;
+            }
+        }
 
         public bool AsJson => parsed.CommandResult.Command is Verb { Json: { } json } && parsed.GetValue(json);
 
@@ -42,8 +53,11 @@ internal static class Terminal
         public bool IsFromVariable(Option flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
 
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
-        public void WriteNotice(string message) => parsed.Error.WriteLine(
-            (parsed.Invocation.Bar is null ? "" : BarWriter.Erase) + Format(parsed.Error, $"jobnode: {message}"));
+        public void WriteNotice(string message)
+        {
+            string erase = parsed.Invocation.Bar is null ? "" : BarWriter.Erase;
+            parsed.Error.WriteLine(erase + Format(parsed.Error, $"jobnode: {message}"));
+        }
 
         /// <summary>Call before reading or writing data whose bytes must not change.</summary>
         public void WarnIfShellCorrupts(StandardStream stream)
@@ -58,7 +72,8 @@ internal static class Terminal
         public void WriteNotices(IReadOnlyList<string> messages)
         {
             const int MaxOnTerminal = 20;
-            int shown = messages.Count > MaxOnTerminal + 1 && IsTerminal(parsed.Error) ? MaxOnTerminal : messages.Count;
+            bool isTooMany = messages.Count > MaxOnTerminal + 1 && IsTerminal(parsed.Error);
+            int shown = isTooMany ? MaxOnTerminal : messages.Count;
             for (int i = 0; i < shown; i++)
             {
                 parsed.WriteNotice(messages[i]);
@@ -168,15 +183,19 @@ internal static class Terminal
     }
 
     /// <summary>Makes lines of text printable, and wraps them if they go to a terminal.</summary>
-    public static string Format(TextWriter writer, params IEnumerable<string> lines) => string.Join(
-        '\n',
-        lines.Select(Printable.Of).SelectMany(line => WidthOf(writer) is { } width ? WordWrap.Lines(line, width) : [line]));
+    public static string Format(TextWriter writer, params IEnumerable<string> lines)
+    {
+        return string.Join('\n', lines.Select(Printable.Of).SelectMany(Wrap));
+
+        List<string> Wrap(string line) => WidthOf(writer) is { } width ? WordWrap.Lines(line, width) : [line];
+    }
 
     /// <summary>Updates a progress bar with the cluster's estimate, which replaces the one extrapolated from the bar.</summary>
     public static void Show(this ProgressTask bar, string description, double fraction, double? etaSeconds)
     {
         bar.State.Update<bool>(HasOwnEta, _ => true);
-        bar.Description = Markup.Escape(description + (etaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : ""));
+        string timeLeft = etaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "";
+        bar.Description = Markup.Escape(description + timeLeft);
         bar.Value = fraction * bar.MaxValue;
     }
 

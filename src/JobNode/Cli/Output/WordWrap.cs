@@ -12,13 +12,22 @@ namespace JobNode.Cli.Output;
 internal static partial class WordWrap
 {
     /// <summary>A command at the end gets a line of its own.</summary>
-    public static List<string> Lines(string text, int width) => FinalCommandRegex().Match(text) switch
+    public static List<string> Lines(string text, int width)
     {
-        { Success: false } => Fill(text, width),
-        var match when match.Groups["prose"] is { Success: true } prose =>
-            [.. Fill(prose.Value, width), $"  {match.Groups["command"].Value}"],
-        _ => [text],
-    };
+        Match finalCommand = FinalCommandRegex().Match(text);
+        if (!finalCommand.Success)
+        {
+            return Fill(text, width);
+        }
+
+        Group prose = finalCommand.Groups["prose"];
+        if (!prose.Success)
+        {
+            return [text];
+        }
+
+        return [.. Fill(prose.Value, width), $"  {finalCommand.Groups["command"].Value}"];
+    }
 
     /// <summary>Text that follows an indent, a bullet or a label stays aligned with it.</summary>
     private static List<string> Fill(string text, int width)
