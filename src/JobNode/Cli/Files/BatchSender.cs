@@ -24,7 +24,7 @@ internal sealed class BatchSender : IAsyncDisposable
         _lease = new SenderLease(client.Connection, Path);
     }
 
-    /// <summary>The parameter for the run's other requests. Empty if the cluster is too old for runs.</summary>
+    /// <summary>The parameter for the run's other requests. It is empty if the cluster is too old for runs.</summary>
     public string RunQuery { get; }
 
     /// <summary>A hash of the host name, by which a cluster without tokens recognizes this machine at a new address.</summary>
@@ -44,11 +44,15 @@ internal sealed class BatchSender : IAsyncDisposable
 
         string sender =
             $"{SenderLease.PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={SenderLease.Duration}";
-        RunView begun = await BeginAsync(sender, options, async path => ApiClient.Deserialize(
-            await parsed.RetryAsync(() => client.SendAsync(HttpMethod.Post, path, cancellation), cancellation),
-            ApiJson.Default.RunView));
+        RunView begun = await BeginAsync(sender, options, PostAsync);
         parsed.WriteNotices(begun.Warning is null ? [] : [begun.Warning]);
         return new BatchSender(client, batch, inputs.Source, begun.Run);
+
+        async Task<RunView> PostAsync(string path)
+        {
+            string json = await parsed.RetryAsync(() => client.SendAsync(HttpMethod.Post, path, cancellation), cancellation);
+            return ApiClient.Deserialize(json, ApiJson.Default.RunView);
+        }
     }
 
     /// <exception cref="CliException">The request failed, or the run's part of the batch is not complete.</exception>
@@ -73,28 +77,47 @@ internal sealed class BatchSender : IAsyncDisposable
         string run = $"{sender}&run={ApiClient.NewKey()}&machine={Machine}";
         if (options.Replaces)
         {
-            return await TryPostAsync($"{run}&replace=true&ownKeys={(options.Key is null ? "false" : "true")}")
-                ?? throw new CliException(
-                    "--replace needs jobnode 0.22 on every voter and on the node that you ask. Nothing was sent. Upgrade the "
-                    + "cluster, or use a new batch.");
+            string ownKeys = options.Key is null ? "false" : "true";
+            RunView? replacing = await TryPostAsync($"{run}&replace=true&ownKeys={ownKeys}");
+            return replacing ?? throw new CliException(
+                "--replace needs jobnode 0.22 on every voter and on the node that you ask. Nothing was sent. Upgrade the "
+                + "cluster, or use a new batch.");
         }
 
         if (options.Key is not null)
         {
+            RunView? withOwnKeys = await TryPostAsync($"{run}&ownKeys=true");
+            if (withOwnKeys is not null)
+            {
+                return withOwnKeys;
+            }
+
             // Up to 0.21, only a job without a run is safe from being superseded.
-            return await TryPostAsync($"{run}&ownKeys=true") ?? await postAsync(sender);
+            return await postAsync(sender);
         }
 
-        if (options.IsAgain && await TryPostAsync($"{run}&ownKeys=false") is { } again)
+        if (options.IsAgain)
         {
-            return again;
+            RunView? again = await TryPostAsync($"{run}&ownKeys=false");
+            if (again is not null)
+            {
+                return again;
+            }
         }
 
-        return await TryPostAsync(run) ?? (await postAsync(sender) with
+        RunView? ordinary = await TryPostAsync(run);
+        if (ordinary is not null)
+        {
+            return ordinary;
+        }
+
+        RunView withoutRun = await postAsync(sender);
+        return withoutRun with
         {
             Warning = "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.",
-        });
+        };
 
+        // Returns null if the cluster is too old for the request.
         async Task<RunView?> TryPostAsync(string path)
         {
             try

@@ -52,7 +52,9 @@ internal sealed class BulkEnqueue(ApiClient client, HashFunction function, bool 
         var json = new Utf8JsonReader(line);
         try
         {
-            for (json.Read(); json.Read() && json.TokenType == JsonTokenType.PropertyName; json.Skip())
+            // The first token starts the object.
+            json.Read();
+            while (json.Read() && json.TokenType == JsonTokenType.PropertyName)
             {
                 ReadOnlySpan<byte> field = json.ValueSpan;
                 json.Read();
@@ -68,6 +70,8 @@ internal sealed class BulkEnqueue(ApiClient client, HashFunction function, bool 
                 {
                     job = job with { IsReplay = json.GetBoolean() };
                 }
+
+                json.Skip();
             }
 
             return job;

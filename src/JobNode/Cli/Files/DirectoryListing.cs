@@ -8,7 +8,9 @@ namespace JobNode.Cli.Files;
 /// <remarks>All names share one buffer, because cache misses would take longer than reading the directory.</remarks>
 internal sealed class DirectoryListing
 {
-    /// <summary>A directory's name is followed by a slash, as in its files' paths. All end with a zero, which no name contains.
+    /// <summary>
+    /// The names of the entries. A directory's is followed by a slash, as in its files' paths. Each ends with a zero, which no
+    /// name contains.
     /// </summary>
     private readonly List<byte> _names = [];
     private readonly List<Entry> _entries = [];
@@ -17,12 +19,17 @@ internal sealed class DirectoryListing
     {
         FileSystem.Current.List(directory, (name, type) =>
         {
-            type = type != FileType.Unknown ? type
-                : FileSystem.Current.Stat([.. directory, (byte)'/', .. name], followsLinks: false).Type;
+            if (type == FileType.Unknown)
+            {
+                type = FileSystem.Current.Stat([.. directory, (byte)'/', .. name], followsLinks: false).Type;
+            }
+
             _entries.Add(new Entry(_names.Count, name.Length, type));
             _names.AddRange(name);
             _names.AddRange(type == FileType.Directory ? "/\0"u8 : "\0"u8);
         });
+
+        // The padding lets the sort read a whole key at the end of the last name.
         _names.AddRange(new byte[sizeof(ulong)]);
         Sort(CollectionsMarshal.AsSpan(_entries), new ulong[_entries.Count], offset: 0);
     }
@@ -48,20 +55,29 @@ internal sealed class DirectoryListing
         }
 
         keys.Sort(entries);
-        for (int first = 0, end = 0; first < keys.Length; first = end)
+
+        // Each range of equal keys is then sorted by its next eight bytes.
+        int first = 0;
+        while (first < keys.Length)
         {
+            int end = first + 1;
             while (end < keys.Length && keys[end] == keys[first])
             {
                 end++;
             }
 
-            // A directory that changes while it is read may yield a name twice.
-            if (end - first > 1 && !From(entries[first].Start + offset)[..sizeof(ulong)].Contains((byte)0))
+            // Equal names must end the recursion: a directory that changes while it is read may yield a name twice.
+            bool isTie = end - first > 1;
+            if (isTie && !EndsWithinKey(entries[first], offset))
             {
                 Sort(entries[first..end], keys[first..end], offset + sizeof(ulong));
             }
+
+            first = end;
         }
     }
+
+    private bool EndsWithinKey(Entry entry, int offset) => From(entry.Start + offset)[..sizeof(ulong)].Contains((byte)0);
 
     private readonly record struct Entry(int Start, int Length, FileType Type);
 }

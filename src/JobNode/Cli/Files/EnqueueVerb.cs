@@ -30,7 +30,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     /// <summary>The failure or interruption that ended the command early.</summary>
     private Exception? _fatal;
 
-    /// <summary>Null unless the run has finished its part of a batch.</summary>
+    /// <summary>The node's summary of the run. It is null unless the run has finished its part of a batch.</summary>
     private RunView? _finished;
 
     /// <summary>Prints results while the last request is in flight, and returns how many files it has dealt with.</summary>
@@ -100,7 +100,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
                 throw new CliException(ExitCode.Usage, "--replace needs --batch: name the batch whose list it replaces.");
             }
 
-            // On a thread of its own, since a slow disk must not hold up Ctrl-C.
+            // The listing has a thread of its own, since a slow disk must not hold up Ctrl-C.
             Task<InputFiles> listing = DedicatedThread.RunAsync(
                 () => new InputFiles(parsed.GetRequiredValue(files), parsed.GetValue(exclude) ?? [], cancellation));
             InputFiles inputs = await parsed.WithProgressAsync(
@@ -139,7 +139,8 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         if (last is { Paused: true })
         {
             // A paused batch or client holds new jobs too, so the last job stands for all.
-            parsed.WriteNotice(sent == 1 ? PausedJobs.Describe(last, parsed)
+            parsed.WriteNotice(sent == 1
+                ? PausedJobs.Describe(last, parsed)
                 : $"the jobs are paused. To resume them, run: {PausedJobs.ResumeCommand(last.Batch, parsed)}");
         }
 
@@ -154,16 +155,33 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             return 0;
         }
 
-        string advice = Advise(sent, total)
-            + (options.Replaces && inputs.Errors.Count > 0 ? " Nothing was replaced." : "")
-            + (pulls && !isWhole ? " Nothing was pulled." : "");
-        return _fatal switch
+        string advice = Advise(sent, total);
+        if (options.Replaces && inputs.Errors.Count > 0)
         {
-            null when advice.Length == 0 => ExitCode.Failed,
-            null => throw new CliException(ExitCode.Failed, advice.TrimStart()),
-            CliException failure => throw new CliException(failure.Code, $"{failure.Message} {advice}".TrimEnd()),
-            _ => throw new CliException(ExitCode.Interrupted, $"interrupted. {advice}".TrimEnd()),
-        };
+            advice += " Nothing was replaced.";
+        }
+
+        if (pulls && !isWhole)
+        {
+            advice += " Nothing was pulled.";
+        }
+
+        if (_fatal is CliException failure)
+        {
+            throw new CliException(failure.Code, $"{failure.Message} {advice}".TrimEnd());
+        }
+
+        if (_fatal is not null)
+        {
+            throw new CliException(ExitCode.Interrupted, $"interrupted. {advice}".TrimEnd());
+        }
+
+        if (advice.Length > 0)
+        {
+            throw new CliException(ExitCode.Failed, advice.TrimStart());
+        }
+
+        return ExitCode.Failed;
     }
 
     private async Task PullAsync(CancellationToken cancellation)
@@ -240,8 +258,11 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         }
         catch (IOException error) when (!StandardOutput.IsBrokenPipe(error))
         {
-            _fatal ??= new CliException($"the output could not be written: {error.Message.TrimEnd('.')}."
-                + (IsRepeatable ? "" : $" The jobs are: {string.Join(' ', Sent.Select(file => file.Job.Id))}."));
+            if (_fatal is null)
+            {
+                string jobs = IsRepeatable ? "" : $" The jobs are: {string.Join(' ', Sent.Select(file => file.Job.Id))}.";
+                _fatal = new CliException($"the output could not be written: {error.Message.TrimEnd('.')}.{jobs}");
+            }
         }
         catch (IOException)
         {
@@ -255,17 +276,27 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     {
         try
         {
-            // On a thread of its own, since a slow reader must not hold up the run.
-            _finished = await _run.SendAsync(
-                bar, count => _printing = DedicatedThread.RunAsync(() => PrintKnownResults(0, count)), cancellation);
+            _finished = await _run.SendAsync(bar, StartPrinting, cancellation);
         }
         catch (CliException failure) when (failure.Problem is { Type: "/problems/run-incomplete" } problem)
         {
             _failures.Add($"the batch is incomplete. {problem.Detail}");
         }
 
-        if (options.Key is not null && _run.Jobs is [{ IsReplay: true, Id: var id }]
-            && await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation) is { State: JobStates.Cancelled })
+        if (options.Key is not null && _run.Jobs is [{ IsReplay: true } replayed])
+        {
+            await RejectIfCancelledAsync(replayed.Id, cancellation);
+        }
+    }
+
+    /// <summary>Prints on a thread of its own, since a slow reader must not hold up the run.</summary>
+    private void StartPrinting(int files) => _printing = DedicatedThread.RunAsync(() => PrintKnownResults(0, files));
+
+    /// <summary>Fails if the job that --idempotency-key has found will never have a result.</summary>
+    private async Task RejectIfCancelledAsync(JobId id, CancellationToken cancellation)
+    {
+        JobView job = await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation);
+        if (job is { State: JobStates.Cancelled })
         {
             _run.Jobs[0] = default;
             _failures.Clear();
@@ -277,14 +308,21 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     /// <returns>The index of that file, or the end of the range.</returns>
     private int PrintKnownResults(int next, int end)
     {
+        if (parsed.AsJson)
+        {
+            return next;
+        }
+
         var output = new Sums(parsed);
-        for (end = parsed.AsJson ? next : end; next < end && _run.Jobs[next].Result is { } digest; next++)
+        while (next < end && _run.Jobs[next].Result is { } digest)
         {
             output.Add(digest.Bytes[..options.Function.DigestBytes], inputs.Files[next].Path);
             if (output.IsFull)
             {
                 output.Flush();
             }
+
+            next++;
         }
 
         output.Flush();
@@ -300,8 +338,12 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             return;
         }
 
-        string[] unfinished = !waits ? []
-            : [.. _run.Jobs.Where(job => job is { Exists: true, Result: null }).Select(job => job.Id.ToString())];
+        string[] unfinished = [];
+        if (waits)
+        {
+            unfinished = [.. _run.Jobs.Where(job => job is { Exists: true, Result: null }).Select(job => job.Id.ToString())];
+        }
+
         var waiter = new JobPoller(parsed, client, unfinished, bar, timeout: null)
         {
             OthersCompleted = _run.Jobs.Count(job => job.Result is not null),
@@ -311,18 +353,19 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         bool isTerminal = Terminal.IsTerminal(parsed.Out);
 
         // After an interruption, IDs stand in for the missing results, unless they would only spoil a list of checksums.
-        bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1 || asJson;
-        int next = 0;
+        bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1;
+        int polledJobs = 0;
         foreach ((InputFile file, SentJob job) in inputs.Files.Zip(_run.Jobs).Skip(printed).Where(file => file.Second.Exists))
         {
             bool isPolled = waits && job.Result is null;
-            int index = next;
+            int index = polledJobs;
             if (isPolled)
             {
-                next++;
+                polledJobs++;
             }
 
-            if (output.IsFull || (isPolled && waiter.ResultOf(index) is null))
+            bool mustWait = isPolled && waiter.ResultOf(index) is null;
+            if (output.IsFull || mustWait)
             {
                 output.Flush();
             }
@@ -330,7 +373,8 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             string? result = job.Result is { } known ? options.Function.Format(known) : null;
             try
             {
-                if (isPolled && (_fatal is null || waiter.ResultOf(index) is not null))
+                // After a failure, only the results that have already been read are taken.
+                if (isPolled && (_fatal is null || !mustWait))
                 {
                     result = (await waiter.WaitAsync(index, cancellation)).Result;
                 }
@@ -345,20 +389,28 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
                 _fatal = interrupted;
             }
 
-            if (result is not null && !asJson)
+            if (asJson)
+            {
+                output.AddLine(ToJson(file, job, result));
+            }
+            else if (result is not null)
             {
                 output.Add(result, file.Path);
             }
-            else if (result is not null || printsIds)
+            else if (printsIds)
             {
                 // Piped output has only the ID; a terminal also shows the file name.
-                string path = Utf8.IsValid(file.Path) ? Encoding.UTF8.GetString(file.Path) : file.Name;
-                output.AddLine(!asJson ? $"{job.Id}{(isTerminal ? $"\t{Printable.Of(file.Name)}" : "")}"
-                    : JsonSerializer.Serialize(new SentFile(path, $"{job.Id}", !job.IsReplay, result), CliJson.Default.SentFile));
+                output.AddLine(isTerminal ? $"{job.Id}\t{Printable.Of(file.Name)}" : $"{job.Id}");
             }
         }
 
         output.Flush();
+    }
+
+    private static string ToJson(InputFile file, SentJob job, string? result)
+    {
+        string path = Utf8.IsValid(file.Path) ? Encoding.UTF8.GetString(file.Path) : file.Name;
+        return JsonSerializer.Serialize(new SentFile(path, $"{job.Id}", !job.IsReplay, result), CliJson.Default.SentFile);
     }
 
     /// <summary>Says what was not sent, or not as it was given.</summary>
@@ -366,12 +418,17 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     {
         parsed.WriteNotices(inputs.Skipped);
         parsed.WriteNotices([.. inputs.Special, .. inputs.Errors, .. _failures]);
-        if ((!waits || options.Batch is not null)
-            && inputs.Files.Where((file, i) => StoredName.IsTooLong(file.Path) && _run.Jobs[i].Exists).ToArray()
-                is [var first, ..] all)
+        bool needsStoredNames = !waits || options.Batch is not null;
+        if (!needsStoredNames)
         {
-            parsed.WriteNotice($"{HumanFormat.Count(all.Length, "path is", "paths are")} too long to be stored whole, "
-                + $"such as {first.Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
+            return;
+        }
+
+        InputFile[] tooLong = [.. inputs.Files.Where((file, i) => StoredName.IsTooLong(file.Path) && _run.Jobs[i].Exists)];
+        if (tooLong.Length > 0)
+        {
+            parsed.WriteNotice($"{HumanFormat.Count(tooLong.Length, "path is", "paths are")} too long to be stored whole, "
+                + $"such as {tooLong[0].Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
         }
     }
 
@@ -383,13 +440,15 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             parsed.WriteNotice(warning);
         }
 
-        if (_finished?.SupersededPending is > 0 and long pending)
+        long pending = _finished?.SupersededPending ?? 0;
+        if (pending > 0)
         {
             parsed.WriteNotice($"{HumanFormat.Count(pending, "superseded job is", "superseded jobs are")} still computing. To "
                 + $"stop that, run: jobnode cancel --state {JobStates.Superseded}{Batch.AsFlags}");
         }
 
-        if (_finished?.LeftInOtherRun is > 0 and long left)
+        long left = _finished?.LeftInOtherRun ?? 0;
+        if (left > 0)
         {
             parsed.WriteNotice($"the batch still lists {HumanFormat.Count(left, "other job")} from runs of these paths with "
                 + "other files or settings. To list only what this command sends, repeat it with --replace.");
@@ -427,7 +486,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         }
     }
 
-    /// <summary>Best effort: the command has succeeded.</summary>
+    /// <summary>Returns null if the job cannot be read in time, since the command has already succeeded.</summary>
     private async Task<JobView?> TryReadAsync(JobId id, CancellationToken cancellation)
     {
         using var timeout = new TimeoutTokenSource(NoticeTimeout, client.Time, cancellation);

@@ -33,7 +33,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     private readonly BulkEnqueue _bulk = new(client, options.Function, wantsResults);
     private string _query = $"{options.Query}&source={Uri.EscapeDataString(inputs.Source.Name)}";
 
-    /// <summary>Halved whenever a proxy refuses a request as too large.</summary>
+    /// <summary>This limit is halved whenever a proxy refuses a request as too large.</summary>
     private int _maxRequestFiles = HashOrder.MaxChunkFiles;
 
     /// <summary>The job of each input file. Still valid if sending fails.</summary>
@@ -57,7 +57,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             await using BatchSender? sender = await BatchSender.BeginAsync(parsed, client, options, inputs, cancellation);
             _query += sender?.RunQuery;
 
-            // Only for the bar, since it takes a system call per file.
+            // The sizes are read only if there is a bar, since that takes a system call per file.
             Task<long> sizes = Task.FromResult(0L);
             if (Terminal.IsTerminal(parsed.Error))
             {
@@ -77,8 +77,9 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             {
                 if (sizes is { IsCompletedSuccessfully: true, Result: long bytes })
                 {
-                    bar.Value = (Math.Min(bytes, hasher.BytesRead) + (submitted * BytesPerFile))
-                        / (bytes + ((double)files.Count * BytesPerFile) + 1);
+                    long done = Math.Min(bytes, hasher.BytesRead) + (submitted * BytesPerFile);
+                    double total = bytes + ((double)files.Count * BytesPerFile) + 1;
+                    bar.Value = done / total;
                 }
             }
         }
@@ -138,7 +139,9 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             // Whenever some files get through, the wait for room starts again.
             int before = lines.Count;
             await Retries.ForRoom(parsed).RunAsync(
-                () => parsed.RetryAsync(() => AttemptAsync(before), cancellation), cancellation, failure => !failure.NeedsRoom);
+                () => parsed.RetryAsync(() => AttemptAsync(before), cancellation),
+                cancellation,
+                isFinal: failure => !failure.NeedsRoom);
         }
 
         return lines;
@@ -148,11 +151,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             int count = Math.Min(lines.Count, _maxRequestFiles);
             try
             {
-                await _bulk.SendAsync(
-                    _query,
-                    lines.Take(count),
-                    (i, job) => Jobs[lines.FileOf(i)] = job with { IsReplay = job.IsReplay && !mayBeOurs },
-                    cancellation);
+                await _bulk.SendAsync(_query, lines.Take(count), StoreJob, cancellation);
                 lines.Skip(count);
             }
             catch (CliException failure)
@@ -164,8 +163,14 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
                     return true;
                 }
 
-                mayBeOurs |= !failure.NeedsRoom;
-                if (!failure.NeedsRoom || lines.Count == before)
+                if (!failure.NeedsRoom)
+                {
+                    mayBeOurs = true;
+                    throw;
+                }
+
+                bool hasMadeProgress = lines.Count != before;
+                if (!hasMadeProgress)
                 {
                     throw;
                 }
@@ -173,6 +178,8 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
 
             return true;
         }
+
+        void StoreJob(int line, SentJob job) => Jobs[lines.FileOf(line)] = job with { IsReplay = job.IsReplay && !mayBeOurs };
     }
 
     private void WriteFields(Utf8JsonWriter json, HashedFile hashed)

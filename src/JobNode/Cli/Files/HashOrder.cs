@@ -10,7 +10,7 @@ namespace JobNode.Cli.Files;
 /// </summary>
 internal sealed class HashOrder
 {
-    /// <summary>About 4 MB, and a tenth of a second of work for the node.</summary>
+    /// <summary>A request with this many files has about 4 MB, and takes the node a tenth of a second.</summary>
     public const int MaxChunkFiles = 16_384;
 
     /// <summary>
@@ -46,7 +46,7 @@ internal sealed class HashOrder
         _readable = hashed.WaitToReadAsync(cancellation).AsTask();
     }
 
-    /// <summary>Excludes the time spent in requests, when backpressure may stall the file that the others wait for.</summary>
+    /// <summary>This clock stops during requests, when backpressure may stall the file that the others wait for.</summary>
     private long Now => _time.GetTimestamp() - _requestTicks;
 
     /// <summary>Yields every file once, in chunks. A chunk is empty if no file became ready in time.</summary>
@@ -81,6 +81,7 @@ internal sealed class HashOrder
             await Task.WhenAny(_readable, gathered);
         }
         while (!gathered.IsCompleted);
+
         if (_chunk.Count > 0)
         {
             _chunkLimit = MaxChunkFiles;

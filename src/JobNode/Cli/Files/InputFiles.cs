@@ -20,14 +20,27 @@ internal readonly record struct InputFile(byte[] Path, InputRoot Root)
     public string Name => StoredName.Escape(Path);
 
     /// <inheritdoc cref="InputRoot.Identity"/>
-    public string? Identity => Path.Length == Root.Path.Length ? Root.Identity
-        : Root.Identity!.TrimEnd('/') + StoredName.Escape(Path.AsSpan(Root.Path.Length - (Root.Path[^1] == '/' ? 1 : 0)));
+    public string? Identity
+    {
+        get
+        {
+            bool isRoot = Path.Length == Root.Path.Length;
+            if (isRoot)
+            {
+                return Root.Identity;
+            }
+
+            // The part below the root starts at a slash, which may be the root's last byte.
+            int slash = Root.Path[^1] == '/' ? Root.Path.Length - 1 : Root.Path.Length;
+            return Root.Identity!.TrimEnd('/') + StoredName.Escape(Path.AsSpan(slash));
+        }
+    }
 
     public bool IsStream => Root.Identity is null;
 
     public bool IsStandardInput => Path is [(byte)'-'];
 
-    /// <summary>Takes a system call, and may be wrong for files in /proc.</summary>
+    /// <summary>Reading the size takes a system call. It may be wrong for files in /proc.</summary>
     public long Size => FileSystem.Current.Stat(Path).Size;
 
     public SafeFileHandle Open() =>
@@ -69,14 +82,17 @@ internal sealed class InputFiles
             throw new CliException(ExitCode.Usage, string.Join(' ', Skipped.Take(1).Prepend("there are no files to send.")));
         }
 
-        DistinctFiles = roots is [{ Identity: not null }] ? Files.Count
+        // A single file or directory cannot lead to a file twice.
+        bool hasOneRoot = roots is [{ Identity: not null }];
+        DistinctFiles = hasOneRoot
+            ? Files.Count
             : Files.Where(file => !file.IsStream).DistinctBy(file => TextKey.Of(file.Identity!)).Count();
     }
 
-    /// <summary>In argument order; sorted within each directory.</summary>
+    /// <summary>The files in the order of the arguments, and sorted within each directory.</summary>
     public List<InputFile> Files { get; } = [];
 
-    /// <summary>Excludes streams, and counts a file once even if several arguments lead to it.</summary>
+    /// <summary>The number of files, without streams. A file counts once even if several arguments lead to it.</summary>
     public int DistinctFiles { get; }
 
     public InputSource Source { get; }
@@ -94,7 +110,7 @@ internal sealed class InputFiles
     public static string? IdentityOf(byte[] path) =>
         FileSystem.Current.Resolve(path) is { } real ? StoredName.Escape(real) : null;
 
-    /// <summary>The same for the file that a standard stream is redirected to.</summary>
+    /// <summary>Returns the identity of the file that a standard stream is redirected to, or null.</summary>
     public static string? IdentityOf(StandardStream stream) =>
         FileSystem.Current.Resolve(stream) is { } real ? StoredName.Escape(real) : null;
 
@@ -107,7 +123,8 @@ internal sealed class InputFiles
     /// </summary>
     private static string IdentityInParent(byte[] path)
     {
-        for (int name = NameStart(path); ; name = NameStart(path.AsSpan(0, name - 1)))
+        int name = NameStart(path);
+        while (true)
         {
             if (IdentityOf([.. path[..name], (byte)'.']) is { } parent)
             {
@@ -118,6 +135,8 @@ internal sealed class InputFiles
             {
                 return StoredName.Escape(path);
             }
+
+            name = NameStart(path.AsSpan(0, name - 1));
         }
     }
 
@@ -142,13 +161,33 @@ internal sealed class InputFiles
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            if (error is FileNotFoundException or DirectoryNotFoundException || path.Length == 0)
+            if (path.Length == 0)
             {
-                throw new CliException(ExitCode.Usage, path.Length == 0
-                    ? "the FILE argument is empty. Specify a path. Nothing was sent."
-                    : $"{StoredName.Escape(path)} does not exist. Nothing was sent.");
+                throw new CliException(ExitCode.Usage, "the FILE argument is empty. Specify a path. Nothing was sent.");
+            }
+
+            if (error is FileNotFoundException or DirectoryNotFoundException)
+            {
+                throw new CliException(ExitCode.Usage, $"{StoredName.Escape(path)} does not exist. Nothing was sent.");
             }
         }
+    }
+
+    /// <summary>Returns null for a stream.</summary>
+    private static string? IdentityOfArgument(byte[] path, FileType type)
+    {
+        bool isLinkToFile = type == FileType.Regular && FileSystem.Current.Stat(path, followsLinks: false).Type == FileType.Link;
+        if (isLinkToFile)
+        {
+            return IdentityInParent(path);
+        }
+
+        if (type is FileType.Directory or FileType.Regular or FileType.Unknown)
+        {
+            return IdentityOf(path) ?? IdentityInParent(path);
+        }
+
+        return null;
     }
 
     private InputRoot AddArgument(byte[] path)
@@ -161,21 +200,22 @@ internal sealed class InputFiles
             RequireExists(path);
         }
 
-        // Two readers would each get some of its bytes.
-        if ((isStandardInput || status.Type == FileType.Pipe) && !_streams.Add((status.Device, status.Inode)))
+        if (isStandardInput || status.Type == FileType.Pipe)
         {
-            throw new CliException(
-                ExitCode.Usage, $"{StoredName.Escape(path)} is given twice, but can be read only once. Nothing was sent.");
+            // Two readers of a stream would each get some of its bytes.
+            bool isFirstReader = _streams.Add((status.Device, status.Inode));
+            if (!isFirstReader)
+            {
+                throw new CliException(
+                    ExitCode.Usage, $"{StoredName.Escape(path)} is given twice, but can be read only once. Nothing was sent.");
+            }
         }
 
-        var root = new InputRoot(path, isStandardInput ? null : status.Type switch
-        {
-            FileType.Regular when FileSystem.Current.Stat(path, followsLinks: false).Type == FileType.Link =>
-                IdentityInParent(path),
-            FileType.Directory or FileType.Regular or FileType.Unknown => IdentityOf(path) ?? IdentityInParent(path),
-            _ => null,
-        });
-        Add(new InputFile(path, root), status.Type == FileType.Directory && !isStandardInput ? status.Type : FileType.Regular);
+        var root = new InputRoot(path, isStandardInput ? null : IdentityOfArgument(path, status.Type));
+
+        // Any argument but a directory is read like a file, even if it is a link or a pipe.
+        bool isDirectory = status.Type == FileType.Directory && !isStandardInput;
+        Add(new InputFile(path, root), isDirectory ? FileType.Directory : FileType.Regular);
         return root;
     }
 
@@ -234,20 +274,26 @@ internal sealed class InputFiles
 
     private bool IsExcluded(string path)
     {
-        // The matcher would take a backslash for an escape.
-        string[] matching = Array.FindAll(_excludes, pattern => FileSystemName.MatchesSimpleExpression(
-            pattern.Replace(@"\", @"\\", StringComparison.Ordinal).AsSpan().TrimEnd('/'),
-            pattern.AsSpan().TrimEnd('/').Contains('/') ? path : path.AsSpan(path.LastIndexOf('/') + 1),
-            ignoreCase: false));
+        string[] matching = Array.FindAll(_excludes, pattern => Matches(pattern, path));
         _usedExcludes.UnionWith(matching);
         return matching.Length > 0;
+    }
+
+    /// <summary>A pattern with a slash must match the whole path, and any other only the name.</summary>
+    private static bool Matches(string pattern, string path)
+    {
+        // The matcher would take a backslash for an escape.
+        ReadOnlySpan<char> expression = pattern.Replace(@"\", @"\\", StringComparison.Ordinal).AsSpan().TrimEnd('/');
+        ReadOnlySpan<char> subject = expression.Contains('/') ? path : path.AsSpan(path.LastIndexOf('/') + 1);
+        return FileSystemName.MatchesSimpleExpression(expression, subject, ignoreCase: false);
     }
 
     private bool IsOutput(InputFile file)
     {
         foreach (byte[] output in _outputs)
         {
-            if (output.AsSpan().EndsWith(file.Path.AsSpan(NameStart(file.Path))) && StoredName.Escape(output) == file.Identity)
+            bool endsWithName = output.AsSpan().EndsWith(file.Path.AsSpan(NameStart(file.Path)));
+            if (endsWithName && StoredName.Escape(output) == file.Identity)
             {
                 return true;
             }

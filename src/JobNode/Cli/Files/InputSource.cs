@@ -15,7 +15,8 @@ internal sealed class InputSource
     {
         string[] paths = [.. roots.Select(root => root.Identity ?? StoredName.Escape(root.Path)).Order(StringComparer.Ordinal)];
         ListName = Describe(paths);
-        Name = paths.Length > 1 && FindWildcard(roots, isOutput) is { } wildcard ? Describe([wildcard]) : ListName;
+        string? wildcard = paths.Length > 1 ? FindWildcard(roots, isOutput) : null;
+        Name = wildcard is null ? ListName : Describe([wildcard]);
     }
 
     public string Name { get; }
@@ -23,9 +24,18 @@ internal sealed class InputSource
     /// <summary>The name for exactly these arguments, even if they are a wildcard's.</summary>
     public string ListName { get; }
 
-    private static string Describe(string[] paths) => paths is [var only] && StoredName.Shorten(only) == only ? only
-        : StoredName.Shorten($"{paths[0]}{(paths.Length > 1 ? $" and {paths.Length - 1} more" : "")} "
-            + $"({(uint)TextKey.Of(string.Join('\0', paths)):x8})");
+    /// <summary>A single path is its own name, if it fits. Any other name ends with a hash of all the paths.</summary>
+    private static string Describe(string[] paths)
+    {
+        if (paths is [var only] && StoredName.Shorten(only) == only)
+        {
+            return only;
+        }
+
+        string others = paths.Length > 1 ? $" and {paths.Length - 1} more" : "";
+        uint hash = (uint)TextKey.Of(string.Join('\0', paths));
+        return StoredName.Shorten($"{paths[0]}{others} ({hash:x8})");
+    }
 
     /// <summary>
     /// The shell expands a wildcard, so its arguments differ once a file is gone. Returns DIRECTORY/* or DIRECTORY/*.EXTENSION
@@ -46,9 +56,9 @@ internal sealed class InputSource
         {
             entries =
             [
-                .. DirectoryListing.Of(directory, prefix).Select(entry => entry.Path).Where(path => path[prefix.Length] != '.')
-                    .Select(path => new InputFile(path, new InputRoot(
-                        path, identity.TrimEnd('/') + StoredName.Escape([(byte)'/', .. path.AsSpan(prefix.Length)]))))
+                .. DirectoryListing.Of(directory, prefix)
+                    .Where(entry => !IsHidden(entry.Path))
+                    .Select(entry => AsArgument(entry.Path))
                     .Where(file => given.Contains(file.Name) || !isOutput(file))
                     .Select(file => file.Name),
             ];
@@ -59,9 +69,23 @@ internal sealed class InputSource
             return null;
         }
 
-        string? suffix = Array.Find(
-            ["", Path.GetExtension(StoredName.Escape(roots[0].Path))],
-            suffix => given.SetEquals(entries.Where(entry => entry.EndsWith(suffix, StringComparison.Ordinal))));
-        return suffix is null ? null : $"{identity.TrimEnd('/')}/*{suffix}";
+        string[] suffixes = ["", Path.GetExtension(StoredName.Escape(roots[0].Path))];
+        foreach (string suffix in suffixes)
+        {
+            if (given.SetEquals(entries.Where(entry => entry.EndsWith(suffix, StringComparison.Ordinal))))
+            {
+                return $"{identity.TrimEnd('/')}/*{suffix}";
+            }
+        }
+
+        return null;
+
+        bool IsHidden(byte[] path) => path[prefix.Length] == '.';
+
+        InputFile AsArgument(byte[] path)
+        {
+            string absolute = identity.TrimEnd('/') + StoredName.Escape([(byte)'/', .. path.AsSpan(prefix.Length)]);
+            return new InputFile(path, new InputRoot(path, absolute));
+        }
     }
 }

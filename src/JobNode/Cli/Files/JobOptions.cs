@@ -15,7 +15,7 @@ internal sealed record JobOptions
     /// <summary>Distinguishes this run's jobs from all others, if they are not identified by their paths.</summary>
     private readonly string _runKey = ApiClient.NewKey();
 
-    /// <summary>0 if each job states its own.</summary>
+    /// <summary>The iterations of every job, or 0 if each job states its own.</summary>
     public ulong Iterations { get; init; }
 
     public required HashFunction Function { get; init; }
@@ -34,14 +34,7 @@ internal sealed record JobOptions
     public bool Replaces { get; init; }
 
     /// <summary>The fields as query parameters. Defaults are left out, so that a node needs to know only those in use.</summary>
-    public string Query => string.Join('&', new[]
-    {
-        Iterations == 0 ? null : $"iterations={Iterations}",
-        Function == HashSetting.Default ? null : $"hash={Function.Name}",
-        Priority == 0 ? null : $"priority={Priority}",
-        Batch is null ? null : $"batch={Uri.EscapeDataString(Batch)}",
-        HasProof ? "proof=true" : null,
-    }.OfType<string>());
+    public string Query => string.Join('&', ListParameters());
 
     /// <summary>Adds the flags to a command, and returns the function that reads them.</summary>
     public static Func<ParseResult, JobOptions> DefineFlags(Verb verb)
@@ -75,5 +68,42 @@ internal sealed record JobOptions
     }
 
     /// <summary>Returns the idempotency key of a file's job, or null if its path and content identify it.</summary>
-    public string? KeyOf(InputFile file, int index) => Key ?? (IsAgain || file.IsStream ? $"{_runKey}-{index}" : null);
+    public string? KeyOf(InputFile file, int index)
+    {
+        if (Key is not null)
+        {
+            return Key;
+        }
+
+        bool needsNewJob = IsAgain || file.IsStream;
+        return needsNewJob ? $"{_runKey}-{index}" : null;
+    }
+
+    private IEnumerable<string> ListParameters()
+    {
+        if (Iterations != 0)
+        {
+            yield return $"iterations={Iterations}";
+        }
+
+        if (Function != HashSetting.Default)
+        {
+            yield return $"hash={Function.Name}";
+        }
+
+        if (Priority != 0)
+        {
+            yield return $"priority={Priority}";
+        }
+
+        if (Batch is not null)
+        {
+            yield return $"batch={Uri.EscapeDataString(Batch)}";
+        }
+
+        if (HasProof)
+        {
+            yield return "proof=true";
+        }
+    }
 }

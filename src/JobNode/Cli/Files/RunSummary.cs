@@ -10,7 +10,7 @@ internal readonly record struct RunSummary(long Files, long Unchanged, long Supe
 {
     public bool IsRepeat => Unchanged + Superseded > 0;
 
-    /// <summary>Such as "5,549 files: 5,546 unchanged, 3 new or edited; 3 earlier results left the list".</summary>
+    /// <summary>Returns text such as "5,549 files: 5,546 unchanged, 3 new or edited; 3 earlier results left the list".</summary>
     public override string ToString()
     {
         List<string> parts = [];
