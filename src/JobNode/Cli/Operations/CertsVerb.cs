@@ -126,12 +126,14 @@ internal static class CertsVerb
 
         // The validity period must lie within the CA's. It includes the backdating, and its last second (RFC 5280, 4.1.2.5).
         DateTimeOffset start = DateTimeOffset.UtcNow - ClockSkew;
-        DateTimeOffset[] notBefore = [start, new(ca.NotBefore)];
-        DateTimeOffset[] notAfter = [start.AddDays(days).AddSeconds(-1), new(ca.NotAfter)];
-        using X509Certificate2 certificate = request.Create(
-            ca, notBefore.Max(), notAfter.Min(), RandomNumberGenerator.GetBytes(16));
+        DateTimeOffset end = start.AddDays(days).AddSeconds(-1);
+        DateTimeOffset caStart = new(ca.NotBefore);
+        DateTimeOffset caEnd = new(ca.NotAfter);
+        DateTimeOffset notBefore = caStart > start ? caStart : start;
+        DateTimeOffset notAfter = caEnd < end ? caEnd : end;
+        using X509Certificate2 certificate = request.Create(ca, notBefore, notAfter, RandomNumberGenerator.GetBytes(16));
         Write(dir, name, certificate, key, replaces);
-        if (notAfter.Min() >= notBefore.Max().AddDays(DefaultNodeDays))
+        if (notAfter >= notBefore.AddDays(DefaultNodeDays))
         {
             parsed.WriteNotice($"Apple's systems reject this certificate for HTTPS: it lasts over {DefaultNodeDays} days.");
         }
@@ -208,9 +210,10 @@ internal static class CertsVerb
         string path = Path.Combine(dir, name);
         if (!overwrite && (File.Exists($"{path}.pem") || File.Exists($"{path}-key.pem")))
         {
-            throw new CliException(ExitCode.Failed, name == "ca"
+            string problem = name == "ca"
                 ? $"{dir} already has a CA. A new one would lock out every node with a certificate from it."
-                : $"{path}.pem already exists: add --replace to replace it.");
+                : $"{path}.pem already exists: add --replace to replace it.";
+            throw new CliException(ExitCode.Failed, problem);
         }
 
         Write($"{path}-key.pem", key.ExportPkcs8PrivateKeyPem(), isSecret: true);

@@ -110,15 +110,16 @@ internal static class DataVerbs
                 ExitCode.Usage, $"{path} is a directory. Add a file name, such as {path}/jobs.backup, or --keep N.");
         }
 
-        if (FileSystem.Current.Stat(path).Type is not (FileType.Regular or FileType.Unknown))
+        bool isSpecialFile = FileSystem.Current.Stat(path).Type is not (FileType.Regular or FileType.Unknown);
+        if (isSpecialFile)
         {
             await StreamAsync(
                 new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite), client, cancellation);
             return;
         }
 
-        string target = File.Exists(path) ? File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path : path;
-        SavedBackup saved = await SaveAsync(target, client, cancellation);
+        FileSystemInfo? linkTarget = File.Exists(path) ? File.ResolveLinkTarget(path, returnFinalTarget: true) : null;
+        SavedBackup saved = await SaveAsync(linkTarget?.FullName ?? path, client, cancellation);
         await parsed.WriteAsync(
             $"Saved {saved.Bytes} bytes to {path}.", saved with { File = path }, CliJson.Default.SavedBackup);
         if (keep is not null)
@@ -159,12 +160,10 @@ internal static class DataVerbs
             FileSystem.Current.Replace(tempPath, path);
             DurableFile.SyncDirectory(Path.GetDirectoryName(path)!);
             string? GetHeader(string name) => headers.TryGetValues(name, out IEnumerable<string>? values) ? values.First() : null;
-            return new SavedBackup(
-                path,
-                new FileInfo(path).Length,
-                long.TryParse(GetHeader(ClusterEndpoints.IndexHeader), out long index) ? index : null,
-                GetHeader(ClusterEndpoints.DigestHeader),
-                int.TryParse(GetHeader(ClusterEndpoints.JobsHeader), out int jobs) ? jobs : null);
+            long? lastIndex = long.TryParse(GetHeader(ClusterEndpoints.IndexHeader), out long index) ? index : null;
+            int? jobCount = int.TryParse(GetHeader(ClusterEndpoints.JobsHeader), out int jobs) ? jobs : null;
+            string? digest = GetHeader(ClusterEndpoints.DigestHeader);
+            return new SavedBackup(path, new FileInfo(path).Length, lastIndex, digest, jobCount);
         }
         catch (IOException error)
         {
@@ -203,7 +202,8 @@ internal static class DataVerbs
         FileOwner owner = FileOwner.Of(existing);
         try
         {
-            await parsed.WriteDetailAsync(await action(dir));
+            string outcome = await action(dir);
+            await parsed.WriteDetailAsync(outcome);
         }
         finally
         {

@@ -78,7 +78,9 @@ internal static class MemberVerbs
             NodeStatus node = status.Node;
             await client.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
             await WaitUntilStoppedAsync(client, cancellation);
-            if (isLeaving && node.Role != "worker" && status.Nodes.Any(other => other.Id != node.Id))
+            bool isVoter = node.Role != "worker";
+            bool hasPeers = status.Nodes.Any(other => other.Id != node.Id);
+            if (isLeaving && isVoter && hasPeers)
             {
                 await ConfirmLeftAsync(client, node, cancellation);
             }
@@ -93,11 +95,7 @@ internal static class MemberVerbs
         string name = text.Trim();
         string? address =
             HostPort.TryParse(name, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? endpoint.ToString() : null;
-        MemberStatus[] found =
-        [
-            .. nodes.Where(node => new[] { node.Address, node.ApiAddress }.Any(known => known == name || known == address)
-                || (name.Length > 0 && node.Id.StartsWith(name, StringComparison.OrdinalIgnoreCase))),
-        ];
+        MemberStatus[] found = [.. nodes.Where(node => IsAddress(node.Address) || IsAddress(node.ApiAddress) || IsId(node.Id))];
         if (found is [var only])
         {
             return only;
@@ -108,6 +106,10 @@ internal static class MemberVerbs
             : $"'{text}' matches {found.Length} nodes";
         string choices = string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"));
         throw new CliException($"{problem}: choose one of {choices}.");
+
+        bool IsAddress(string? known) => known == name || known == address;
+
+        bool IsId(string id) => name.Length > 0 && id.StartsWith(name, StringComparison.OrdinalIgnoreCase);
     }
 
     private static Verb CreateChange(string name, string description, HttpMethod method, string path)
@@ -161,7 +163,8 @@ internal static class MemberVerbs
             try
             {
                 IReadOnlyList<MemberStatus> nodes = (await client.GetStatusAsync(cancellation)).Status.Nodes;
-                if (nodes.Count > 0 && !nodes.Any(other => other.Address == node.Address && other.Role != "worker"))
+                bool isStillVoter = nodes.Any(other => other.Address == node.Address && other.Role != "worker");
+                if (nodes.Count > 0 && !isStillVoter)
                 {
                     return;
                 }

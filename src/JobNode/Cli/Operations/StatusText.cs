@@ -52,7 +52,7 @@ internal static class StatusText
         return new Rows([.. parts, .. WorkTables(jobs, clients, isSummary: true)]);
     }
 
-    /// <summary>The full form. Scripts parse it, so its lines and columns must stay, and new lines go last.</summary>
+    /// <summary>Renders the full form. Scripts parse it, so its lines and columns must stay, and new lines go last.</summary>
     public static IRenderable Render(
         ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null)
     {
@@ -213,7 +213,8 @@ internal static class StatusText
             yield break;
         }
 
-        string remaining = status.IterationsRemaining == 1 ? "1 iteration left"
+        string remaining = status.IterationsRemaining == 1
+            ? "1 iteration left"
             : $"{HumanFormat.Compact(status.IterationsRemaining)} iterations left";
         if (queue.LastKnown)
         {

@@ -107,13 +107,12 @@ internal static class StatusVerbs
         int nodeLines = isSummary ? Math.Min(status.Nodes.Count, StatusText.MaxNodes + 1) : status.Nodes.Count;
         int limit = Math.Clamp(lines - ReservedLines - nodeLines, 1, MaxJobs);
         string page = await client.SendAsync(HttpMethod.Get, $"/jobs?state=pending&limit={limit}", cancellation);
-        return new Frame(
-            status,
-            [.. ApiClient.Deserialize(page, ApiJson.Default.JobPage).Jobs.OrderBy(job => job.State != JobStates.Running)],
-            $"{{\"status\":{json},\"jobs\":{page}}}");
+        JobPage pending = ApiClient.Deserialize(page, ApiJson.Default.JobPage);
+        JobView[] runningFirst = [.. pending.Jobs.OrderBy(job => job.State != JobStates.Running)];
+        return new Frame(status, runningFirst, $"{{\"status\":{json},\"jobs\":{page}}}");
     }
 
-    /// <summary>Best effort: this must not delay the status, and older nodes lack the route.</summary>
+    /// <summary>Returns no clients if the request fails: it must not delay the status, and older nodes lack the route.</summary>
     private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
         ApiClient client, ClusterStatus status, CancellationToken cancellation)
     {
@@ -164,10 +163,7 @@ internal static class StatusVerbs
         IAnsiConsole console = Terminal.Open(parsed.Out);
         if (!console.Profile.Out.IsTerminal || parsed.AsJson)
         {
-            return await PollAsync(
-                (header, frame) => parsed.Out.WriteLine(
-                    parsed.AsJson ? frame.Json : Printable.Of($"{header}  {frame.Status.Verdict}")),
-                error => parsed.Error.WriteLine(Terminal.Format(parsed.Error, error)));
+            return await PollAsync(PrintFrame, error => parsed.Error.WriteLine(Terminal.Format(parsed.Error, error)));
         }
 
         using var quit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -184,6 +180,9 @@ internal static class StatusVerbs
                     (header, frame) => live.UpdateTarget(new Rows(new Message(header), frame.Render(parsed, isVerbose))),
                     error => live.UpdateTarget(new Message(error, new Style(Color.Red))));
             });
+
+        void PrintFrame(string header, Frame frame) =>
+            parsed.Out.WriteLine(parsed.AsJson ? frame.Json : Printable.Of($"{header}  {frame.Status.Verdict}"));
 
         async Task<int> PollAsync(Action<string, Frame> show, Action<string> showError)
         {

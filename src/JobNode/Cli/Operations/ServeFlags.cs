@@ -1,0 +1,185 @@
+using System.CommandLine;
+using JobNode.Hashing.Kernels;
+using JobNode.Jobs.Sharing;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Operations;
+
+/// <summary>Defines the flags of <c>jobnode serve</c>, and reads them. The help lists them in the order of the fields.</summary>
+internal sealed class ServeFlags(Verb verb)
+{
+    private readonly Option<string?> _dataDir = verb.Define(
+        Flags.Path("--data-dir", "DIR", "Directory for this node's data (default ./jobnode-data)."));
+
+    private readonly Option<HostPort?> _listen = verb.Define(Flags.Address(
+        "--listen", null, "Listen address of the HTTP API (default 127.0.0.1:5000; *:5000 means every interface)."));
+
+    private readonly Option<HostPort?> _clusterListen = verb.Define(
+        Flags.Address("--cluster-listen", null, "Listen address for traffic between nodes (default 127.0.0.1:5001)."));
+
+    private readonly Option<HostPort?> _advertise = verb.Define(Flags.Address(
+        "--advertise",
+        HostPort.DefaultClusterPort,
+        "Address at which other nodes reach this one (default: --cluster-listen, or this host's address for 0.0.0.0)."));
+
+    private readonly Option<HostPort[]> _peers = verb.Define(Flags.Addresses(
+        "--peers",
+        "A,B,C",
+        HostPort.DefaultClusterPort,
+        "Cluster addresses of the nodes to bootstrap with or join, as HOST[:5001] (default: run alone)."));
+
+    private readonly Option<int?> _bootstrapExpect = verb.Define(Flags.Number(
+        "--bootstrap-expect", "Bootstrap a new cluster only once --peers yields this many nodes.", 1, 100));
+
+    private readonly Option<string?> _zone = verb.Define(
+        Flags.Text("--zone", "NAME", "This node's availability zone. Voters are spread across zones."));
+
+    private readonly Option<bool> _computeOnly = verb.Define(
+        Flags.Switch("--compute-only", "Never become a voter. For ephemeral machines such as spot instances."));
+
+    private readonly Option<TimeSpan?> _replaceAfter = verb.Define(Flags.Duration(
+        "--replace-after", "Replace a voter with a worker once it has been unreachable this long (default 2m)."));
+
+    private readonly Option<int?> _threads = verb.Define(
+        Flags.Number("--threads", "Hash threads (default: one per core; 0: compute nothing).", 0, 4096));
+
+    private readonly Option<string?> _isa = verb.Define(
+        Flags.Choice("--isa", "Force a hash kernel (default: the fastest).", KernelCatalog.Names));
+
+    private readonly Option<double?> _verify = verb.Define(
+        Flags.Percent("--verify", "Percentage of jobs that another node spot-checks (default 0.1%)."));
+
+    private readonly Option<string?> _logFormat = verb.Define(
+        Flags.Choice("--log-format", "Log format (default text).", "text", "json"));
+
+    private readonly Option<string?> _clusterCa = verb.Define(Flags.Path(
+        "--cluster-ca", "FILE", "CA certificate for mutual TLS between nodes. Only nodes that it signed may join."));
+
+    private readonly Option<string?> _clusterCert = verb.Define(
+        Flags.Path("--cluster-cert", "FILE", "This node's certificate; 'jobnode certs' creates one."));
+
+    private readonly Option<string?> _clusterKey = verb.Define(
+        Flags.Path("--cluster-key", "FILE", "Private key for --cluster-cert."));
+
+    private readonly Option<string?> _joinTokenFile = verb.Define(
+        Flags.Path("--join-token-file", "FILE", "File with the secret shared by the cluster's nodes."));
+
+    private readonly Option<string?> _apiCert = verb.Define(
+        Flags.Path("--api-cert", "FILE", "Certificate for the API; enables HTTPS."));
+
+    private readonly Option<string?> _apiKey = verb.Define(Flags.Path("--api-key", "FILE", "Private key for --api-cert."));
+
+    private readonly Option<bool> _apiHttp = verb.Define(
+        Flags.Switch("--api-http", "With --api-cert, also serve plain HTTP on the same port."));
+
+    private readonly Option<string?> _apiTokenFile = verb.Define(
+        Flags.Path("--api-token-file", "FILE", "API tokens, one per line: TOKEN enqueue,pull [name]."));
+
+    private readonly Option<HostPort[]> _allowHost = verb.Define(Flags.Addresses(
+        "--allow-host",
+        "NAME,NAME",
+        HostPort.DefaultApiPort,
+        "Additional host names that browsers may use to reach this node, such as a proxy's."));
+
+    private readonly Option<bool> _insecure = verb.Define(
+        Flags.Switch("--insecure", "Allow other machines to reach this node without TLS or tokens."));
+
+    private readonly Option<int?> _maxJobs = verb.Define(Flags.Number(
+        "--max-jobs",
+        $"Reject new jobs while the cluster has this many unfinished or unpulled ones (default {Limits.MaxJobs}).",
+        1,
+        Limits.MaxJobs));
+
+    private readonly Option<int?> _maxJobsPerClient = verb.Define(Flags.Number(
+        "--max-jobs-per-client", "The same limit for each client (default: half of --max-jobs).", 1, Limits.MaxJobs));
+
+    private readonly Option<int?> _maxConnections = verb.Define(Flags.Number(
+        "--max-connections", "Maximum concurrent API connections (default: 4096, or a third of the open file "
+        + "limit if that is lower).", 8, 1_000_000));
+
+    private readonly Option<long?> _maxMemory = verb.Define(Flags.Size(
+        "--max-memory", "Near this much memory, evict history early, and then reject new jobs; 0: no limit "
+        + "(default: 80% of the machine's, or 60% of a container's limit)."));
+
+    private readonly Option<long?> _maxBody = verb.Define(
+        Flags.Size("--max-body", "Maximum size of a job's body; 0: no limit (default 1TiB)."));
+
+    private readonly Option<ulong?> _maxIterations = verb.Define(
+        Flags.Iterations("--max-iterations", "Maximum iterations per job (default 1e19)."));
+
+    private readonly Option<long?> _minFreeDisk = verb.Define(
+        Flags.Size("--min-free-disk", "Reject new jobs while a majority of voters have less free space (default 256MiB)."));
+
+    private readonly Option<TimeSpan?> _retention = verb.Define(
+        Flags.Duration("--retention", "Keep pulled and cancelled jobs readable this long (default 1d).", needsUnit: true));
+
+    private readonly Option<TimeSpan?> _retentionUnpulled = verb.Define(Flags.Duration(
+        "--retention-unpulled", "Expire unpulled results after this long (default 0: never).", needsUnit: true));
+
+    private readonly Option<TimeSpan?> _drainTarget = verb.Define(Flags.Duration(
+        "--drain-target", "Target time to empty the queue; 'jobnode status --verbose' shows the nodes needed "
+        + "(default 10m)."));
+
+    /// <exception cref="CliException">Only some of the flags for a TLS certificate are given.</exception>
+    public NodeOptions Read(ParseResult parsed)
+    {
+        var defaults = new NodeOptions { DataDirectory = Path.GetFullPath(parsed.GetValue(_dataDir) ?? "jobnode-data") };
+        return defaults with
+        {
+            Listen = parsed.GetValue(_listen) ?? defaults.Listen,
+            ClusterListen = parsed.GetValue(_clusterListen) ?? defaults.ClusterListen,
+            Advertise = parsed.GetValue(_advertise),
+            Peers = parsed.GetValue(_peers) ?? [],
+            BootstrapExpect = parsed.GetValue(_bootstrapExpect),
+            Zone = parsed.GetValue(_zone)?.Trim() ?? "",
+            ComputeOnly = parsed.GetValue(_computeOnly),
+            ReplaceAfter = parsed.GetValue(_replaceAfter) ?? defaults.ReplaceAfter,
+            Threads = parsed.GetValue(_threads),
+            Isa = parsed.GetValue(_isa),
+            VerifyShare = parsed.GetValue(_verify) ?? defaults.VerifyShare,
+            LogJson = parsed.GetValue(_logFormat) == "json",
+            ClusterTls = ReadTls(parsed, _clusterCa, _clusterCert, _clusterKey),
+            JoinTokenFile = FullPathOf(parsed.GetValue(_joinTokenFile)),
+            ApiTls = ReadTls(parsed, null, _apiCert, _apiKey),
+            ApiAlsoPlain = parsed.GetValue(_apiHttp),
+            ApiTokenFile = FullPathOf(parsed.GetValue(_apiTokenFile)),
+            Insecure = parsed.GetValue(_insecure),
+            AllowedHosts = [.. (parsed.GetValue(_allowHost) ?? []).Select(endpoint => endpoint.Host)],
+            MaxClientJobs = parsed.GetValue(_maxJobsPerClient),
+            MaxConnections = parsed.GetValue(_maxConnections),
+            MaxMemoryBytes = LimitOf(parsed.GetValue(_maxMemory)),
+            MaxJobs = parsed.GetValue(_maxJobs) ?? defaults.MaxJobs,
+            MaxBodyBytes = LimitOf(parsed.GetValue(_maxBody)) ?? defaults.MaxBodyBytes,
+            MaxIterations = parsed.GetValue(_maxIterations) ?? defaults.MaxIterations,
+            MinFreeDiskBytes = parsed.GetValue(_minFreeDisk) ?? defaults.MinFreeDiskBytes,
+            Retention = parsed.GetValue(_retention) ?? defaults.Retention,
+            RetentionUnpulled = parsed.GetValue(_retentionUnpulled) ?? defaults.RetentionUnpulled,
+            DrainTarget = parsed.GetValue(_drainTarget) ?? defaults.DrainTarget,
+        };
+    }
+
+    private static long? LimitOf(long? bytes) => bytes is 0 ? long.MaxValue : bytes;
+
+    /// <summary>Absolute paths keep messages unambiguous regardless of the working directory.</summary>
+    private static string? FullPathOf(string? path) => path is null ? null : Path.GetFullPath(path);
+
+    private static TlsFiles? ReadTls(ParseResult parsed, Option<string?>? ca, Option<string?> certificate, Option<string?> key)
+    {
+        string? PathOf(Option<string?> flag) => FullPathOf(parsed.GetValue(flag));
+
+        Option<string?>[] flags = ca is null ? [certificate, key] : [ca, certificate, key];
+        string[] missing = [.. flags.Where(flag => PathOf(flag) is null).Select(flag => flag.Name)];
+        if (missing.Length == flags.Length)
+        {
+            return null;
+        }
+
+        if (missing.Length > 0)
+        {
+            string all = string.Join(", ", flags.Select(flag => flag.Name));
+            throw new CliException(ExitCode.Usage, $"{all} must be given together: add {string.Join(" and ", missing)}.");
+        }
+
+        return new TlsFiles(ca is null ? null : PathOf(ca), PathOf(certificate)!, PathOf(key)!);
+    }
+}
