@@ -92,7 +92,13 @@ internal sealed class Certificates(
                     ServerCertificateContext = _api.Current.Context,
                 }),
             });
-            port.Use(next => plaintext = next);
+
+            // What follows the TLS middleware also serves the connections that bypass it.
+            port.Use(next =>
+            {
+                plaintext = next;
+                return next;
+            });
         }
     }
 
@@ -166,8 +172,13 @@ internal sealed class Certificates(
 
     private static WatchedFiles<Credentials>? Watch(string subject, TlsFiles? files, TimeProvider time, ILogger logger)
     {
-        string?[] paths = [files?.Certificate, files?.Key, files?.Ca];
-        return files is null ? null : new(subject, [.. paths.OfType<string>()], () => Read(files), time, logger);
+        if (files is null)
+        {
+            return null;
+        }
+
+        string?[] paths = [files.Certificate, files.Key, files.Ca];
+        return new(subject, [.. paths.OfType<string>()], () => Read(files), time, logger);
     }
 
     /// <exception cref="IOException">A file cannot be used; the message says which and why.</exception>

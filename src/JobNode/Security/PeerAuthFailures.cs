@@ -32,7 +32,7 @@ internal sealed class PeerAuthFailures(TimeProvider time)
         $"{(address is { IsIPv4MappedToIPv6: true } ? address.MapToIPv4() : address)}";
 
     /// <param name="node">The key in <see cref="Current"/>.</param>
-    /// <param name="reason">Null clears the failure.</param>
+    /// <param name="reason">Why authentication failed. Null clears the failure.</param>
     public void Record(string node, string? reason)
     {
         if (reason is null)
@@ -52,17 +52,18 @@ internal sealed class PeerAuthFailures(TimeProvider time)
     /// <summary>Records the authentication failures of requests sent through <paramref name="inner"/>.</summary>
     public HttpMessageHandler CreateHandler(HttpMessageHandler inner) => new Handler(this, inner);
 
-    /// <returns>Null if the peer may simply be down.</returns>
+    /// <returns>Why authentication failed, or null if the peer may simply be down.</returns>
     private static string? FindReason(HttpRequestException error, string scheme) =>
         (error.HttpRequestError, error.InnerException) switch
         {
             (_, PeerRejectedException failure) => failure.Message,
             (HttpRequestError.SecureConnectionError, AuthenticationException { InnerException: null }) =>
                 "it has no certificate, but others have. Start all nodes with --cluster-ca, --cluster-cert and --cluster-key.",
-            (HttpRequestError.InvalidResponse, _) => scheme == Uri.UriSchemeHttps
-                ? "it rejects the certificate of another node. Its log says why."
-                : "it has a certificate, but others have none. Start all nodes with --cluster-ca, --cluster-cert and "
-                    + "--cluster-key.",
+            (HttpRequestError.InvalidResponse, _) when scheme == Uri.UriSchemeHttps =>
+                "it rejects the certificate of another node. Its log says why.",
+            (HttpRequestError.InvalidResponse, _) =>
+                "it has a certificate, but others have none. Start all nodes with --cluster-ca, --cluster-cert and "
+                + "--cluster-key.",
             _ => null,
         };
 

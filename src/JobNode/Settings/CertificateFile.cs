@@ -126,7 +126,8 @@ internal static class CertificateFile
 
         // DER starts with a SEQUENCE that has a long-form length or begins with an INTEGER. Anything else is treated as PEM,
         // whose newlines may be escaped if it was copied from JSON.
-        if (bytes is not ([0x30, > 0x80, ..] or [0x30, _, 0x02, ..]))
+        bool isDer = bytes is [0x30, > 0x80, ..] or [0x30, _, 0x02, ..];
+        if (!isDer)
         {
             return TextFile.Decode(bytes).Replace("\\n", "\n", StringComparison.Ordinal);
         }

@@ -7,7 +7,7 @@ namespace JobNode.Settings;
 /// lock, and that may be larger than the machine's memory.
 /// </summary>
 /// <param name="Noun">What was expected, with its article.</param>
-/// <param name="MaxBytes">Whole KiB or MiB, and far above any real file of the kind.</param>
+/// <param name="MaxBytes">The limit, in whole KiB or MiB. It is far above any real file of the kind.</param>
 /// <param name="Advice">What to do instead, without a final period.</param>
 internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
 {

@@ -79,9 +79,10 @@ internal static partial class InputParser
     public static bool TryParsePercent(string text, out double fraction, out string? hint)
     {
         (string number, string unit) = Split(text);
-        bool isValid = decimal.TryParse(
-            number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal percent)
-            && percent <= 100 && (unit == "%" || (unit.Length == 0 && percent == 0));
+        bool isNumber = decimal.TryParse(
+            number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal percent);
+        bool isBareZero = unit.Length == 0 && percent == 0;
+        bool isValid = isNumber && percent <= 100 && (unit == "%" || isBareZero);
         fraction = isValid ? (double)(percent / 100) : 0;
         hint = null;
         if (number.Contains(','))
@@ -120,7 +121,8 @@ internal static partial class InputParser
                 return false;
             }
 
-            if (unit.Length == 0 && (!needsUnit || value == 0) && seconds == 0)
+            bool mayOmitUnit = seconds == 0 && (!needsUnit || value == 0);
+            if (unit.Length == 0 && mayOmitUnit)
             {
                 seconds = (double)value;
             }

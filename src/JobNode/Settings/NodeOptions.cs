@@ -7,7 +7,7 @@ namespace JobNode.Settings;
 /// </summary>
 internal sealed record NodeOptions
 {
-    /// <summary>Directory for the node's identity, log and snapshots; created if missing.</summary>
+    /// <summary>The directory for the node's identity, log and snapshots. It is created if missing.</summary>
     public required string DataDirectory { get; init; }
 
     public HostPort Listen { get; init; } = new("127.0.0.1", HostPort.DefaultApiPort);
@@ -68,7 +68,7 @@ internal sealed record NodeOptions
 
     public long JournalSegmentBytes { get; init; } = 64 << 20;
 
-    /// <summary>False if the node shares its process, whose memory then says nothing about it.</summary>
+    /// <summary>Whether the node is alone in its process. If not, the process's memory says nothing about the node.</summary>
     public bool OwnsProcess { get; init; } = true;
 }
 

@@ -53,7 +53,9 @@ internal static class Spelling
                 int same = reach[Middle + k];
                 int end = Math.Min(a.Length, b.Length - k);
                 bool isSwap = same >= 0 && same + 2 <= end && a[same] == b[same + k + 1] && a[same + 1] == b[same + k];
-                int i = Math.Min(end, Math.Max(same + (isSwap ? 2 : 1), Math.Max(left, reach[Middle + k + 1] + 1)));
+                int afterSwapOrSubstitution = same + (isSwap ? 2 : 1);
+                int afterInsertionOrDeletion = Math.Max(left, reach[Middle + k + 1] + 1);
+                int i = Math.Min(end, Math.Max(afterSwapOrSubstitution, afterInsertionOrDeletion));
                 reach[Middle + k] = i + a[i..].CommonPrefixLength(b[(i + k)..]);
                 left = same;
             }

@@ -29,19 +29,23 @@ internal static class StoredName
         }
 
         var name = new StringBuilder();
-        for (int length; !path.IsEmpty; path = path[length..])
+        while (!path.IsEmpty)
         {
-            if (Rune.DecodeFromUtf8(path, out Rune rune, out length) == OperationStatus.Done
-                && !isBlank && !Rune.IsControl(rune) && rune.Value != Marker)
+            bool isUtf8 = Rune.DecodeFromUtf8(path, out Rune rune, out int length) == OperationStatus.Done;
+            bool needsEscape = !isUtf8 || isBlank || Rune.IsControl(rune) || rune.Value == Marker;
+            if (needsEscape)
+            {
+                foreach (byte value in path[..length])
+                {
+                    name.Append(CultureInfo.InvariantCulture, $"{Marker}{value:X2}");
+                }
+            }
+            else
             {
                 name.Append(rune.ToString());
-                continue;
             }
 
-            foreach (byte value in path[..length])
-            {
-                name.Append(CultureInfo.InvariantCulture, $"{Marker}{value:X2}");
-            }
+            path = path[length..];
         }
 
         return name.ToString();
@@ -58,18 +62,19 @@ internal static class StoredName
         }
 
         var path = new ArrayBufferWriter<byte>();
-        for (int length; !name.IsEmpty; name = name[length..])
+        while (!name.IsEmpty)
         {
             if (StartsWithEscape(name))
             {
                 path.Write([byte.Parse(name[1..3], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture)]);
-                length = 3;
+                name = name[3..];
             }
             else
             {
                 int next = name[1..].IndexOf(Marker);
-                length = next < 0 ? name.Length : next + 1;
+                int length = next < 0 ? name.Length : next + 1;
                 Encoding.UTF8.GetBytes(name[..length], path);
+                name = name[length..];
             }
         }
 
@@ -97,7 +102,7 @@ internal static class StoredName
         return $"{Ellipsis}{tail}";
     }
 
-    /// <summary>Whether <see cref="Shorten"/> would cut a path. An escaped byte takes five.</summary>
+    /// <summary>Whether <see cref="Shorten"/> would cut a path. An escaped byte takes five bytes of the name.</summary>
     public static bool IsTooLong(ReadOnlySpan<byte> path) =>
         5 * path.Length > Limits.MaxNameBytes && Encoding.UTF8.GetByteCount(Escape(path)) > Limits.MaxNameBytes;
 

@@ -32,47 +32,27 @@ internal sealed class TokenFile
             }
 
             Match line = TokenText.LineRegex().Match(text);
-            string token = line.Groups["token"].Value;
-            if (token == Anonymous && !hasScopes)
+            if (line.Groups["token"].Value == Anonymous && !hasScopes)
             {
                 // Clients may read the server's token file, and need a real token from it.
                 continue;
             }
 
-            if (token != Anonymous && (token.Length is < 16 or > 256 || !TokenText.IsToken(token)))
+            string location = $"{path}, line {i + 1}";
+            Token entry = Parse(line, hasScopes, location);
+            if (hasScopes)
             {
-                throw new IOException(
-                    $"{path}, line {i + 1}: a token must have 16 to 256 letters, digits or -._~+/=; create one with: "
-                    + "openssl rand -hex 32");
+                WarnOfMistakes(entry, location);
+                entry = MergeWithEarlier(entry, location);
             }
 
-            string[] scopes = hasScopes
-                ? line.Groups["scopes"].Value.ToLowerInvariant().Split(
-                    [',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
-                : KnownScopes;
-            if (scopes.Length == 0 || scopes.Except(KnownScopes).Any())
-            {
-                throw new IOException(
-                    $"{path}, line {i + 1}: expected TOKEN SCOPE[,SCOPE] [name]; the scopes are enqueue, pull, priority, own "
-                    + "and admin");
-            }
-
-            if (token == Anonymous && scopes.Contains("admin"))
-            {
-                throw new IOException(
-                    $"{path}, line {i + 1}: callers without a token cannot have the scope admin; give it to a token");
-            }
-
-            string[] words = line.Groups["name"].Value.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
-            var entry = new Token(token == Anonymous ? "" : token, scopes, string.Join(' ', words));
-            entry = Check(entry, hasScopes ? $"{path}, line {i + 1}" : null);
             if (entry.IsAnonymous)
             {
                 _anonymous = entry;
             }
             else
             {
-                _tokens[Hash(token)] = entry;
+                _tokens[Hash(entry.Secret)] = entry;
             }
         }
 
@@ -96,16 +76,43 @@ internal sealed class TokenFile
 
     private static Digest512 Hash(string secret) => HashFunction.Sha512.Hash(Encoding.UTF8.GetBytes(secret));
 
-    /// <summary>Warns of likely mistakes, and merges the entry with an earlier line for the same token.</summary>
-    /// <param name="entry">The line's entry.</param>
-    /// <param name="location">The file and line, or null in a file without scopes.</param>
-    private Token Check(Token entry, string? location)
+    /// <exception cref="IOException">The line is invalid. The message starts with <paramref name="location"/>.</exception>
+    private static Token Parse(Match line, bool hasScopes, string location)
     {
-        if (location is null)
+        string token = line.Groups["token"].Value;
+        bool isAnonymous = token == Anonymous;
+        bool isWellFormed = token.Length is >= 16 and <= 256 && TokenText.IsToken(token);
+        if (!isAnonymous && !isWellFormed)
         {
-            return entry;
+            throw new IOException(
+                $"{location}: a token must have 16 to 256 letters, digits or -._~+/=; create one with: openssl rand -hex 32");
         }
 
+        string[] scopes = hasScopes ? ParseScopes(line.Groups["scopes"].Value, location) : KnownScopes;
+        if (isAnonymous && scopes.Contains("admin"))
+        {
+            throw new IOException($"{location}: callers without a token cannot have the scope admin; give it to a token");
+        }
+
+        string[] words = line.Groups["name"].Value.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+        return new Token(isAnonymous ? "" : token, scopes, string.Join(' ', words));
+    }
+
+    private static string[] ParseScopes(string text, string location)
+    {
+        string[] scopes =
+            text.ToLowerInvariant().Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        if (scopes.Length == 0 || scopes.Except(KnownScopes).Any())
+        {
+            throw new IOException(
+                $"{location}: expected TOKEN SCOPE[,SCOPE] [name]; the scopes are enqueue, pull, priority, own and admin");
+        }
+
+        return scopes;
+    }
+
+    private void WarnOfMistakes(Token entry, string location)
+    {
         string first = entry.Label.Split(' ', ',')[0].ToLowerInvariant();
         bool isInEffect = first == "own" ? entry.IsConfined : entry.HasScope(first);
         if (KnownScopes.Contains(first) && !isInEffect)
@@ -118,7 +125,11 @@ internal sealed class TokenFile
         {
             Warnings.Add($"{location}: the scope own has no effect together with admin; remove one of them");
         }
+    }
 
+    /// <summary>Merges the entry with an earlier line for the same token, if there is one, and warns of that.</summary>
+    private Token MergeWithEarlier(Token entry, string location)
+    {
         if (Find(entry.Secret) is not { } earlier)
         {
             return entry;
