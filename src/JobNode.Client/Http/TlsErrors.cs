@@ -12,20 +12,33 @@ internal static class TlsErrors
 
     /// <summary>Accepts exactly what .NET does, and otherwise throws a <see cref="PeerRejectedException"/>.</summary>
     public static RemoteCertificateValidationCallback CreateValidator(SettingNames settings, TimeProvider time) =>
-        (stream, certificate, chain, errors) => errors == SslPolicyErrors.None ? true : throw new PeerRejectedException(
-            certificate is X509Certificate2 leaf && chain is not null
-                ? Explain(((SslStream)stream).TargetHostName, leaf, chain, settings, time.GetUtcNow())
-                : "it has no certificate. Start the node with --api-cert and --api-key.");
+        (stream, certificate, chain, errors) =>
+        {
+            if (errors == SslPolicyErrors.None)
+            {
+                return true;
+            }
+
+            if (certificate is not X509Certificate2 leaf || chain is null)
+            {
+                throw new PeerRejectedException("it has no certificate. Start the node with --api-cert and --api-key.");
+            }
+
+            string host = ((SslStream)stream).TargetHostName;
+            throw new PeerRejectedException(Explain(host, leaf, chain, settings, time.GetUtcNow()));
+        };
 
     private static string Explain(string host, X509Certificate2 leaf, X509Chain chain, SettingNames settings, DateTimeOffset now)
     {
         X509Certificate2[] certificates = [.. chain.ChainElements.Select(element => element.Certificate)];
         if (Array.Exists(chain.ChainStatus, status => (status.Status & Untrusted) != X509ChainStatusFlags.NoError))
         {
-            return $"its certificate was issued by {leaf.Issuer}, which "
-                + (chain.ChainPolicy.TrustMode == X509ChainTrustMode.CustomRootTrust
-                    ? $"is not the CA in {settings.Ca}. Use the ca.pem of this cluster."
-                    : $"this machine does not trust. If that is your cluster's CA, add {settings.Ca} with its ca.pem.");
+            string issued = $"its certificate was issued by {leaf.Issuer}";
+            bool hasOwnCa = chain.ChainPolicy.TrustMode == X509ChainTrustMode.CustomRootTrust;
+            return hasOwnCa
+                ? $"{issued}, which is not the CA in {settings.Ca}. Use the ca.pem of this cluster."
+                : $"{issued}, which this machine does not trust. If that is your cluster's CA, add {settings.Ca} with its "
+                    + "ca.pem.";
         }
 
         if (CertificateDates.FindNotYetValid(certificates, now) is { } early)
