@@ -65,7 +65,7 @@ internal sealed partial class ClusterMonitor(
     public void ReportOn(IWorkload workload) => _workload = workload;
 
     /// <summary>On the leader: opens the session of a node.</summary>
-    /// <returns>Null if the node is a voter that the cluster has removed.</returns>
+    /// <returns>The session, or null if the node is a voter that the cluster has removed.</returns>
     /// <exception cref="RpcException">This node is not the leader, or the other one is too old.</exception>
     public async Task<NodeSession?> ConnectAsync(Member node, CancellationToken token)
     {

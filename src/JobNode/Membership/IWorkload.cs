@@ -6,7 +6,7 @@ namespace JobNode.Membership;
 /// <summary>The scheduler's part of a cluster report.</summary>
 internal interface IWorkload
 {
-    /// <returns>Null if the scheduler is not running.</returns>
+    /// <returns>The assigned work, or null if the scheduler is not running.</returns>
     Task<AssignedWork?> ReadAssignedAsync(CancellationToken token);
 
     /// <summary>Sets the time left and the iterations due. The job counts must already be set.</summary>

@@ -63,7 +63,7 @@ internal sealed class LivenessTracker(
     public NodeSession? Find(string name) => _sessions.GetValueOrDefault(name);
 
     /// <summary>Opens a session, and closes the node's previous one.</summary>
-    /// <returns>Null if the term is over.</returns>
+    /// <returns>The node's session, or null if the term is over.</returns>
     public NodeSession? Connect(Member member)
     {
         using Lock.Scope scope = _lock.EnterScope();
@@ -106,7 +106,8 @@ internal sealed class LivenessTracker(
             bool isSelf = name == voters.Self;
 
             // A voter that was removed while it was down can only return as a new node.
-            if (!isVoter && !session.IsConnected && (session.Downtime > WorkerTtl || member.Draining || member.IsVoter))
+            bool isAbsentWorker = !isVoter && !session.IsConnected;
+            if (isAbsentWorker && (session.Downtime > WorkerTtl || member.Draining || member.IsVoter))
             {
                 Forget(name);
                 continue;

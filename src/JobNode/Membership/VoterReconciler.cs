@@ -57,7 +57,7 @@ internal sealed partial class VoterReconciler(
     }
 
     /// <summary>Has a node removed from the voters, if it is one, and waits until that is committed.</summary>
-    /// <returns>False if that takes too long. The removal may have begun.</returns>
+    /// <returns>Whether that finished in time. If not, the removal may still have begun.</returns>
     /// <exception cref="LeaderLostException">The removal must be requested from the next leader.</exception>
     public async Task<bool> RemoveAsync(string name, CancellationToken token)
     {
@@ -104,7 +104,7 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    /// <returns>False after <see cref="ChangeTimeout"/>.</returns>
+    /// <returns>Whether the condition came true within <see cref="ChangeTimeout"/>.</returns>
     private async Task<bool> WaitUntilAsync(Func<bool> isDone, CancellationToken token)
     {
         // The loop counts polls rather than time, which also passes while the process is suspended.

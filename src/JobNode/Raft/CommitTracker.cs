@@ -45,7 +45,11 @@ internal sealed class CommitTracker(LogTail entries)
     }
 
     /// <summary>Restarts from the last entry of a snapshot.</summary>
-    public void ResetTo(long snapshotIndex) => _quorumIndex = CommitIndex = snapshotIndex;
+    public void ResetTo(long snapshotIndex)
+    {
+        CommitIndex = snapshotIndex;
+        _quorumIndex = snapshotIndex;
+    }
 
     /// <summary>Records an appended entry, which may replace an uncommitted suffix.</summary>
     public void Add(JournalEntry entry)

@@ -352,6 +352,6 @@ internal sealed class Proposer(
 internal sealed class LeaderLostException(bool mayBeLogged, Exception? cause = null)
     : Exception("the leader is gone", cause)
 {
-    /// <summary>False if the commands were certainly not appended, so that no later leader can commit them.</summary>
+    /// <summary>Whether the commands may have been appended. If they were not, no later leader can commit them.</summary>
     public bool MayBeLogged => mayBeLogged;
 }

@@ -331,7 +331,7 @@ internal sealed class RaftLog : IDisposable
 
     /// <summary>Returns as many entries of the range as fit in one message, without loading their content
     /// (<see cref="Load"/>).</summary>
-    /// <returns>Empty if the first entry has been compacted; null if the last one does not exist.</returns>
+    /// <returns>The entries. The array is empty if the first has been compacted, and null if the last does not exist.</returns>
     public JournalEntry[]? Find(long first, long last) =>
         Locked(_ => last > _entries.LastIndex ? null : _entries.TakeMessage(first, entry => entry.Index <= last));
 

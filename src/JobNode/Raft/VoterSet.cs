@@ -11,7 +11,7 @@ internal sealed class VoterSet(DataDirectory directory)
 
     public VoterConfiguration Configuration => directory.Voters;
 
-    /// <summary>Sorted. A list that was returned never changes.</summary>
+    /// <summary>The voters' names, sorted. A list that was returned never changes.</summary>
     public IReadOnlyList<string> Names => Configuration.Names;
 
     public int Count => Names.Count;

@@ -15,7 +15,7 @@ internal sealed class BackgroundWriter : IAsyncDisposable
     private bool _isDisposed;
 
     /// <param name="owner">Identifies the file.</param>
-    /// <param name="write">Must handle its own I/O errors.</param>
+    /// <param name="write">The write, which must handle its own I/O errors.</param>
     public void Post(object owner, Action write)
     {
         lock (_lock)

@@ -43,12 +43,16 @@ internal sealed class DataDirectory : IDisposable
                 FileOwner.RequireUsable(path);
             }
 
+            if (FileSystem.Current.IsLocked(error))
+            {
+                throw new IOException(
+                    $"The data directory {path} is in use by another jobnode. Stop that one, or choose another directory with "
+                    + "--data-dir.",
+                    error);
+            }
+
             throw new IOException(
-                FileSystem.Current.IsLocked(error)
-                    ? $"The data directory {path} is in use by another jobnode. Stop that one, or choose another directory with "
-                        + "--data-dir."
-                    : $"The data directory {path} cannot be used: {error.Message.TrimEnd('.')}. Choose another one with "
-                        + "--data-dir.",
+                $"The data directory {path} cannot be used: {error.Message.TrimEnd('.')}. Choose another one with --data-dir.",
                 error);
         }
 
@@ -68,7 +72,7 @@ internal sealed class DataDirectory : IDisposable
 
     public string Root { get; }
 
-    /// <summary>16 hex digits, generated with the directory, so a wiped node comes back as a new node.</summary>
+    /// <summary>The ID has 16 hex digits. It is generated with the directory, so a wiped node comes back as a new node.</summary>
     public string NodeId { get; private set; }
 
     public string Journal => PathOf("journal");

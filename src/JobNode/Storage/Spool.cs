@@ -12,7 +12,7 @@ internal static class Spool
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
     /// <summary>Creates a file that is already deleted, so that not even a crash leaves it behind.</summary>
-    /// <returns>Null if the directory takes no new file.</returns>
+    /// <returns>The file, or null if the directory takes no new file.</returns>
     public static FileStream? TryCreate(string directory)
     {
         string path = Path.Combine(directory, $"spool-{Guid.NewGuid():N}");

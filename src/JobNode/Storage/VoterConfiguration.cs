@@ -48,10 +48,15 @@ internal sealed class VoterConfiguration
     public ReadOnlyMemory<byte> EntryContent => Bytes[sizeof(long)..];
 
     /// <exception cref="InvalidDataException">The bytes are not a configuration.</exception>
-    public static VoterConfiguration Parse(ReadOnlyMemory<byte> bytes) =>
-        BinaryPrimitives.TryReadInt64LittleEndian(bytes.Span, out long version)
-            ? FromEntry(version, bytes[sizeof(long)..])
-            : throw new InvalidDataException("the list of voters is cut off");
+    public static VoterConfiguration Parse(ReadOnlyMemory<byte> bytes)
+    {
+        if (!BinaryPrimitives.TryReadInt64LittleEndian(bytes.Span, out long version))
+        {
+            throw new InvalidDataException("the list of voters is cut off");
+        }
+
+        return FromEntry(version, bytes[sizeof(long)..]);
+    }
 
     /// <inheritdoc cref="Parse"/>
     public static VoterConfiguration FromEntry(long index, ReadOnlyMemory<byte> content)

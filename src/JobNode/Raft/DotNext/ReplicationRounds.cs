@@ -137,14 +137,22 @@ internal sealed class ReplicationRounds(
         lock (_lock)
         {
             IReadOnlyList<string> names = voters.Names;
-            int others = names.Count(name => _byName.TryGetValue(name, out Voter? other)
-                && other != voter && other.Term == voter.Term
-                && other.RepliedAt is { } at && (!other.IsAwaited || at >= since));
+            int others = names.Count(CountsTowardQuorum);
             if (voter.Member is not null && others + 1 > names.Count / 2)
             {
                 voter.RepliedAt = null;
                 throw new MemberUnavailableException(voter.Member);
             }
+        }
+
+        bool CountsTowardQuorum(string name)
+        {
+            if (!_byName.TryGetValue(name, out Voter? other) || other == voter || other.Term != voter.Term)
+            {
+                return false;
+            }
+
+            return other.RepliedAt is { } at && (!other.IsAwaited || at >= since);
         }
     }
 

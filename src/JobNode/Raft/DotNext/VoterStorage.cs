@@ -73,7 +73,7 @@ internal sealed partial class VoterStorage(
     /// configuration, and such a node counts quorums among too few voters. A configuration that does not name this node is
     /// ignored, because old clusters have no ID that would tell it from that of another cluster.
     /// </summary>
-    /// <param name="encoded">See <see cref="VoterConfiguration.Bytes"/>. Empty from versions up to 0.16.</param>
+    /// <param name="encoded">The other voter's <see cref="VoterConfiguration.Bytes"/>. Versions up to 0.16 send none.</param>
     /// <returns>Whether this node was stale.</returns>
     public async ValueTask<bool> RepairAsync(ReadOnlyMemory<byte> encoded)
     {
@@ -101,7 +101,7 @@ internal sealed partial class VoterStorage(
     /// Takes a candidate's configuration if it is newer. DotNext votes only for the nodes in its own, so a voter that was down
     /// during a promotion could otherwise never help the new voters to a majority.
     /// </summary>
-    /// <param name="encoded">As for <see cref="RepairAsync"/>.</param>
+    /// <param name="encoded">The candidate's configuration, encoded as for <see cref="RepairAsync"/>.</param>
     /// <param name="isLeader">A leader must keep its configuration. It may have been deposed without knowing, and would count
     /// acknowledgements from before that as a majority of the new voters.</param>
     public async Task LearnFromCandidateAsync(ReadOnlyMemory<byte> encoded, bool isLeader)

@@ -53,23 +53,49 @@ internal static class ContentKeys
     /// <remarks>The job's name is the path as it was typed, or only its last segment if it was long.</remarks>
     private static bool BelongsTo(Job file, string? client, string batch, string name)
     {
+        if (client != file.ClientName || batch != file.Batch)
+        {
+            return false;
+        }
+
         string[] typed = [.. name.Split('/').Where(segment => segment is not ("" or "." or ".."))];
-        return client == file.ClientName && batch == file.Batch && typed.Length > 0
-            && (name == AsStored(file.Name) || AsStored(file.Path).Split('/').AsSpan().EndsWith(typed));
+        if (typed.Length == 0)
+        {
+            return false;
+        }
+
+        return name == AsStored(file.Name) || AsStored(file.Path).Split('/').AsSpan().EndsWith(typed);
 
         static string AsStored(string path) =>
             string.Concat(Encoding.UTF8.GetString(StoredName.Unescape(path)).Select(c => char.IsControl(c) ? ' ' : c));
     }
 
-    private static JobRow Resolve(JobTables tables, FileJobs files, int index) =>
-        files.Paths[index].Length > 0 && FindKey(tables, files.ToJob(index)) is { } key
-            ? files.RowAt(index) with { Key = key }
-            : files.RowAt(index);
+    private static JobRow Resolve(JobTables tables, FileJobs files, int index)
+    {
+        bool hasPath = files.Paths[index].Length > 0;
+        if (hasPath && FindKey(tables, files.ToJob(index)) is { } key)
+        {
+            return files.RowAt(index) with { Key = key };
+        }
 
-    private static bool MayExist(JobTables tables, Job file) =>
-        tables.Clients.Find(file) is { } client
-        && (file.BatchKey.IsEmpty
-            || tables.Batches.Find(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 });
+        return files.RowAt(index);
+    }
+
+    /// <summary>Whether the file may have a job under a content key. This check is much cheaper than the search.</summary>
+    private static bool MayExist(JobTables tables, Job file)
+    {
+        if (tables.Clients.Find(file) is not { } client)
+        {
+            return false;
+        }
+
+        if (file.BatchKey.IsEmpty)
+        {
+            return true;
+        }
+
+        return tables.Batches.Find(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 };
+    }
 
     private static UInt128? FindKey(JobTables tables, Job file)
     {

@@ -11,7 +11,7 @@ namespace JobNode.Raft.Legacy;
 /// A token without a name used to be "the token in line N", and is now named after its secret. Its jobs and pauses must follow.
 /// Lines move, so the token is found by its hash bucket.
 /// </summary>
-/// <param name="readTokens">Called only if the state has such a name.</param>
+/// <param name="readTokens">Reads the token file. It is called only if the state has such a name.</param>
 internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readTokens)
 {
     private const string Prefix = "the token in line ";
@@ -32,21 +32,19 @@ internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readToken
         }
 
         var named = new ClientBuckets(naming.NameClients.Names);
-        return
-        [
-            naming,
-            .. Move(
-                from rule in rules
-                let bucket = (int)rule.Client
-                where rule.HasClient && buckets.Of(bucket).Count > 0
-                select (new Pause(rule) { ClientName = named.Of(bucket)[^1] }, buckets.Of(bucket)[^1], bucket)),
-        ];
+        IEnumerable<(Pause Rule, string OldName, int Bucket)> renamed =
+            from rule in rules
+            let bucket = (int)rule.Client
+            where rule.HasClient && buckets.Of(bucket).Count > 0
+            select (new Pause(rule) { ClientName = named.Of(bucket)[^1] }, buckets.Of(bucket)[^1], bucket);
+        return [naming, .. Move(renamed)];
     }
 
     /// <summary>Rewrites the pauses that an earlier migration left under an old name, whose number is the bucket.</summary>
     public List<Command> RepairPauses(JobTables tables) =>
         Move(tables.Pauses.All.Select(rule => (rule, rule.ClientName, tables.Clients.Find(rule.ClientName)?.Number ?? -1)));
 
+    /// <summary>Returns the new names of a bucket's unnamed tokens, or none if the old name is not that of a token.</summary>
     private string[] Find(string name, int bucket) =>
         name.StartsWith(Prefix, StringComparison.Ordinal) ? [.. _namesByBucket.Value[bucket]] : [];
 

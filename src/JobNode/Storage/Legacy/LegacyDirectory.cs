@@ -55,10 +55,16 @@ internal static partial class LegacyDirectory
     /// Returns instructions for recovering version 0.1 jobs from a directory that later versions have modified, or null if it has
     /// no such jobs.
     /// </summary>
-    public static string? FindWarning(string path) => HasLegacyId(path) || !FindFiles(path).Any()
-        ? null
-        : $"{path} holds jobs from jobnode 0.1, which later versions have ignored. To recover them, stop the node and run: "
+    public static string? FindWarning(string path)
+    {
+        if (HasLegacyId(path) || !FindFiles(path).Any())
+        {
+            return null;
+        }
+
+        return $"{path} holds jobs from jobnode 0.1, which later versions have ignored. To recover them, stop the node and run: "
             + $"jobnode check {Shell.Quote(path)} --yes";
+    }
 
     /// <summary>Reverts the directory to version 0.1, and archives what later versions have written.</summary>
     public static string Repair(string path)
