@@ -40,7 +40,10 @@ export const readOutline = async ({ batch, client }) => {
   }
 };
 
-/** Such as "1,000 iterations of SHA-512. ". @param {Job[]} jobs a sample, because the node keeps no settings per batch */
+/**
+ * Describes the settings, such as "1,000 iterations of SHA-512. ".
+ * @param {Job[]} jobs a sample, because the node keeps no settings per batch
+ */
 const settingsOf = ([first, ...rest]) => {
   if (!first) return "";
   const isMixed = rest.some(job => job.hash !== first.hash || Number(job.iterations) !== Number(first.iterations));
@@ -72,13 +75,15 @@ const detailOf = batch => {
 
 /** @param {Batch} batch @param {number} expired */
 const showGaps = ({ name, part, cancelled }, expired) => {
-  const gaps = [
-    ...cancelled > 0 ? [{
+  /** @type {{ text: string, href: string }[]} */
+  const gaps = [];
+  if (cancelled > 0) {
+    gaps.push({
       text: `${plural(cancelled, "job was cancelled and has", "jobs were cancelled and have")} no result. ${howToReplace}`,
       href: hrefOf({ view: "cancelled", batch: name, client: part }),
-    }] : [],
-    ...expired > 0 ? [{ text: `${describeExpired(expired)} ${howToReplace}`, href: "" }] : [],
-  ];
+    });
+  }
+  if (expired > 0) gaps.push({ text: `${describeExpired(expired)} ${howToReplace}`, href: "" });
   reconcile(byId("batch-gaps"), gaps, gap => gap.text + gap.href, ({ text, href }) =>
     el("li", {}, el("p", {}, text), href && el("a", { href }, "Show cancelled jobs")));
 };

@@ -72,7 +72,9 @@ const readPages = async (part, filter) => {
  */
 export const readBatches = async (part, search = "") => {
   const some = await readPages(part);
-  const rest = some.hasMore ? await readPages(part, search ? { search } : { unfinished: "true" }) : undefined;
+  /** @type {Record<string, string>} */
+  const narrower = search ? { search } : { unfinished: "true" };
+  const rest = some.hasMore ? await readPages(part, narrower) : undefined;
   const byName = new Map([...some.batches, ...rest?.batches ?? []].map(batch => [batch.name, batch]));
   const batches = [...byName.values()].sort((one, other) => one.name < other.name ? -1 : 1);
   return { batches, hasMore: search && rest ? rest.hasMore : some.hasMore };
@@ -107,7 +109,7 @@ export const expectedOf = batch => Math.max(sizeOf(batch), announcedOf(batch));
 /** Whether a sender may add any number of jobs. @param {Batch} batch */
 const isOpenEnded = batch => batch.senders.length > 0 && expectedOf(batch) === sizeOf(batch);
 
-/** Such as "210 of 3,000". @param {Batch} batch @param {string} [word] */
+/** Returns a count such as "210 of 3,000". @param {Batch} batch @param {string} [word] */
 export const completedOf = (batch, word = "") => {
   const completed = compact(completedIn(batch)), expected = compact(expectedOf(batch));
   if (!isOpenEnded(batch)) return `${completed} of ${expected}${word}`;

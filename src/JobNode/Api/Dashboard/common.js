@@ -149,8 +149,9 @@ export const duration = seconds => {
 /** Formats the time of day, with the date unless it is today. @param {string | number} time */
 export const formatTime = (time, withSeconds = true) => {
   const date = new Date(time), isToday = date.toDateString() === new Date().toDateString();
-  return (isToday ? "" : `${date.getDate()} ${date.toLocaleString("en", { month: "short" })}, `)
-    + date.toLocaleTimeString("en-GB", { timeStyle: withSeconds ? "medium" : "short" });
+  const clock = date.toLocaleTimeString("en-GB", { timeStyle: withSeconds ? "medium" : "short" });
+  if (isToday) return clock;
+  return `${date.getDate()} ${date.toLocaleString("en", { month: "short" })}, ${clock}`;
 };
 
 const maxNamesOpen = 5, maxNames = 1000;

@@ -70,8 +70,9 @@ export const confirmRequest = ({ title, lines, button, isHarmless, method, path 
 /** Warns before an action on other clients' jobs. @param {string[]} owners */
 export const warnOfOthers = owners => {
   const names = [...new Set(owners)].filter(name => name && !ownNames().includes(name));
-  return names.length === 0 || !caller.name ? ""
-    : `This affects the work of ${names.length > 3 ? plural(names.length, "other client") : names.join(" and ")}.`;
+  if (names.length === 0 || !caller.name) return "";
+  const whom = names.length > 3 ? plural(names.length, "other client") : names.join(" and ");
+  return `This affects the work of ${whom}.`;
 };
 
 /** @param {Job} job */
@@ -143,8 +144,9 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
       key = newKey();
       const jobs = runs.reduce((sum, run) => sum + run.jobs, 0);
       const isEverybody = mayChangeOthers() && planned.some(run => !run.isOwnOnly && !run.filter.client && !run.filter.id);
-      showMessage(...runs.map(run => reword(run.detail)), jobs > 0 ? effect : "", jobs > 0 ? remark : "",
-        isEverybody ? "This applies to the jobs of all clients." : "");
+      const consequences = jobs > 0 ? [effect, remark] : ["", ""];
+      const scopeNote = isEverybody ? "This applies to the jobs of all clients." : "";
+      showMessage(...runs.map(run => reword(run.detail)), ...consequences, scopeNote);
       byId("confirm-scope").hidden = !others.checked && !(mayChangeOthers() && runs.some(run => run.isOwnOnly));
       setText(confirmButton, `${verb} ${plural(jobs, "job")}`);
       confirmButton.disabled = jobs === 0;

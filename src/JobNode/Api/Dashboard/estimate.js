@@ -46,5 +46,8 @@ export const about = seconds => {
   return "over 100 years";
 };
 
-/** Such as "about 3 h left"; empty if unknown. @param {string} key @param {number | null | undefined} seconds */
+/**
+ * Returns a text such as "about 3 h left", or "" if the time is unknown.
+ * @param {string} key @param {number | null | undefined} seconds
+ */
 export const timeLeft = (key, seconds) => typeof seconds === "number" ? `${about(steady(key, seconds))} left` : "";

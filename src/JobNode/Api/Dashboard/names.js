@@ -55,6 +55,7 @@ export const sumLine = ({ id, name, result }) => {
   const path = name === "-" ? "./-" : name ?? id;
   const quoted = path.replace(/\\|␛5C/g, "\\\\").replace(/\n|␛0A/g, "\\n").replace(/\r|␛0D/g, "\\r");
   const parts = `${quoted === path ? "" : "\\"}${result}  ${quoted}\n`.split(/␛([0-9A-F]{2})/);
-  return parts.length === 1 ? parts[0]
-    : new Blob(parts.map((part, index) => index % 2 === 0 ? part : Uint8Array.of(Number.parseInt(part, 16))));
+  if (parts.length === 1) return parts[0];
+  // Text alternates with the hex digits of an escaped byte.
+  return new Blob(parts.map((part, index) => index % 2 === 0 ? part : Uint8Array.of(Number.parseInt(part, 16))));
 };

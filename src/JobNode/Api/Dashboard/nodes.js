@@ -49,7 +49,7 @@ const toneOf = node => {
   return needsAttention || isUnknown ? "wait" : "good";
 };
 
-/** Empty if there is nothing to say. @param {Node} node */
+/** Describes the node's state, or returns "" if there is nothing to say. @param {Node} node */
 const stateOf = node => {
   if (node.quarantine) return "quarantined";
   if (!node.alive) return downLabel(node);

@@ -111,7 +111,7 @@ const formats = {
       `${index > 0 ? "," : ""}\n${JSON.stringify(job).replace(/"iterations":"(\d+)"/, '"iterations":$1')}`), "\n]\n"],
   },
 };
-/** By function. @type {Map<string, HTMLButtonElement>} */
+/** The buttons that download checksums, by hash function. @type {Map<string, HTMLButtonElement>} */
 const sumsButtons = new Map();
 for (const hash of hashNames) {
   formats[hash] = { name: `${hash.toUpperCase()}SUMS`, type: "text/plain", write: jobs => jobs.map(sumLine) };
@@ -166,14 +166,15 @@ const gapsOf = ({ jobs, expired = 0, senders = [], complete, changed }) => {
   const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
   const cancelled = jobs.filter(job => job.state === "cancelled");
   const advice = senders.some(sender => sender.stopped) ? howToFinish : "";
-  const gaps = [
-    ...senders.length > 0 && !changed ? [el("p", {}, `${describeSenders(senders)}. ${advice}`)] : [],
-    ...nameList(`${plural(unfinished.length, "job is", "jobs are")} unfinished`, namesOf(unfinished)),
-    ...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)),
-    ...expired > 0 ? [el("p", {}, describeExpired(expired))] : [],
-    ...cancelled.length + expired > 0 ? [el("p", {}, howToReplace)] : [],
-  ];
-  return gaps.length > 0 || complete !== false ? gaps : [el("p", {}, "The batch changed while it was read: download it again.")];
+  /** @type {HTMLElement[]} */
+  const gaps = [];
+  if (senders.length > 0 && !changed) gaps.push(el("p", {}, `${describeSenders(senders)}. ${advice}`));
+  gaps.push(...nameList(`${plural(unfinished.length, "job is", "jobs are")} unfinished`, namesOf(unfinished)));
+  gaps.push(...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)));
+  if (expired > 0) gaps.push(el("p", {}, describeExpired(expired)));
+  if (cancelled.length + expired > 0) gaps.push(el("p", {}, howToReplace));
+  if (gaps.length === 0 && complete === false) gaps.push(el("p", {}, "The batch changed while it was read: download it again."));
+  return gaps;
 };
 
 /** Warns of the names that a check of these results would fail on. @param {Job[]} jobs */

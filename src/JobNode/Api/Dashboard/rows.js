@@ -58,10 +58,11 @@ export const makeRow = first => {
   const cancel = rowButton("Cancel", name ?? id), result = rowButton("Copy result", name ?? id);
   const digest = el("code");
   const hash = first.hash === defaultHash ? "" : el("small", { className: "soft hash" }, hashTitleOf(first));
+  const batchLink = batch ? el("a", { href: hrefOf({ batch }), title: batch }, batch) : "";
+  const clientLink = client ? el("a", { href: hrefOf({ client: ownersOf(first)[0] }), title: client }, client) : "";
   return bind(el("tr", {},
     el("th", { scope: "row" }, linkTo(name, `#job/${id}`, id)),
-    cell("batch", batch ? el("a", { href: hrefOf({ batch }), title: batch }, batch) : ""),
-    cell("client", client ? el("a", { href: hrefOf({ client: ownersOf(first)[0] }), title: client }, client) : ""),
+    cell("batch", batchLink), cell("client", clientLink),
     cell("state", badge), cell("progress", bar, percent, digest), cell("iterations", compact(first.iterations), hash), time,
     cell("actions", cancel, result)), (/** @type {Job} */ job) => {
     showState(badge, job.superseded ? "superseded" : stateOf(job));

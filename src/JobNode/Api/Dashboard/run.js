@@ -191,9 +191,11 @@ export class Run {
       if (this.isStopped) return;
       if (this.#isLarge(chunk[0])) {
         await submitting;
-        large = largeFiles = largeFiles.then(() => this.#sendLarge(chunk[0])).finally(() => largeLeft--);
+        largeFiles = largeFiles.then(() => this.#sendLarge(chunk[0])).finally(() => { largeLeft--; });
+        large = largeFiles;
+        largeLeft++;
         // Keep the order, unless that holds back the later files.
-        if (++largeLeft === 1) await Promise.race([large, delay(maxDelayMs)]);
+        if (largeLeft === 1) await Promise.race([large, delay(maxDelayMs)]);
       } else {
         const contents = await this.#read(chunk);
         await submitting;
@@ -221,7 +223,8 @@ export class Run {
         || size + sizeOf(item) > (this.#hashes ? maxChunk.hashedBytes : maxChunk.uploadedBytes);
       if (chunk.length > 0 && (isFull || this.#isLarge(item) || this.#isLarge(chunk[0]))) {
         yield chunk;
-        [chunk, size] = [[], 0];
+        chunk = [];
+        size = 0;
       }
       chunk.push(item);
       size += sizeOf(item);
@@ -234,7 +237,8 @@ export class Run {
     if (item.digest) return item.digest;
     const data = body instanceof Blob ? await body.arrayBuffer() : body;
     const digest = await crypto.subtle.digest(hashTitleOf({ hash: this.fields.hash }), data);
-    return item.digest = Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
+    item.digest = Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
+    return item.digest;
   }
 
   /** Reads files as one blob, because each read has a high fixed cost. If that fails, none is hashed. @param {Item[]} items */
@@ -242,7 +246,17 @@ export class Run {
     const blob = new Blob(items.map(item => item.body ?? "")), data = await blob.arrayBuffer().catch(() => null);
     if (data?.byteLength !== blob.size) return;
     let end = 0;
-    await Promise.all(items.map(item => this.#digestOf(item, data.slice(end, end += sizeOf(item)))));
+    await Promise.all(items.map(item => {
+      const start = end;
+      end += sizeOf(item);
+      return this.#digestOf(item, data.slice(start, end));
+    }));
+  }
+
+  /** @param {Item} item @param {Blob} body @returns {Promise<Content>} */
+  #contentOf(item, body) {
+    if (this.#hashes) return this.#digestOf(item, body).then(digest => ({ digest }));
+    return base64Of(body).then(data => ({ data }));
   }
 
   /** Returns the digest or data of each readable file, in order. @param {Item[]} items */
@@ -254,10 +268,13 @@ export class Run {
     await Promise.all(Array.from({ length: parallelReads }, async () => {
       for (const item of queue) {
         const { body } = item;
-        const content = body && await (this.#hashes ? this.#digestOf(item, body).then(digest => ({ digest }))
-          : base64Of(body).then(data => ({ data }))).catch(() => null);
-        if (content) contents.set(item, content);
-        else if (contents.delete(item)) item.problem = item.path.endsWith("/") ? nameProblem : "cannot be read";
+        const content = body && await this.#contentOf(item, body).catch(() => null);
+        if (content) {
+          contents.set(item, content);
+        } else {
+          contents.delete(item);
+          item.problem = item.path.endsWith("/") ? nameProblem : "cannot be read";
+        }
       }
     }));
     return contents;
@@ -298,7 +315,8 @@ export class Run {
       /** @type {Answer} */
       const { id, replayed, status = 0 } = answers[index]?.startsWith("{") ? JSON.parse(answers[index]) : {};
       if (id) {
-        [item.id, item.outcome] = [id, replayed && !item.key ? "replayed" : "created"];
+        item.id = id;
+        item.outcome = replayed && !item.key ? "replayed" : "created";
         return;
       }
       const error = new ApiError(status, answers[index]);

@@ -43,26 +43,35 @@ let generation = 0, typing = 0;
 const describe = ({ iterations: count, seconds, isBusy }, jobs) => {
   const work = `${plural(jobs, "job")} of ${BigInt(count).toLocaleString("en")} iteration${count === "1" ? "" : "s"}`;
   if (seconds === null) return `${work}. No node is computing now, so the time is unknown.`;
-  return `${work} will take ${seconds < 4 ? "a few seconds" : about(seconds)}`
-    + (isBusy ? ", or longer while the cluster has other jobs." : ".")
-    + (seconds > longSeconds && isAnonymous() ? " Cancelling requires a token." : "");
+  const time = seconds < 4 ? "a few seconds" : about(seconds);
+  const caveat = isBusy ? ", or longer while the cluster has other jobs" : "";
+  const warning = seconds > longSeconds && isAnonymous() ? " Cancelling requires a token." : "";
+  return `${work} will take ${time}${caveat}.${warning}`;
 };
 
 /** @returns {Promise<string | null>} the iterations to send, or null if they are invalid or have changed meanwhile */
 const estimate = async () => {
   clearTimeout(typing);
-  const current = ++generation, jobs = Math.max(1, chosen.length), line = byId("estimate");
+  generation++;
+  const current = generation, jobs = Math.max(1, chosen.length), line = byId("estimate");
   let count = /** @type {string | null} */ (iterations.value.trim()), text = "", tone = "";
   try {
     const query = new URLSearchParams({ iterations: iterations.value, hash: hash.value, jobs: String(jobs) });
     /** @type {Estimate} */
     const answer = JSON.parse((await exchange("GET", `dashboard/estimate?${query}`, {}, estimateTimeoutMs)).text);
-    [count, text, tone] = [answer.iterations, describe(answer, jobs), (answer.seconds ?? Infinity) > longSeconds ? "wait" : ""];
+    text = describe(answer, jobs);
+    count = answer.iterations;
+    if ((answer.seconds ?? Infinity) > longSeconds) tone = "wait";
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    // Any other failure leaves the count to the run, which retries and reports.
-    if (error.status === 400) [count, text, tone] = [null, error.message, "bad"];
-    else text = "The cluster cannot estimate the time right now.";
+    if (error.status === 400) {
+      count = null;
+      text = error.message;
+      tone = "bad";
+    } else {
+      // Any other failure leaves the count to the run, which retries and reports.
+      text = "The cluster cannot estimate the time right now.";
+    }
   }
   if (current !== generation) return null;
   setText(line, text);
@@ -165,7 +174,8 @@ form.onsubmit = async event => {
   textInput.value = "";
   reset();
   dialog.close();
-  const place = fields.batch ? { view: "all", client: caller.name } : { view: caller.name ? "work" : "active", client: "" };
+  const viewWithoutBatch = caller.name ? "work" : "active";
+  const place = fields.batch ? { view: "all", client: caller.name } : { view: viewWithoutBatch, client: "" };
   navigate({ ...place, batch: fields.batch, id: "", search: "", sort: "" });
   const { href } = location;
   await sent;

@@ -22,12 +22,15 @@ export const isSending = batch => batch.senders.some(sender => !sender.stopped);
 /** How many files its senders said that they have, those sent included. @param {Batch} batch */
 export const announcedOf = batch => batch.senders.reduce((sum, sender) => sum + sender.files, 0);
 
-/** Such as "ana stopped sending photos (25 files)". @param {Sender[]} senders */
-export const describeSenders = senders => [
-  ...senders.slice(0, maxDescribed).map(({ client, source, files, stopped }) =>
-    `${client || "A client"} ${stopped ? "stopped" : "is"} sending ${source}${files > 0 ? ` (${plural(files, "file")})` : ""}`),
-  ...senders.length > maxDescribed ? [`and ${senders.length - maxDescribed} more`] : [],
-].join("; ");
+/** Returns a text such as "ana stopped sending photos (25 files)". @param {Sender[]} senders */
+export const describeSenders = senders => {
+  const clauses = senders.slice(0, maxDescribed).map(({ client, source, files, stopped }) => {
+    const count = files > 0 ? ` (${plural(files, "file")})` : "";
+    return `${client || "A client"} ${stopped ? "stopped" : "is"} sending ${source}${count}`;
+  });
+  if (senders.length > maxDescribed) clauses.push(`and ${senders.length - maxDescribed} more`);
+  return clauses.join("; ");
+};
 
 /** Lists a warning for each of the batches that is incomplete. @param {HTMLElement} list @param {Batch[]} batches */
 export const showIncomplete = (list, batches) =>

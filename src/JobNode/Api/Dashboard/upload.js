@@ -42,11 +42,13 @@ const sentOf = item => item.outcome ? sizeOf(item) : item.sent ?? 0;
 const progressOf = items => totalOf(items, item => sentOf(item) + (item.outcome ? bytesPerFile : 0))
   / (totalOf(items) + items.length * bytesPerFile);
 
-/** Such as "3 of 5 files sent. The cluster already had 2." @param {Item[]} items */
+/** Returns a text such as "3 of 5 files sent. The cluster already had 2." @param {Item[]} items */
 const outcomeOf = items => {
   const sent = items.filter(item => item.outcome).length, had = items.filter(item => item.outcome === "replayed").length;
-  return `${sent < items.length ? `${sent.toLocaleString("en")} of ` : ""}${plural(items.length, "file")} sent.`
-    + (had === 0 ? "" : ` The cluster already had ${had.toLocaleString("en")}: ${plural(sent - had, "new job")}.`);
+  const share = sent < items.length ? `${sent.toLocaleString("en")} of ` : "";
+  const summary = `${share}${plural(items.length, "file")} sent.`;
+  if (had === 0) return summary;
+  return `${summary} The cluster already had ${had.toLocaleString("en")}: ${plural(sent - had, "new job")}.`;
 };
 
 /** What a finished run has changed about its batch's list. @param {Run} run */
@@ -103,7 +105,8 @@ export const upload = async (items, fields, source, replaces) => {
   byId("uploads").append(row);
 
   const draw = () => {
-    const progress = bar.value = progressOf(items), elapsed = (Date.now() - startedAt) / 1000;
+    const progress = progressOf(items), elapsed = (Date.now() - startedAt) / 1000;
+    bar.value = progress;
     setText(label, [
       items.length > 1 && `${items.filter(item => item.outcome).length.toLocaleString("en")} of ${plural(items.length, "file")}`,
       `${bytes(totalOf(items, sentOf))} of ${bytes(totalOf(items))}`,
