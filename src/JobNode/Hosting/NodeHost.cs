@@ -9,7 +9,8 @@ namespace JobNode.Hosting;
 /// <summary>Runs a node until shutdown, restarting it in process to recover from failures.</summary>
 internal static partial class NodeHost
 {
-    /// <summary>For <c>make chaos</c>: compacts the log so often that a voter needs a snapshot after seconds of downtime.
+    /// <summary>
+    /// <c>make chaos</c> sets this. The log is then compacted so often that a voter needs a snapshot after seconds of downtime.
     /// </summary>
     private const string SmallLogVariable = "JOBNODE_TEST_SMALL_LOG";
 

@@ -36,7 +36,7 @@ internal sealed class DeferredAcceptor
 
     public static DeferredAcceptor Listen(Socket listener) => new(listener, usesKernel: OperatingSystem.IsLinux());
 
-    /// <returns>Null once the listener is disposed.</returns>
+    /// <returns>The next connection, or null once the listener is disposed.</returns>
     public async ValueTask<Socket?> AcceptAsync(CancellationToken cancellation)
     {
         if (_ready is null)

@@ -41,18 +41,28 @@ internal readonly record struct FileOwner(uint User, uint Group)
     {
         const int ReadAndWrite = 6;
         string path = file ?? directory;
-        if (OperatingSystem.IsWindows()
-            || Libc.Access(path, ReadAndWrite) == 0 || Marshal.GetLastPInvokeError() != Libc.AccessDenied)
+        if (OperatingSystem.IsWindows())
+        {
+            return;
+        }
+
+        bool isDenied = Libc.Access(path, ReadAndWrite) != 0 && Marshal.GetLastPInvokeError() == Libc.AccessDenied;
+        if (!isDenied)
         {
             return;
         }
 
         string owner = NameOf(Of(path).User);
         string self = NameOf(Libc.GetUser());
-        throw new IOException(owner == self
-            ? $"jobnode runs as {self}, who cannot read and write {path}. Run: chmod -R u+rwX {Shell.Quote(directory)}"
-            : $"{path} belongs to {owner}, but jobnode is running as {self}. Run it as {owner} or, if {self} is the right user, "
-                + $"change the owner: chown -R {self} {Shell.Quote(directory)}");
+        if (owner == self)
+        {
+            throw new IOException(
+                $"jobnode runs as {self}, who cannot read and write {path}. Run: chmod -R u+rwX {Shell.Quote(directory)}");
+        }
+
+        throw new IOException(
+            $"{path} belongs to {owner}, but jobnode is running as {self}. Run it as {owner} or, if {self} is the right user, "
+            + $"change the owner: chown -R {self} {Shell.Quote(directory)}");
     }
 
     /// <summary>Transfers the root-owned entries of a data directory, and the directory itself, to this owner.</summary>

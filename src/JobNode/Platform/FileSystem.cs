@@ -93,7 +93,7 @@ internal abstract class FileSystem
     public abstract int Sync(SafeFileHandle file, bool isDataOnly);
 
     /// <summary>Opens a directory for <see cref="Sync"/>.</summary>
-    /// <returns>Null on failure, with the system's error code.</returns>
+    /// <returns>The handle. On failure it is null, and the system's error code says why.</returns>
     public abstract SafeFileHandle? OpenDirectory(string path, out int error);
 
     /// <summary>Whether an error code means that this directory neither supports nor needs a sync.</summary>

@@ -6,7 +6,7 @@ namespace JobNode.Platform;
 /// <summary>Normalizes inherited process state that .NET does not expect, as init scripts and containers leave it.</summary>
 internal static partial class ProcessEnvironment
 {
-    /// <summary>Must run before anything uses the console, local time or a child process.</summary>
+    /// <summary>This must run before anything uses the console, local time or a child process.</summary>
     public static void Normalize()
     {
         if (OperatingSystem.IsLinux())

@@ -24,11 +24,9 @@ internal sealed class ShutdownSignals : IDisposable
         _stop = CancellationTokenSource.CreateLinkedTokenSource(stop);
 
         // Without a terminal, SIGHUP conventionally means "reload". The node reloads changed files anyway.
-        _handlers =
-        [
-            Handle(PosixSignal.SIGHUP, HasTerminal() ? "its terminal was closed (SIGHUP)" : null),
-            Handle(PosixSignal.SIGQUIT, OperatingSystem.IsWindows() ? "it got Ctrl-Break" : "it got SIGQUIT"),
-        ];
+        string? hangupReason = HasTerminal() ? "its terminal was closed (SIGHUP)" : null;
+        string quitReason = OperatingSystem.IsWindows() ? "it got Ctrl-Break" : "it got SIGQUIT";
+        _handlers = [Handle(PosixSignal.SIGHUP, hangupReason), Handle(PosixSignal.SIGQUIT, quitReason)];
         if (!OperatingSystem.IsWindows())
         {
             _handlers.Add(Handle(Sigxcpu, "it has used up its CPU time (SIGXCPU): see 'ulimit -t', or LimitCPU= in systemd"));

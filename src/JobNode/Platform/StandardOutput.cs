@@ -44,7 +44,7 @@ internal abstract class StandardOutput : Stream
         OperatingSystem.IsWindows() ? new WindowsOutput(file) : new PosixOutput(file);
 
     /// <summary>Routes <see cref="Console"/> through this class. Write errors on standard error are always ignored.</summary>
-    /// <param name="throwOnError">False for a node, which keeps running if its log output fails.</param>
+    /// <param name="throwOnError">Whether a failed write throws. A node keeps running if its log output fails.</param>
     public static void Install(bool throwOnError)
     {
         System.Text.Encoding encoding = OperatingSystem.IsWindows() ? WindowsOutput.Encoding : PosixOutput.PrepareConsole();
@@ -64,7 +64,7 @@ internal abstract class StandardOutput : Stream
 
     /// <summary>Whether the terminal or the pipe's read end is still open. Always true for a regular file.</summary>
     /// <param name="timeout">How long to wait for a pipe's reader to exit.</param>
-    /// <returns>Null if the system cannot tell.</returns>
+    /// <returns>Whether the output still has a reader, or null if the system cannot tell.</returns>
     public bool? HasReader(TimeSpan timeout = default)
     {
         long start = Stopwatch.GetTimestamp();
@@ -98,6 +98,6 @@ internal abstract class StandardOutput : Stream
 
     public override void SetLength(long value) => throw new NotSupportedException();
 
-    /// <returns>Null if all bytes were written.</returns>
+    /// <returns>The error, or null if all bytes were written.</returns>
     protected abstract IOException? TryWrite(ReadOnlySpan<byte> bytes);
 }

@@ -42,7 +42,7 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
         }
     }
 
-    /// <returns>False at the end of the form.</returns>
+    /// <returns>Whether the form may have more parts.</returns>
     private async Task<bool> BufferFilesAsync(MultipartPipeReader form, FormFileHasher hashes)
     {
         while (_files.Count < MaxBufferedFiles && await FormPart.ReadNextAsync(form) is { } part)

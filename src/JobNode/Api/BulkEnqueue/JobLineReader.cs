@@ -51,7 +51,7 @@ internal sealed class JobLineReader(
     }
 
     /// <summary>Waits for at least one complete job, then hashes all that have arrived.</summary>
-    /// <returns>No lines at the end of the body.</returns>
+    /// <returns>The lines. There are none at the end of the body.</returns>
     public async Task<JobLine[]> ReadChunkAsync(int maxJobs)
     {
         var lines = new List<(byte[] Text, int Number)>();

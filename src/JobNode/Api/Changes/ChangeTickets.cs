@@ -45,7 +45,7 @@ internal sealed class ChangeTickets : IDisposable
     }
 
     /// <summary>Calls <paramref name="admit"/> once it is a change's turn.</summary>
-    /// <param name="ticket">Null for a change that comes straight from its client, and so takes the last place.</param>
+    /// <param name="ticket">The change's ticket. One straight from its client has none, and takes the last place.</param>
     /// <param name="term">The current term.</param>
     /// <param name="admit">Starts the change.</param>
     /// <param name="result">Its result.</param>

@@ -10,7 +10,7 @@ namespace JobNode.Api.Parsing;
 /// HTML form adds: a file input without a file, and a short text field with an unrelated name.
 /// </summary>
 /// <param name="Name">The field's name.</param>
-/// <param name="FileName">Null for a text field.</param>
+/// <param name="FileName">The file's name, or null for a text field.</param>
 /// <param name="IsPlainText">Whether the headers are those of a text input or a button.</param>
 /// <param name="Body">The content.</param>
 internal sealed record FormPart(string Name, string? FileName, bool IsPlainText, PipeReader Body)
@@ -22,7 +22,7 @@ internal sealed record FormPart(string Name, string? FileName, bool IsPlainText,
     public bool MayBePlaceholder => FileName is "";
 
     /// <summary>Advances to the next part, skipping the rest of the current one.</summary>
-    /// <returns>Null at the end of the form.</returns>
+    /// <returns>The next part, or null at the end of the form.</returns>
     public static async ValueTask<FormPart?> ReadNextAsync(MultipartPipeReader form)
     {
         if (await form.ReadHeadersAsync() is not { } headers)

@@ -44,7 +44,7 @@ internal enum FieldType
 /// <param name="name">The canonical spelling.</param>
 /// <param name="type">Its type.</param>
 /// <param name="places">Where it is accepted.</param>
-/// <param name="description">For <c>/openapi.json</c>.</param>
+/// <param name="description">Its description in <c>/openapi.json</c>.</param>
 internal sealed class JobField(string name, FieldType type, Places places, string description)
 {
     /// <summary>New fields go last, because generated clients take their arguments in this order.</summary>

@@ -43,7 +43,15 @@ internal sealed class JobFields
     public ulong SourceKey { get; private set; }
 
     /// <summary>The protocol that all voters must support for the request's source and run.</summary>
-    public uint RequiredProtocol => Math.Max(_run.IsEmpty ? 0 : LogProtocol.Runs, SourceKey == 0 ? 0 : LogProtocol.Files);
+    public uint RequiredProtocol
+    {
+        get
+        {
+            uint forRun = _run.IsEmpty ? 0 : LogProtocol.Runs;
+            uint forSource = SourceKey == 0 ? 0 : LogProtocol.Files;
+            return Math.Max(forRun, forSource);
+        }
+    }
 
     public string? this[string field] => _texts[JobField.IndexOf(field)];
 

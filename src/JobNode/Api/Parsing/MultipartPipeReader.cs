@@ -130,7 +130,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
     }
 
-    /// <summary>Not supported: the next read returns unconsumed bytes immediately.</summary>
+    /// <summary>This overload is not supported, because the next read returns unconsumed bytes immediately.</summary>
     public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => throw new NotSupportedException();
 
     public override bool TryRead(out ReadResult result) => throw new NotSupportedException();
@@ -184,8 +184,9 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     private void AddHeader(List<(string Name, string Value)> headers, string line)
     {
         // After a blank line that ends with a bare LF, the sender has gone on to the content.
-        if (line.Contains("\n\n", StringComparison.Ordinal) || line[0] == '\n' || line[^1] == '\n'
-            || (line is ['-', '-', .. var rest] && rest.StartsWith(boundary, StringComparison.Ordinal)))
+        bool hasBlankLine = line.Contains("\n\n", StringComparison.Ordinal) || line[0] == '\n' || line[^1] == '\n';
+        bool isBoundary = line is ['-', '-', .. var rest] && rest.StartsWith(boundary, StringComparison.Ordinal);
+        if (hasBlankLine || isBoundary)
         {
             throw new InvalidDataException("The headers of a part do not end with an empty line and CRLF");
         }

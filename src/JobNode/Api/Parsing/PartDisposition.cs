@@ -6,7 +6,7 @@ namespace JobNode.Api.Parsing;
 
 /// <summary>The Content-Disposition of a form's part (RFC 7578, section 4.2).</summary>
 /// <param name="Name">The field's name; may be empty for a file.</param>
-/// <param name="FileName">Null unless the part is a file.</param>
+/// <param name="FileName">The file's name, or null if the part is not a file.</param>
 /// <param name="IsPlain">Whether the header is exactly what a browser sends for a text input.</param>
 internal readonly partial record struct PartDisposition(string Name, string? FileName, bool IsPlain = false)
 {

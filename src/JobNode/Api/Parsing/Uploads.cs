@@ -28,7 +28,7 @@ internal static class Uploads
     public static bool IsMultipart(this HttpRequest request) =>
         request.ContentType?.StartsWith("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
 
-    /// <summary>True for both <c>curl -d</c> and <c>curl --data-binary @file</c>; only the body tells them apart.</summary>
+    /// <summary>Both <c>curl -d</c> and <c>curl --data-binary @file</c> send this type; only the body tells them apart.</summary>
     public static bool IsUrlEncoded(this HttpRequest request) =>
         request.ContentType?.StartsWith("application/x-www-form-urlencoded", StringComparison.OrdinalIgnoreCase) == true;
 
@@ -158,7 +158,7 @@ internal static class Uploads
     }
 
     /// <summary>Buffers a body that is expected to be small.</summary>
-    /// <returns>Null if it exceeds <paramref name="maxBytes"/>.</returns>
+    /// <returns>The body, or null if it exceeds <paramref name="maxBytes"/>.</returns>
     public static async Task<byte[]?> ReadBodyAsync(this HttpRequest request, int maxBytes, NodeOptions options)
     {
         if (request.ContentLength > maxBytes)

@@ -53,11 +53,14 @@ internal static class BurnInVerb
         string summary = $"{HumanFormat.Count(report.Cores.Sum(core => core.Chains), "chain")} on "
             + $"{HumanFormat.Count(report.Cores.Count, "core")} in {HumanFormat.Duration(report.Seconds)}";
         string[] faulty = [.. report.Cores.Where(core => core.Wrong > 0).Select(core => $"{core.Core}")];
-        return faulty.Length == 0
-            ? $"Right: {summary}, without a wrong result."
-            : $"""
-                WRONG: core {string.Join(" and core ", faulty)} miscalculated, after {summary}.
-                Do not run jobs on this machine until you have fixed any overheating or overclocking, or replaced the CPU.
-                """;
+        if (faulty.Length == 0)
+        {
+            return $"Right: {summary}, without a wrong result.";
+        }
+
+        return $"""
+            WRONG: core {string.Join(" and core ", faulty)} miscalculated, after {summary}.
+            Do not run jobs on this machine until you have fixed any overheating or overclocking, or replaced the CPU.
+            """;
     }
 }

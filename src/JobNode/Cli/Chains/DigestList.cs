@@ -144,9 +144,12 @@ internal sealed class DigestList
             .MaxBy(group => (group.Count(), group.Key.Words.Length == 0));
         if (rows is null)
         {
-            throw Array.Find(_lines, line => line is { HasHexWord: true, Function: null, IsProse: false }) is { } damaged
-                ? Reject(damaged, damaged.DescribeDefect(null), "Put one whole digest on each line.")
-                : Reject(null, "no digests found", $"Specify a text with one hex digest of {HashFunction.Titles} per line.");
+            if (Array.Find(_lines, line => line is { HasHexWord: true, Function: null, IsProse: false }) is { } damaged)
+            {
+                throw Reject(damaged, damaged.DescribeDefect(null), "Put one whole digest on each line.");
+            }
+
+            throw Reject(null, "no digests found", $"Specify a text with one hex digest of {HashFunction.Titles} per line.");
         }
 
         // The prose around a list often quotes its input and result.
@@ -215,8 +218,9 @@ internal sealed class DigestList
         ListLine last = _used[^1];
         foreach (ListLine line in _lines[Math.Max(0, _used[0].Index - 1)..Math.Min(_lines.Length, last.Index + 2)])
         {
-            bool isLikeRow = line.Function != _row.Function && !line.IsProse && !line.IsFileChecksum
-                && (line.Words == _row.Words || (!line.HasDigest && (line.NamesInput || line.NamesResult)));
+            bool mayBeDamaged = line.Function != _row.Function && !line.IsProse && !line.IsFileChecksum;
+            bool isEndWithoutDigest = !line.HasDigest && (line.NamesInput || line.NamesResult);
+            bool isLikeRow = mayBeDamaged && (line.Words == _row.Words || isEndWithoutDigest);
             if (isLikeRow && line.HasHexWord)
             {
                 throw Reject(line, line.DescribeDefect(_row.Function), Advice);

@@ -68,7 +68,7 @@ internal sealed partial class ListLine
     /// <summary>The one-based line number in the file.</summary>
     public int Number { get; }
 
-    /// <summary>Null unless the line could be a point: it has exactly one digest, and is not a comment.</summary>
+    /// <summary>The digest's function. It is null unless the line has exactly one digest, and is not a comment.</summary>
     public HashFunction? Function { get; }
 
     public Digest512 Digest { get; }

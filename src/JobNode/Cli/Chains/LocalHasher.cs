@@ -42,8 +42,8 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
         KernelCatalog.Create(isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
 
     /// <summary>Computes the final digest of each piece.</summary>
-    /// <param name="pieces">Updated in place with the current progress before each report.</param>
-    /// <param name="report">Called about ten times per second and once at the end, even after cancellation.</param>
+    /// <param name="pieces">The pieces to compute. They are updated in place with their progress before each report.</param>
+    /// <param name="report">The callback runs about ten times per second and once at the end, even after cancellation.</param>
     /// <param name="cancellation">Stops the threads within a time slice.</param>
     public async Task<Digest512[]> ComputeAsync(ChainPiece[] pieces, Action report, CancellationToken cancellation)
     {

@@ -80,12 +80,13 @@ internal static class LockVerb
         progressFile?.SaveInitial($"{state}", "Choose another --progress-file.");
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
+        bool suggestsResuming = progressFile is null && seconds > ResumeHintSeconds;
+        string hint = suggestsResuming ? " Use --progress-file to make this resumable." : "";
         parsed.WriteNotice(
             $"creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
             + $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
             + $"{HumanFormat.Duration(totalIterations / copies / hasher.ChainIterationsPerSecond)} on this machine, and "
-            + "less on a faster core."
-            + (progressFile is null && seconds > ResumeHintSeconds ? " Use --progress-file to make this resumable." : ""));
+            + $"less on a faster core.{hint}");
         Digest512[] ends = await ComputeAsync(state, copies, hasher, progressFile, parsed, cancellation);
         string json = TimeLock.Create(secret, state.Starts, ends, state.Iterations).ToJson();
         try

@@ -119,14 +119,21 @@ internal sealed class MismatchSearch(ParseResult parsed, KernelCatalog kernel)
             }
         }
 
+        (string Reason, string Advice) DescribeOtherStep(ulong length)
+        {
+            string reason =
+                $"{HumanFormat.Count((long)length, "iteration")} after line {points[0].Number}, but the step is {step}";
+            string advice = digests.StatesStep
+                ? "Check the counts in the list."
+                : $"If that is the step that was announced, use --step {length}.";
+            return (reason, advice);
+        }
+
         List<Task> readings =
         [
             TryAsync(first with { Digest = points[1].Digest }, points[0].Digest, [step], _ =>
                 ($"this leads to line {points[0].Number}", "Reverse the list, so that it starts with the input.")),
-            TryAsync(first, points[1].Digest, LengthsUpTo(reach, step), length => (
-                $"{HumanFormat.Count((long)length, "iteration")} after line {points[0].Number}, but the step is {step}",
-                digests.StatesStep ? "Check the counts in the list."
-                    : $"If that is the step that was announced, use --step {length}.")),
+            TryAsync(first, points[1].Digest, LengthsUpTo(reach, step), DescribeOtherStep),
         ];
 
         string Join(int i) => list.Function.Format(points[i].Digest) + list.Function.Format(points[i + 1].Digest);

@@ -27,7 +27,7 @@ internal sealed class PieceScheduler
     /// <summary>The first piece that is no longer needed, because it or an earlier one is wrong.</summary>
     private int _end;
 
-    /// <param name="pieces">Updated by <see cref="Publish"/>.</param>
+    /// <param name="pieces">The pieces to compute, which <see cref="Publish"/> updates.</param>
     /// <param name="window">How many pieces are started at a time, in order.</param>
     /// <param name="isRightEnd">Whether the piece at an index may end in a digest.</param>
     public PieceScheduler(ChainPiece[] pieces, int window, Func<int, Digest512, bool> isRightEnd)

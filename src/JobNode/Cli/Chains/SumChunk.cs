@@ -22,7 +22,7 @@ internal sealed class SumChunk(SumLine[] lines, ulong iterations)
 {
     private readonly HashedFile?[] _files = new HashedFile?[lines.Length];
 
-    /// <summary>Empty until all files are read.</summary>
+    /// <summary>This array is empty until all files are read.</summary>
     private ChainPiece[] _pieces = [];
     private int _takenPieces;
 

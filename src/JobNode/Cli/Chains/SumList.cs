@@ -22,7 +22,7 @@ internal sealed class SumList
     /// </summary>
     private bool? _hasModes;
 
-    /// <param name="text">In UTF-8, except perhaps for the names.</param>
+    /// <param name="text">The list. It is in UTF-8, except perhaps for the names.</param>
     /// <param name="function">The only function to accept. By default, each digest's length selects one.</param>
     /// <param name="isStandardInput">Whether the list came from there, so that no line can name it.</param>
     public SumList(ReadOnlySpan<byte> text, HashFunction? function, bool isStandardInput)
@@ -92,7 +92,7 @@ internal sealed class SumList
         return true;
     }
 
-    /// <returns>Null if an escape is unknown.</returns>
+    /// <returns>The unescaped name, or null if an escape is unknown.</returns>
     private static byte[]? Unescape(ReadOnlySpan<byte> name)
     {
         List<byte> path = [];
@@ -117,7 +117,7 @@ internal sealed class SumList
         return [.. path];
     }
 
-    /// <returns>Null if the line is improperly formatted.</returns>
+    /// <returns>The parsed line, or null if it is improperly formatted.</returns>
     private SumLine? Parse(ReadOnlySpan<byte> line, HashFunction? expected)
     {
         bool isEscaped = line.StartsWith((byte)'\\');
@@ -173,7 +173,7 @@ internal sealed class SumList
         return true;
     }
 
-    /// <returns>Null if the name is improperly formatted.</returns>
+    /// <returns>The path, or null if the name is improperly formatted.</returns>
     private byte[]? ToPath(ReadOnlySpan<byte> name, bool isEscaped)
     {
         // The system would end the path at a NUL, and so check only the first file of a list from 'sha512sum --zero'.

@@ -42,7 +42,7 @@ internal sealed class VerifyInput
     /// <summary>The first iteration.</summary>
     public Digest512 Digest { get; }
 
-    /// <summary>Null unless the file holds nothing but hex digits.</summary>
+    /// <summary>The file read as hex. It is null unless the file holds nothing but hex digits.</summary>
     public InputReading? AsHex { get; }
 
     public InputReading[] OtherReadings { get; }

@@ -96,12 +96,23 @@ internal static class VerifyReport
         };
     }
 
-    /// <summary>A wrong or unreadable proof does not make the result wrong. Empty if no result was claimed.</summary>
-    public static string AdviceFor(VerifiedFile verified) => verified.Result is null ? "" : $"""
+    /// <summary>
+    /// Says how to check the result alone, because a wrong or unreadable proof does not make it wrong. The advice is empty if no
+    /// result was claimed.
+    /// </summary>
+    public static string AdviceFor(VerifiedFile verified)
+    {
+        if (verified.Result is null)
+        {
+            return "";
+        }
 
-        To check the result without the proof, run:
-        jobnode verify {Shell.Quote(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
-        """;
+        return $"""
+
+            To check the result without the proof, run:
+            jobnode verify {Shell.Quote(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
+            """;
+    }
 
     private static string NameLines(string[] ranges) => ranges.Length <= MaxListed
         ? $"lines {string.Join(", ", ranges)}"

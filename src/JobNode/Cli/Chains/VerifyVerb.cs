@@ -189,7 +189,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         return await ReadFileAsync(() => Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation));
     }
 
-    /// <returns>Null if the claim leaves the function to a proof or a list.</returns>
+    /// <returns>The claimed function, or null if the claim leaves it to a proof or a list.</returns>
     private static HashFunction? FunctionOf(VerifiedFile claim)
     {
         if (claim.Hash is null)
@@ -285,7 +285,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         return new VerifiedFile(options.File, null, iterations ?? 0, result, null, false, function?.Name);
     }
 
-    /// <returns>Null if the job has no proof, or the node predates proofs.</returns>
+    /// <returns>The proof, or null if the job has none or the node predates proofs.</returns>
     private async Task<string?> ReadProofAsync(string id, HashFunction function, CancellationToken cancellation)
     {
         using var proof = new MemoryStream();

@@ -28,6 +28,8 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
     public static ConcurrentDictionary<string, long> Dropped { get; } =
         new([KeyValuePair.Create("metrics", 0L), KeyValuePair.Create("traces", 0L)]);
 
+    private bool CanFallBackToGrpc => mayUseGrpc && !_usesGrpc;
+
     public static void Configure(OtlpExporterOptions options, ILogger<OtlpHandler> logger)
     {
         string? protocol = Environment.GetEnvironmentVariable(Protocol);
@@ -65,7 +67,7 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
                 response = await base.SendAsync(request, cancellationToken);
             }
 
-            if (mayUseGrpc && !_usesGrpc && response.StatusCode == HttpStatusCode.BadRequest)
+            if (CanFallBackToGrpc && response.StatusCode == HttpStatusCode.BadRequest)
             {
                 throw new HttpRequestException(HttpRequestError.VersionNegotiationError, "it does not support HTTP/1.1");
             }
@@ -73,8 +75,7 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
             RecordResult(request, response.IsSuccessStatusCode ? null : $"it responded with status {(int)response.StatusCode}");
             return response;
         }
-        catch (HttpRequestException error) when (
-            mayUseGrpc && !_usesGrpc && error.HttpRequestError != HttpRequestError.ConnectionError)
+        catch (HttpRequestException error) when (CanFallBackToGrpc && error.HttpRequestError != HttpRequestError.ConnectionError)
         {
             _usesGrpc = true;
             return await SendAsync(request, cancellationToken);
@@ -118,12 +119,19 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
         converted.Headers.TE.Add(new("trailers"));
         using HttpResponseMessage response = await base.SendAsync(converted, token);
         await response.Content.LoadIntoBufferAsync(token);
-        IEnumerable<string>? status = null;
-        bool isAccepted = response.IsSuccessStatusCode
-            && (response.TrailingHeaders.TryGetValues("grpc-status", out status)
-                || response.Headers.TryGetValues("grpc-status", out status))
-            && status.Single() == "0";
+        bool isAccepted = response.IsSuccessStatusCode && FindGrpcStatus(response) == "0";
         return new HttpResponseMessage(isAccepted ? HttpStatusCode.OK : HttpStatusCode.BadGateway);
+    }
+
+    /// <summary>The status is a trailer, or a header if the response has no body.</summary>
+    private static string? FindGrpcStatus(HttpResponseMessage response)
+    {
+        if (response.TrailingHeaders.TryGetValues("grpc-status", out IEnumerable<string>? trailer))
+        {
+            return trailer.Single();
+        }
+
+        return response.Headers.TryGetValues("grpc-status", out IEnumerable<string>? header) ? header.Single() : null;
     }
 
     private static string SignalOf(HttpRequestMessage request) =>

@@ -8,7 +8,9 @@ internal static unsafe partial class Libc
 {
     public const string Name = "libc";
 
-    /// <summary>For functions that only macOS has. The linker on Linux resolves all that are in <see cref="Name"/>.</summary>
+    /// <summary>
+    /// The library of the functions that only macOS has. The linker on Linux resolves all that are in <see cref="Name"/>.
+    /// </summary>
     public const string MacName = "/usr/lib/libSystem.B.dylib";
 
     public const int NoSuchFile = 2;

@@ -88,7 +88,7 @@ internal abstract unsafe class PosixFileSystem : FileSystem
 
     public override bool IsLocked(Exception error) => error.HResult == Libc.WouldBlock;
 
-    /// <returns>False on failure, with the reason in errno.</returns>
+    /// <returns>Whether the sync succeeded. If not, errno has the reason.</returns>
     protected abstract bool TrySync(SafeFileHandle file, bool isDataOnly);
 
     protected static FileType TypeOf(ushort mode) => (FileType)(mode >> 12);

@@ -13,7 +13,7 @@ internal sealed class PosixOutput(SafeFileHandle file) : StandardOutput
     protected override bool? IsOpen =>
         Libc.Write(file, [], 0) == 0 && (Libc.Poll(file, Libc.PollOut, timeoutMs: 0) & (Libc.PollError | Libc.PollHangUp)) == 0;
 
-    /// <summary>Must run before anything else uses <see cref="Console"/>.</summary>
+    /// <summary>This must run before anything else uses <see cref="Console"/>.</summary>
     /// <returns>The locale's encoding.</returns>
     public static Encoding PrepareConsole()
     {

@@ -209,7 +209,7 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
     private static byte[] RequireExactName(byte[] path)
     {
         string[] names = Encoding.UTF8.GetString(path).Split('/', '\\');
-        if (names.Any(name => name is not ("." or "..") and [.., '.' or ' ']))
+        if (names.Any(name => name is [.., '.' or ' '] && name != "." && name != ".."))
         {
             throw new IOException("Windows cannot open a name that ends with a dot or a space");
         }
@@ -227,7 +227,7 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
 
     private static string Describe(int error) => Marshal.GetPInvokeErrorMessage(error).TrimEnd().TrimEnd('.');
 
-    /// <returns>Null on failure, with the reason in <see cref="Marshal.GetLastPInvokeError"/>.</returns>
+    /// <returns>The handle, or null on failure, with the reason in <see cref="Marshal.GetLastPInvokeError"/>.</returns>
     private static SafeFileHandle? TryOpen(string? fullPath, uint access)
     {
         string? name = fullPath switch
