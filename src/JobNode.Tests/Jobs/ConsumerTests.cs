@@ -60,7 +60,7 @@ public sealed class ConsumerTests
     [
         .. Enumerable.Range(1, 6).Select(id =>
             tables.Deliveries.Pulls.Consumers.NameOf(
-                tables.Deliveries.FindPull(tables.Jobs.Find(JobId.From(Number(id)))!.Value)!.Value.Client) ?? "unknown"),
+                tables.Deliveries.FindPull(tables.Jobs.Find(JobId.From(Number(id)))!.Value)!.Value.Consumer) ?? "unknown"),
     ];
 
     private static JobTables Restore(JobTables tables) =>

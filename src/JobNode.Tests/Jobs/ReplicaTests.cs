@@ -97,12 +97,12 @@ public sealed class ReplicaTests
         yield return Join(tables.Quarantines.All) + Join(tables.Pauses.All);
         foreach (JobRecord job in JobStateMachineTests.ListAll(tables))
         {
-            yield return $"{Describe(job)} {tables.Labels.Of(job.Id)} {tables.Clients.NameOf(job.Client)} "
+            yield return $"{Describe(job)} {tables.Labels.Of(job.Id)} {tables.Clients.NameOf(job.ClientNumber)} "
                 + $"{Join(tables.Jobs.Proofs.Read(job))} {tables.Deliveries.Leases.DeliveriesOf(job.Id)} "
                 + $"{tables.Labels.IsSuperseded(job.Id)} "
                 + (job.State == JobState.Cancelled ? tables.Queues.Cancellations.CallerOf(job.Sequence) : "")
                 + (tables.Deliveries.FindPull(job) is { } pull
-                    ? $"{pull.TimeMs} {pull.Kind} {tables.Deliveries.Pulls.Consumers.NameOf(pull.Client)}"
+                    ? $"{pull.TimeMs} {pull.Kind} {tables.Deliveries.Pulls.Consumers.NameOf(pull.Consumer)}"
                     : "");
         }
 

@@ -13,7 +13,7 @@ public sealed class SharedLanesTests
     {
         var random = new Random(lanes);
         JobGroup[] groups = [.. Enumerable.Range(0, 20_000).Select(job => new JobGroup(
-            new JobRecord { Client = (ushort)random.Next(job % 2 == 0 ? 10 : 10_000), Iterations = 2 },
+            new JobRecord { ClientNumber = (ushort)random.Next(job % 2 == 0 ? 10 : 10_000), Iterations = 2 },
             random.Next(1, 1_000_000)))];
         var shared = new SharedLanes(lanes, groups);
         (double now, double work) = (0, 0);

@@ -56,7 +56,7 @@ internal sealed record Caller(string Name, IPAddress Address)
             return null;
         }
 
-        bool isHidden = IsConfined && tables.Clients.NameOf(job.Client) != Name;
+        bool isHidden = IsConfined && tables.Clients.NameOf(job.ClientNumber) != Name;
         return isHidden ? null : job;
     }
 

@@ -38,16 +38,16 @@ internal sealed class Verb(string name, string description, params string[] exam
         Connection = new ConnectionFlags(this);
         return WithAction(async (parsed, cancellation) =>
         {
-            using ApiClient client = ConnectionFlags.Connect(parsed);
-            return await action(parsed, client, cancellation);
+            using ApiClient api = ConnectionFlags.Connect(parsed);
+            return await action(parsed, api, cancellation);
         });
     }
 
     /// <summary>This overload is for actions that report failure only by throwing.</summary>
     public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task> action) =>
-        WithApiAction(async (parsed, client, cancellation) =>
+        WithApiAction(async (parsed, api, cancellation) =>
         {
-            await action(parsed, client, cancellation);
+            await action(parsed, api, cancellation);
             return 0;
         });
 

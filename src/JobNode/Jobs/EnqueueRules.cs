@@ -195,13 +195,13 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
     private Outcome? FindRefusal(Job command, UInt128 batch)
     {
-        ClientAccount? client = tables.Clients.Find(command);
-        if (command.ClientJobsMax > 0 && client?.Outstanding >= command.ClientJobsMax)
+        ClientAccount? account = tables.Clients.Find(command);
+        if (command.ClientJobsMax > 0 && account?.Outstanding >= command.ClientJobsMax)
         {
             return new Outcome { Code = Code.ClientFull };
         }
 
-        if (client is null && tables.Clients.Count >= Limits.MaxClients)
+        if (account is null && tables.Clients.Count >= Limits.MaxClients)
         {
             return new Outcome { Code = Code.QueueFull, TooManyClients = true };
         }
@@ -229,7 +229,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
         // The client is registered only now, because an eviction may have removed it.
         job = job with
         {
-            Client = (ushort)tables.Clients.Register(command),
+            ClientNumber = (ushort)tables.Clients.Register(command),
             Digest = hasResult ? row.Result : job.Digest,
         };
         tables.LegacyRules.OnAdded(job.Function, hasOwnKey: key.Key != UInt128.Zero && label.Source == 0);

@@ -35,7 +35,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
         }
         else
         {
-            clients[job.Client].Results.Append(slot, job.State, BatchOfResult(job));
+            clients[job.ClientNumber].Results.Append(slot, job.State, BatchOfResult(job));
         }
 
         if (job.IsPaused)
@@ -52,7 +52,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
         QueueOf(job).Remove(job.Sequence, slot);
         if (job.State != JobState.Pending)
         {
-            clients[job.Client].Results.Remove(jobs, slot, BatchOfResult(job));
+            clients[job.ClientNumber].Results.Remove(jobs, slot, BatchOfResult(job));
         }
     }
 
@@ -71,7 +71,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     {
         ref readonly JobRecord job = ref jobs[slot];
         Completed.SetState(job.Sequence, isLeased ? SequenceQueue.Hidden : JobState.None);
-        clients[job.Client].Results.MarkLeased(jobs, slot, BatchOfResult(job), isLeased);
+        clients[job.ClientNumber].Results.MarkLeased(jobs, slot, BatchOfResult(job), isLeased);
         labels.MarkLeased(job.Id, isLeased);
     }
 
@@ -96,7 +96,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
             ulong cursor = 0;
             while (queue.TryStep(isBackward: false, ref cursor, out int slot, JobState.None))
             {
-                clients[jobs[slot].Client].Results.Append(slot, jobs[slot].State, BatchOfResult(jobs[slot]));
+                clients[jobs[slot].ClientNumber].Results.Append(slot, jobs[slot].State, BatchOfResult(jobs[slot]));
             }
         }
     }
@@ -147,13 +147,13 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     }
 
     /// <summary>When a client's oldest unfinished job was enqueued, or null if it has none.</summary>
-    public long? OldestPendingMs(ClientAccount client)
+    public long? OldestPendingMs(ClientAccount account)
     {
         // The first job of each queue is its oldest.
         long? oldest = null;
         for (int priority = 0; priority <= Limits.MaxPriority; priority++)
         {
-            SequenceQueue? queue = Pending[PendingQueue.IndexOf(client.Number, priority)];
+            SequenceQueue? queue = Pending[PendingQueue.IndexOf(account.Number, priority)];
             if (queue is not null && queue.TryNext(0, out _, out int slot))
             {
                 oldest = Math.Min(oldest ?? long.MaxValue, jobs[slot].EnqueuedMs);
@@ -183,13 +183,13 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
             return isAnyBatch ? (Completed, JobState.None) : (batches.Find(filter.Batch)?.Jobs, JobState.Completed);
         }
 
-        ClientAccount? client = clients.Find(filter.Client);
+        ClientAccount? account = clients.Find(filter.Client);
         if (isAnyBatch)
         {
-            return (client?.Results.Queue, JobState.None);
+            return (account?.Results.Queue, JobState.None);
         }
 
-        if (client?.Results.InBatch(filter.Batch) is not { } own)
+        if (account?.Results.InBatch(filter.Batch) is not { } own)
         {
             return (null, JobState.None);
         }
@@ -206,7 +206,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
 
     private void UpdateCounts(in JobRecord job, int delta)
     {
-        clients[job.Client].UpdateCounts(job, delta);
+        clients[job.ClientNumber].UpdateCounts(job, delta);
         if (job.State == JobState.Pending)
         {
             Pending.UpdateCounts(job, delta);

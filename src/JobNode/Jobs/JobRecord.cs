@@ -46,7 +46,7 @@ internal readonly record struct JobRecord : ITableItem
     public int KeySlot { get; init; }
 
     /// <summary>The number of the client that enqueued the job (see <see cref="Clients"/>).</summary>
-    public ushort Client { get; init; }
+    public ushort ClientNumber { get; init; }
 
     /// <summary>The state in the low four bits, and the function above it.</summary>
     private byte StateByte { get; init; }
@@ -138,7 +138,7 @@ internal readonly record struct JobRecord : ITableItem
         .Add((ulong)EnqueuedMs)
         .Add((ulong)FinishedMs)
         .Add(Sequence)
-        .Add(((ulong)Client << 16) | ((ulong)StateByte << 8) | PriorityByte)
+        .Add(((ulong)ClientNumber << 16) | ((ulong)StateByte << 8) | PriorityByte)
         .Finish();
 
     public Job ToJob()
@@ -153,7 +153,7 @@ internal readonly record struct JobRecord : ITableItem
         job.Done = Done;
         job.Iterations = Iterations;
         job.Priority = (uint)Priority;
-        job.Client = Client;
+        job.Client = ClientNumber;
         job.IsGlobalPriority = IsGlobalPriority;
         job.HasProof = HasProof;
         job.Hash = Function;

@@ -59,12 +59,13 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
 
     /// <summary>Returns the name of the client that enqueued a batch's last job, or null if unknown.</summary>
     public string? LastClientOf(Batch batch) =>
-        batch.Jobs.TryPrevious(ulong.MaxValue, out _, out int slot) ? clients.NameOf(records[slot].Client) : null;
+        batch.Jobs.TryPrevious(ulong.MaxValue, out _, out int slot) ? clients.NameOf(records[slot].ClientNumber) : null;
 
     /// <summary>Groups by batch the iterations that running jobs have computed since their last checkpoint.</summary>
-    public ILookup<UInt128, (int Client, double Iterations)> GroupByBatch(IEnumerable<(JobId Id, double Iterations)> running) =>
+    public ILookup<UInt128, (int ClientNumber, double Iterations)> GroupByBatch(
+        IEnumerable<(JobId Id, double Iterations)> running) =>
         running.Where(job => Find(job.Id) is { State: JobState.Pending } && !labels.IsSuperseded(job.Id.Value))
-            .ToLookup(job => labels.BatchOf(job.Id.Value), job => ((int)Find(job.Id)!.Value.Client, job.Iterations));
+            .ToLookup(job => labels.BatchOf(job.Id.Value), job => ((int)Find(job.Id)!.Value.ClientNumber, job.Iterations));
 
     /// <summary>Adds a new job, which is pending or already completed.</summary>
     public void Add(JobRecord job, KeyRecord key, NewLabel label)
@@ -143,9 +144,9 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
         labels.Remove(slot, job, isReplaced);
         ByEnqueueTime.Remove(slot);
         records.Remove(slot);
-        if (clients.RemoveJob(job.Client))
+        if (clients.RemoveJob(job.ClientNumber))
         {
-            queues.Pending.RemoveClient(job.Client);
+            queues.Pending.RemoveClient(job.ClientNumber);
         }
     }
 
@@ -197,7 +198,7 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     private void Index(int slot, in JobRecord job)
     {
         ByEnqueueTime.Add(slot);
-        clients[job.Client].Jobs++;
+        clients[job.ClientNumber].Jobs++;
         AddToTotals(job, 1);
     }
 

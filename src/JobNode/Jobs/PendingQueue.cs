@@ -48,9 +48,9 @@ internal sealed class PendingQueue
     /// <summary>The queue at an index, or null if it does not exist.</summary>
     public SequenceQueue? this[int queue] => queue < _byIndex.Count ? _byIndex[queue]?.Value.Jobs : null;
 
-    public static int IndexOf(int client, int priority) => (client * QueuesPerClient) + Limits.MaxPriority - priority;
+    public static int IndexOf(int clientNumber, int priority) => (clientNumber * QueuesPerClient) + Limits.MaxPriority - priority;
 
-    public static int IndexOf(in JobRecord job) => IndexOf(job.Client, job.Priority);
+    public static int IndexOf(in JobRecord job) => IndexOf(job.ClientNumber, job.Priority);
 
     public static int ClientOf(int queue) => queue / QueuesPerClient;
 
@@ -108,9 +108,9 @@ internal sealed class PendingQueue
     }
 
     /// <summary>Removes the queues of a client without jobs.</summary>
-    public void RemoveClient(int client)
+    public void RemoveClient(int clientNumber)
     {
-        for (int queue = client * QueuesPerClient; queue < (client + 1) * QueuesPerClient; queue++)
+        for (int queue = clientNumber * QueuesPerClient; queue < (clientNumber + 1) * QueuesPerClient; queue++)
         {
             if (this[queue] is { } jobs)
             {

@@ -24,7 +24,7 @@ internal static class Refusals
             yield return $"One client holds most of the nearly full queue, so its new jobs are refused. {EvictionAdvice}";
         }
 
-        int clients = tables.Jobs.Weight >= quota ? tables.Clients.All.Count(client => client.Outstanding >= quota) : 0;
+        int clients = tables.Jobs.Weight >= quota ? tables.Clients.All.Count(account => account.Outstanding >= quota) : 0;
         if (clients > 0)
         {
             yield return $"New jobs are refused for {HumanFormat.Count(clients, "client")} at the limit of "

@@ -120,7 +120,7 @@ internal sealed class ReplicatedJobs(
         IEnumerable<ClientAccount> clients =
             Enumerable.Range(first, ClientsPerRead).Select(tables.Clients.Find).OfType<ClientAccount>();
         int? next = first + ClientsPerRead < tables.Clients.NumberLimit ? first + ClientsPerRead : null;
-        return (clients.Select(client => query(tables, client)), next);
+        return (clients.Select(account => query(tables, account)), next);
     });
 
     /// <summary>Invariant: any two voters with the same applied index have the same checksum.</summary>

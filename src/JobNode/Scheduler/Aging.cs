@@ -49,7 +49,7 @@ internal sealed class Aging
 
     /// <summary>Adds the jobs whose cost the credit covers to a list, and deducts that cost.</summary>
     /// <returns>False if another call must continue the scan.</returns>
-    public bool TakeOverdue(JobTables tables, SequenceQueue pending, ClientQueues client, List<JobRecord> into)
+    public bool TakeOverdue(JobTables tables, SequenceQueue pending, ClientQueues owner, List<JobRecord> into)
     {
         int index = _classes.Count - 1;
         for (int scanned = 0; index >= 0 && scanned < SchedulingPolicy.JobsPerRead; scanned++)
@@ -64,7 +64,7 @@ internal sealed class Aging
 
             waiting.Oldest = oldest;
             ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (ClassOf(job.Iterations) == waiting.Size && client.Holds(job))
+            if (ClassOf(job.Iterations) == waiting.Size && owner.Holds(job))
             {
                 if (oldest >= waiting.Horizon)
                 {

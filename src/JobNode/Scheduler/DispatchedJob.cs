@@ -23,9 +23,10 @@ internal sealed class DispatchedJob
 
     public ulong Iterations { get; private set; }
 
-    public ClientQueues Client { get; private set; } = null!;
+    /// <summary>The queues of the job's client, for its function and length.</summary>
+    public ClientQueues Owner { get; private set; } = null!;
 
-    public HashFunction Function => Client.Function;
+    public HashFunction Function => Owner.Function;
 
     /// <summary>Priority within the client's own jobs.</summary>
     public int Priority { get; private set; }
@@ -85,7 +86,7 @@ internal sealed class DispatchedJob
     /// <summary>The number of pieces that <see cref="Piece"/> was sampled from.</summary>
     public int Pieces { get; set; }
 
-    public bool IsShort => Client.IsShort;
+    public bool IsShort => Owner.IsShort;
 
     public ulong Left => Iterations - Done;
 
@@ -105,7 +106,7 @@ internal sealed class DispatchedJob
     /// </summary>
     public SortKey ReadyKey { get; private set; }
 
-    public RunQueue Queue => Client.QueueOf(Priority);
+    public RunQueue Queue => Owner.QueueOf(Priority);
 
     /// <summary>Whether the job has no state beyond its replicated record, so that unloading it loses nothing.</summary>
     public bool IsUnstarted => Done == InitialDone && ChainId == Id && !IsOverdue;
@@ -117,9 +118,9 @@ internal sealed class DispatchedJob
     public long PinnedUntil { get; set; }
 
     /// <summary>Initializes a new object, or one whose job has been evicted (<see cref="LoadedJobs.Recycle"/>).</summary>
-    public void Load(in JobRecord job, ClientQueues client)
+    public void Load(in JobRecord job, ClientQueues owner)
     {
-        Client = client;
+        Owner = owner;
         Id = new(job.Id);
         ChainId = new(job.Id);
         Iterations = job.Iterations;
@@ -140,8 +141,8 @@ internal sealed class DispatchedJob
     {
         int before = Runner is null ? 0 : 1;
         int after = runner is null ? 0 : 1;
-        Client.UpdateAssigned(after - before);
-        Client.Shares.Preemption.Remove(this);
+        Owner.UpdateAssigned(after - before);
+        Owner.Shares.Preemption.Remove(this);
         Runner = runner;
         IsUnsent = false;
         _doneWhenAssigned = Done;
@@ -154,13 +155,13 @@ internal sealed class DispatchedJob
         Rank = pending.GlobalPriority;
         IsPaused = pending.IsPaused;
         Sequence = pending.Sequence;
-        Client.Shares.Preemption.Refresh(this);
+        Owner.Shares.Preemption.Refresh(this);
     }
 
     public void MakeOverdue()
     {
         IsOverdue = true;
-        Client.Shares.Preemption.Refresh(this);
+        Owner.Shares.Preemption.Refresh(this);
         if (_readyQueue is not null)
         {
             MakeReady();
@@ -239,7 +240,7 @@ internal sealed class DispatchedJob
     /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
     public Command Checkpoint()
     {
-        Client.UnsavedIterations -= SinceCheckpoint;
+        Owner.UnsavedIterations -= SinceCheckpoint;
         Checkpointed = Done;
         return new Command { Checkpoint = ToMessage(Id) };
     }
@@ -262,6 +263,6 @@ internal sealed class DispatchedJob
     private void OnProgress(ulong iterations)
     {
         Queue.OnProgress(this, iterations);
-        Client.UnsavedIterations += iterations;
+        Owner.UnsavedIterations += iterations;
     }
 }

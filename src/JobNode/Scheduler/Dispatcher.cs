@@ -385,7 +385,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     private double[] MeasureShares() => FunctionShares.Of(Jobs.All
         .Where(job => !job.IsPaused && !job.IsFinished)
-        .Select(job => (job.Client.Number, job.Rank, job.Priority, job.Function)));
+        .Select(job => (job.Owner.Number, job.Rank, job.Priority, job.Function)));
 
     private void ExpireRevocations()
     {
@@ -407,7 +407,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         if (job.Runner is { } runner)
         {
             runner.LanesOf(job.Function).Lookahead.Watch(job);
-            job.Client.Shares.Preemption.Consider(job);
+            job.Owner.Shares.Preemption.Consider(job);
         }
         else
         {

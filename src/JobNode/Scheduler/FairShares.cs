@@ -30,74 +30,74 @@ internal sealed class FairShares(HashFunction function, bool isShort)
     /// <summary>The preemption has candidates only if the jobs are long.</summary>
     public Preemption Preemption => field ??= new Preemption(this);
 
-    public void OnChanged(ClientQueues client)
+    public void OnChanged(ClientQueues owner)
     {
-        if (!client.HasChanged)
+        if (!owner.HasChanged)
         {
-            client.HasChanged = true;
-            _changed.Add(client);
+            owner.HasChanged = true;
+            _changed.Add(owner);
         }
     }
 
     /// <summary>Returns the next job of the client whose turn it is, or null.</summary>
     public DispatchedJob? Peek()
     {
-        foreach (ClientQueues client in _changed)
+        foreach (ClientQueues owner in _changed)
         {
-            Update(client);
+            Update(owner);
         }
 
         _changed.Clear();
-        return _order.Count == 0 ? null : _order.Min.Client.First;
+        return _order.Count == 0 ? null : _order.Min.Owner.First;
     }
 
     /// <summary>Dequeues a ready job and charges its client. A long job is preemptible, so it is charged as it runs.</summary>
     public void Take(DispatchedJob job)
     {
-        _virtualTime = Math.Max(_virtualTime, job.Client.ServedUntil);
-        job.Client.ServedUntil = _virtualTime;
-        Charge(job.Client, (SchedulingPolicy.JobCostIterations * function.IterationsPerUnit) + (isShort ? job.Left : 0));
+        _virtualTime = Math.Max(_virtualTime, job.Owner.ServedUntil);
+        job.Owner.ServedUntil = _virtualTime;
+        Charge(job.Owner, (SchedulingPolicy.JobCostIterations * function.IterationsPerUnit) + (isShort ? job.Left : 0));
         job.Withdraw();
     }
 
     /// <summary>Records iterations that were done for a client.</summary>
-    public void OnProgress(ClientQueues client, ulong iterations)
+    public void OnProgress(ClientQueues owner, ulong iterations)
     {
         if (!isShort)
         {
-            Charge(client, iterations);
+            Charge(owner, iterations);
         }
     }
 
-    private void Charge(ClientQueues client, ulong iterations)
+    private void Charge(ClientQueues owner, ulong iterations)
     {
         ulong maxLead = MaxLeadSlices * SchedulingPolicy.SliceOf(function);
-        client.ServedUntil = Math.Min(client.ServedUntil + (long)Math.Min(iterations, maxLead), _virtualTime + (long)maxLead);
-        OnChanged(client);
+        owner.ServedUntil = Math.Min(owner.ServedUntil + (long)Math.Min(iterations, maxLead), _virtualTime + (long)maxLead);
+        OnChanged(owner);
     }
 
-    private void Update(ClientQueues client)
+    private void Update(ClientQueues owner)
     {
-        int lanes = isShort ? 0 : client.Assigned;
-        Turn? turn = client.First is { } next ? new Turn(next.Rank, lanes, client.ServedUntil, client) : null;
-        if (client.Turn is { } previous && previous != turn)
+        int lanes = isShort ? 0 : owner.Assigned;
+        Turn? turn = owner.First is { } next ? new Turn(next.Rank, lanes, owner.ServedUntil, owner) : null;
+        if (owner.Turn is { } previous && previous != turn)
         {
             _order.Remove(previous);
         }
 
-        if (turn is { } current && current != client.Turn)
+        if (turn is { } current && current != owner.Turn)
         {
             _order.Add(current);
         }
 
-        client.Turn = turn;
-        client.HasChanged = false;
+        owner.Turn = turn;
+        owner.HasChanged = false;
     }
 
     /// <summary>A copy of a client's sort key, which must not change while it is in the set.</summary>
-    internal readonly record struct Turn(int Rank, int Lanes, long ServedUntil, ClientQueues Client) : IComparable<Turn>
+    internal readonly record struct Turn(int Rank, int Lanes, long ServedUntil, ClientQueues Owner) : IComparable<Turn>
     {
-        public int CompareTo(Turn other) => (other.Rank, Lanes, ServedUntil, Client.Number)
-            .CompareTo((Rank, other.Lanes, other.ServedUntil, other.Client.Number));
+        public int CompareTo(Turn other) => (other.Rank, Lanes, ServedUntil, Owner.Number)
+            .CompareTo((Rank, other.Lanes, other.ServedUntil, other.Owner.Number));
     }
 }

@@ -16,9 +16,9 @@ internal static class FunctionShares
 
     /// <param name="jobs">The jobs that are running or ready.</param>
     /// <returns>The fraction of the CPU time for each <see cref="HashFunction.Index"/>; equal if nothing competes.</returns>
-    public static double[] Of(IEnumerable<(int Client, int Rank, int Priority, HashFunction Function)> jobs)
+    public static double[] Of(IEnumerable<(int ClientNumber, int Rank, int Priority, HashFunction Function)> jobs)
     {
-        (int Client, int Rank, int Priority, HashFunction Function)[] kinds = [.. jobs.Distinct()];
+        (int ClientNumber, int Rank, int Priority, HashFunction Function)[] kinds = [.. jobs.Distinct()];
         if (kinds.All(kind => kind.Function == kinds[0].Function))
         {
             return Equal;
@@ -26,7 +26,7 @@ internal static class FunctionShares
 
         int rank = kinds.Max(kind => kind.Rank);
         double[] votes = new double[HashFunction.All.Count];
-        foreach (var client in kinds.Where(kind => kind.Rank == rank).GroupBy(kind => kind.Client))
+        foreach (var client in kinds.Where(kind => kind.Rank == rank).GroupBy(kind => kind.ClientNumber))
         {
             int priority = client.Max(kind => kind.Priority);
             HashFunction[] functions = [.. client.Where(kind => kind.Priority == priority).Select(kind => kind.Function)];

@@ -41,7 +41,7 @@ internal sealed class LoadedJobs
     public int Runnable { get; private set; }
 
     /// <summary>The iterations that runners have reported, but that are not in the log yet.</summary>
-    public double UnsavedIterations => _clients.Values.Sum(client => (double)client.UnsavedIterations);
+    public double UnsavedIterations => _clients.Values.Sum(owner => (double)owner.UnsavedIterations);
 
     /// <summary>The job that would get the next free capacity for this function and length, or null.</summary>
     public DispatchedJob? Next(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)].Peek();
@@ -58,14 +58,14 @@ internal sealed class LoadedJobs
             job = new DispatchedJob();
         }
 
-        job.Load(pending, ClientOf(pending));
+        job.Load(pending, OwnerOf(pending));
         _jobs.Add(job.Id, job);
         return job;
     }
 
     public void Remove(DispatchedJob job)
     {
-        job.Client.UnsavedIterations -= job.SinceCheckpoint;
+        job.Owner.UnsavedIterations -= job.SinceCheckpoint;
         _jobs.Remove(job.Id);
         if (job.ChainId != job.Id)
         {
@@ -103,7 +103,7 @@ internal sealed class LoadedJobs
 
         if (pending.Sequence < _indexed[PendingQueue.IndexOf(pending)])
         {
-            ClientOf(pending).QueueOf(pending.Priority).Index(pending);
+            OwnerOf(pending).QueueOf(pending.Priority).Index(pending);
         }
         else
         {
@@ -140,13 +140,13 @@ internal sealed class LoadedJobs
 
     private static int KindOf(HashFunction function, bool isShort) => (2 * function.Index) + (isShort ? 1 : 0);
 
-    private ClientQueues ClientOf(in JobRecord job)
+    private ClientQueues OwnerOf(in JobRecord job)
     {
         int kind = KindOf(HashFunction.Of(job.Function), SchedulingPolicy.IsShort(job.Iterations, job.Function));
-        int key = (job.Client * _shares.Length) + kind;
-        ref ClientQueues? client = ref CollectionsMarshal.GetValueRefOrAddDefault(_clients, key, out _);
-        client ??= new ClientQueues(job.Client, _shares[kind], _stale);
-        return client;
+        int key = (job.ClientNumber * _shares.Length) + kind;
+        ref ClientQueues? owner = ref CollectionsMarshal.GetValueRefOrAddDefault(_clients, key, out _);
+        owner ??= new ClientQueues(job.ClientNumber, _shares[kind], _stale);
+        return owner;
     }
 
     private void MarkUnindexed(int queue)
@@ -177,7 +177,7 @@ internal sealed class LoadedJobs
 
             foreach (ref readonly JobRecord job in CollectionsMarshal.AsSpan(_read))
             {
-                ClientOf(job).QueueOf(job.Priority).Index(job);
+                OwnerOf(job).QueueOf(job.Priority).Index(job);
             }
         }
     }
@@ -186,12 +186,12 @@ internal sealed class LoadedJobs
     {
         // A client that keeps many jobs in flight needs as many ready ones, however many clients are idle.
         int lowWatermark = Math.Clamp(
-            (SchedulingPolicy.ReadyLowWatermark / _clients.Count) + (2 * queue.Client.Assigned),
+            (SchedulingPolicy.ReadyLowWatermark / _clients.Count) + (2 * queue.Owner.Assigned),
             SchedulingPolicy.MinReadyPerQueue,
             SchedulingPolicy.ReadyLowWatermark);
         bool isDone = Load(tables, pending, queue, lowWatermark);
         _read.Clear();
-        isDone &= queue.Aging.TakeOverdue(tables, pending, queue.Client, _read);
+        isDone &= queue.Aging.TakeOverdue(tables, pending, queue.Owner, _read);
         foreach (ref readonly JobRecord overdue in CollectionsMarshal.AsSpan(_read))
         {
             Load(overdue).MakeOverdue();

@@ -35,10 +35,10 @@ internal sealed class Preemption(FairShares shares)
             return;
         }
 
-        if (!_candidates.TryGetValue(job.Client, out SortedSet<Candidate>? candidates))
+        if (!_candidates.TryGetValue(job.Owner, out SortedSet<Candidate>? candidates))
         {
             candidates = new SortedSet<Candidate>(_worstFirst);
-            _candidates.Add(job.Client, candidates);
+            _candidates.Add(job.Owner, candidates);
         }
 
         job.Candidacy = new Candidate(job, job.Rank, job.Priority, job.Key);
@@ -54,11 +54,11 @@ internal sealed class Preemption(FairShares shares)
         }
 
         job.Candidacy = null;
-        SortedSet<Candidate> candidates = _candidates[job.Client];
+        SortedSet<Candidate> candidates = _candidates[job.Owner];
         candidates.Remove(candidate);
         if (candidates.Count == 0)
         {
-            _candidates.Remove(job.Client);
+            _candidates.Remove(job.Owner);
         }
     }
 
@@ -78,9 +78,9 @@ internal sealed class Preemption(FairShares shares)
         }
 
         var victims = new PriorityQueue<Candidate, Candidate>(_worstFirst);
-        foreach (ClientQueues client in _candidates.Keys)
+        foreach (ClientQueues owner in _candidates.Keys)
         {
-            AddWorstOf(client, victims);
+            AddWorstOf(owner, victims);
         }
 
         for (int step = 0; step < MaxStepsPerTick && victims.TryDequeue(out Candidate? victim, out _); step++)
@@ -104,17 +104,17 @@ internal sealed class Preemption(FairShares shares)
                 Refresh(running);
             }
 
-            AddWorstOf(running.Client, victims);
+            AddWorstOf(running.Owner, victims);
         }
     }
 
     private static bool MayLoseLane(DispatchedJob job) =>
         job is { HasUsedSlice: true, Phase: not LanePhase.Ending, Runner.AcceptsJobs: true };
 
-    private void AddWorstOf(ClientQueues client, PriorityQueue<Candidate, Candidate> victims)
+    private void AddWorstOf(ClientQueues owner, PriorityQueue<Candidate, Candidate> victims)
     {
         Visits++;
-        if (_candidates.GetValueOrDefault(client)?.Min is { } worst && FindPreemptor(worst.Job, worst.Key.Left) is not null)
+        if (_candidates.GetValueOrDefault(owner)?.Min is { } worst && FindPreemptor(worst.Job, worst.Key.Left) is not null)
         {
             victims.Enqueue(worst, worst);
         }
@@ -132,14 +132,14 @@ internal sealed class Preemption(FairShares shares)
             return null;
         }
 
-        bool isOwedLane = (next.Client.Assigned + 1, next.Client.ServedUntil)
-            .CompareTo((running.Client.Assigned, running.Client.ServedUntil)) <= 0;
+        bool isOwedLane = (next.Owner.Assigned + 1, next.Owner.ServedUntil)
+            .CompareTo((running.Owner.Assigned, running.Owner.ServedUntil)) <= 0;
         if (next.Rank > running.Rank || (next.Rank == running.Rank && isOwedLane))
         {
             return next;
         }
 
-        if (running.Client.First is not { } own)
+        if (running.Owner.First is not { } own)
         {
             return null;
         }

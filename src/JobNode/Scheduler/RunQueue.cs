@@ -7,20 +7,20 @@ namespace JobNode.Scheduler;
 /// then shortest remaining processing time first (SRPT), then log order. Only the best are loaded as
 /// <see cref="DispatchedJob"/>s; the rest stay in a <see cref="SizeIndex"/>.
 /// </summary>
-/// <param name="client">The owner.</param>
+/// <param name="owner">The client's queues, of which this is one.</param>
 /// <param name="priority">The priority of these jobs.</param>
 /// <param name="stale">The queue adds itself here when it may need a refill.</param>
-internal sealed class RunQueue(ClientQueues client, int priority, Queue<RunQueue> stale)
+internal sealed class RunQueue(ClientQueues owner, int priority, Queue<RunQueue> stale)
 {
     private static readonly Comparer<DispatchedJob> _order =
         Comparer<DispatchedJob>.Create((one, other) => one.ReadyKey.CompareTo(other.ReadyKey));
 
     private readonly SortedSet<DispatchedJob> _ready = new(_order);
 
-    public ClientQueues Client => client;
+    public ClientQueues Owner => owner;
 
     /// <summary>The index of the replicated queue that holds these jobs, among others.</summary>
-    public int PendingIndex => PendingQueue.IndexOf(client.Number, priority);
+    public int PendingIndex => PendingQueue.IndexOf(owner.Number, priority);
 
     public SizeIndex Unloaded { get; } = new();
 
@@ -41,14 +41,14 @@ internal sealed class RunQueue(ClientQueues client, int priority, Queue<RunQueue
     {
         bool isNew = _ready.Add(job);
         Invariant.That(isNew, "ready jobs have distinct keys");
-        client.OnChanged();
+        owner.OnChanged();
         MarkStale();
     }
 
     public void Remove(DispatchedJob job)
     {
         _ready.Remove(job);
-        client.OnChanged();
+        owner.OnChanged();
         MarkStale();
     }
 
@@ -64,7 +64,7 @@ internal sealed class RunQueue(ClientQueues client, int priority, Queue<RunQueue
     public void OnProgress(DispatchedJob job, ulong iterations)
     {
         Aging.Credit(job, iterations);
-        client.Shares.OnProgress(client, iterations);
+        owner.Shares.OnProgress(owner, iterations);
         MarkStale();
     }
 

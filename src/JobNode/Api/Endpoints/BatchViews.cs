@@ -8,7 +8,7 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
-using Unsaved = System.Linq.ILookup<System.UInt128, (int Client, double Iterations)>;
+using Unsaved = System.Linq.ILookup<System.UInt128, (int ClientNumber, double Iterations)>;
 
 namespace JobNode.Api.Endpoints;
 
@@ -85,8 +85,12 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             .Select(client => client.View with { EtaSeconds = client.View.Pending == 0 ? null : eta.OfClient(client.Number) })
             .ToList());
 
-        static (int, ClientView) Read(JobTables tables, ClientAccount client) => (client.Number, new ClientView(
-            tables.Clients.NameOf(client.Number), client.Pending, client.Results.Queue.Count, EtaSeconds: null, client.Paused));
+        static (int, ClientView) Read(JobTables tables, ClientAccount account)
+        {
+            string? name = tables.Clients.NameOf(account.Number);
+            var view = new ClientView(name, account.Pending, account.Results.Queue.Count, EtaSeconds: null, account.Paused);
+            return (account.Number, view);
+        }
     }
 
     /// <summary>Builds and serializes a long list off the thread pool, which has only one thread per core.</summary>
@@ -118,7 +122,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         int paused = parts.Sum(part => part.View.Paused);
         List<SenderView> senders = leases.ToViews(parts.SelectMany(part => part.Senders));
         double jobProgress = pending == 0 ? 1 : parts.Sum(part => part.Done) / parts.Sum(part => part.Iterations);
-        double? etaSeconds = parts.Max(part => part.View.Pending == 0 ? null : eta.OfBatch(part.Key, part.Client));
+        double? etaSeconds = parts.Max(part => part.View.Pending == 0 ? null : eta.OfBatch(part.Key, part.ClientNumber));
         long? lastEnqueuedMs = parts.Max(part => part.LastEnqueuedMs);
         var batch = new BatchView(
             name,
@@ -179,9 +183,9 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         // A large cluster runs hundreds of thousands of jobs, so they are looked up in pages, and summed by client.
         return running.Chunk(RunningJobsPerRead)
             .SelectMany(page => jobs.Read(tables => tables.Jobs.GroupByBatch(page)))
-            .SelectMany(batch => batch, (batch, job) => (Batch: batch.Key, job.Client, job.Iterations))
-            .AggregateBy(job => (job.Batch, job.Client), 0.0, (sum, job) => sum + job.Iterations)
-            .ToLookup(total => total.Key.Batch, total => (total.Key.Client, total.Value));
+            .SelectMany(batch => batch, (batch, job) => (Batch: batch.Key, job.ClientNumber, job.Iterations))
+            .AggregateBy(job => (job.Batch, job.ClientNumber), 0.0, (sum, job) => sum + job.Iterations)
+            .ToLookup(total => total.Key.Batch, total => (total.Key.ClientNumber, total.Value));
     }
 
     private IEnumerable<IGrouping<string, Part>> ReadParts(HttpContext http, UInt128[] keys, string? owner, Unsaved unsaved)
@@ -190,7 +194,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         IEnumerable<Part> parts = jobs.ReadPages<Part, int>((tables, first) =>
         {
             http.RequestAborted.ThrowIfCancellationRequested();
-            int?[] clients = owner is null ? [null] : [.. tables.Clients.NumbersOf(owner).Select(number => (int?)number)];
+            int?[] clientNumbers = owner is null ? [null] : [.. tables.Clients.NumbersOf(owner).Select(number => (int?)number)];
             var page = new List<Part>();
             int end = Math.Min(keys.Length, first + BatchesPerRead);
             int next = first;
@@ -198,8 +202,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             while (next < end && owners < OwnersPerRead)
             {
                 UInt128 key = keys[next];
-                IEnumerable<Part?> partsOfBatch = clients
-                    .Select(client => ReadPart(tables, key, client, unsaved[key], isConfined))
+                IEnumerable<Part?> partsOfBatch = clientNumbers
+                    .Select(clientNumber => ReadPart(tables, key, clientNumber, unsaved[key], isConfined))
                     .Append(ReadSenders(tables, key, owner));
                 foreach (Part part in partsOfBatch.OfType<Part>())
                 {
@@ -232,22 +236,26 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
 
     /// <returns>Null if the batch does not exist, or has no jobs of this client.</returns>
     private static Part? ReadPart(
-        JobTables tables, UInt128 key, int? client, IEnumerable<(int Client, double Iterations)> unsaved, bool hideOthers)
+        JobTables tables,
+        UInt128 key,
+        int? clientNumber,
+        IEnumerable<(int ClientNumber, double Iterations)> unsaved,
+        bool hideOthers)
     {
         if (tables.Batches.Find(key) is not { } batch)
         {
             return null;
         }
 
-        BatchTotals? totals = client is null ? batch.Totals : batch.Parts.GetValueOrDefault(client.Value);
+        BatchTotals? totals = clientNumber is null ? batch.Totals : batch.Parts.GetValueOrDefault(clientNumber.Value);
         if (totals is null)
         {
             return null;
         }
 
         bool omitsOtherOwners = hideOthers || batch.Parts.Count > MaxOwnersOfPart;
-        IEnumerable<int> owners = client is not null && omitsOtherOwners ? [client.Value] : batch.Parts.Keys;
-        string? clientName = client is null ? null : tables.Clients[client.Value].Name;
+        IEnumerable<int> owners = clientNumber is not null && omitsOtherOwners ? [clientNumber.Value] : batch.Parts.Keys;
+        string? clientName = clientNumber is null ? null : tables.Clients[clientNumber.Value].Name;
         var listed = new Listing(totals, tables.Runs.TotalsOf(key, clientName));
         var view = new BatchView(
             tables.Batches.NameOf(key),
@@ -257,16 +265,16 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             listed[JobState.Cancelled] + listed.Evicted.Cancelled,
             Progress: 1,
             listed.Paused,
-            client is null ? tables.Jobs.LastClientOf(batch) : tables.Clients.NameOf(client.Value),
+            clientNumber is null ? tables.Jobs.LastClientOf(batch) : tables.Clients.NameOf(clientNumber.Value),
             Owners: [.. owners.Select(tables.Clients.NameOf).OfType<string>()],
             Expired: listed.Evicted.Unpulled,
             Superseded: listed.Superseded.Retained);
         double done = listed.IterationsDone
-            + unsaved.Where(job => client is null || job.Client == client).Sum(job => job.Iterations);
+            + unsaved.Where(job => clientNumber is null || job.ClientNumber == clientNumber).Sum(job => job.Iterations);
         return new Part(view, done, listed.Iterations, totals.LastCompletedMs, totals.LastCancelledMs)
         {
             Key = key,
-            Client = client,
+            ClientNumber = clientNumber,
             LastEnqueuedMs = totals.LastEnqueuedMs,
         };
     }
@@ -282,7 +290,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     {
         public UInt128 Key { get; init; }
 
-        public int? Client { get; init; }
+        public int? ClientNumber { get; init; }
 
         public long? LastEnqueuedMs { get; init; }
 

@@ -285,7 +285,7 @@ internal static class JobEndpoints
         + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
     private static LabeledJob WithLabels(JobTables tables, in JobRecord job) =>
-        new(job, tables.Labels.Of(job.Id), tables.Clients.NameOf(job.Client), tables.Labels.IsSuperseded(job.Id));
+        new(job, tables.Labels.Of(job.Id), tables.Clients.NameOf(job.ClientNumber), tables.Labels.IsSuperseded(job.Id));
 
     private static async Task<List<JobView>> ToViewsAsync(
         List<LabeledJob> jobs, SchedulerService scheduler, EtaService eta, CancellationToken token)

@@ -28,7 +28,7 @@ internal static class JobHistory
     private static List<JobHistoryEntry> BuildEntries(
         JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> assignments)
     {
-        var entries = new List<JobHistoryEntry> { At(job.EnqueuedMs, $"Enqueued{By(tables.Clients.NameOf(job.Client))}") };
+        var entries = new List<JobHistoryEntry> { At(job.EnqueuedMs, $"Enqueued{By(tables.Clients.NameOf(job.ClientNumber))}") };
         entries.AddRange(assignments.Select(assignment => At(assignment.TimeMs, $"Assigned to {assignment.Node}")));
         if (job.FinishedMs > 0)
         {
@@ -40,7 +40,7 @@ internal static class JobHistory
 
         if (tables.Deliveries.FindPull(job) is { } pull)
         {
-            string? client = tables.Deliveries.Pulls.Consumers.NameOf(pull.Client);
+            string? client = tables.Deliveries.Pulls.Consumers.NameOf(pull.Consumer);
             string text = pull.Kind == PullKind.Leased
                 ? $"Returns to the queue unless {client ?? "its consumer"} acknowledges it"
                 : $"Pulled{By(client)}";

@@ -19,7 +19,7 @@ internal static class NearestNames
     }
 
     public static string? FindClient(ReplicatedJobs jobs, string name) =>
-        Spelling.FindNearest(name, jobs.ReadClients((_, client) => client.Name).Take(MaxCandidates));
+        Spelling.FindNearest(name, jobs.ReadClients((_, account) => account.Name).Take(MaxCandidates));
 
     private static IEnumerable<string> ReadBatchNames(ReplicatedJobs jobs, string? client) =>
         jobs.ReadPages<string, UInt128>((tables, first) =>

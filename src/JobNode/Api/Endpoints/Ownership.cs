@@ -61,7 +61,7 @@ internal static class Ownership
         foreach (JobId id in ids)
         {
             (bool exists, string? owner) = jobs.Read(
-                tables => caller.Find(tables, id) is { } job ? (true, tables.Clients.NameOf(job.Client)) : default);
+                tables => caller.Find(tables, id) is { } job ? (true, tables.Clients.NameOf(job.ClientNumber)) : default);
             if (!exists)
             {
                 throw new ProblemException(Problems.JobUnknown($"{id}"));

@@ -183,7 +183,7 @@ internal sealed class ResultWaiters : IDisposable
             .Where(change => change.Kind is JobEventKind.Finished or JobEventKind.AddedCompleted)
             .Select(change => tables.Jobs.Find(change.Id).GetValueOrDefault())
             .Where(job => job.State == JobState.Completed)
-            .Select(job => new ResultFilter(tables.Labels.BatchOf(job.Id), tables.Clients[job.Client].Name))
+            .Select(job => new ResultFilter(tables.Labels.BatchOf(job.Id), tables.Clients[job.ClientNumber].Name))
             .ToArray());
         lock (_lock)
         {

@@ -33,7 +33,7 @@ internal sealed class ClusterHasher
     private static readonly TimeSpan CleanUpTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ParseResult _parsed;
-    private readonly ApiClient _client;
+    private readonly ApiClient _api;
     private readonly Retries _retries;
     private readonly ChainCheck? _check;
 
@@ -43,10 +43,10 @@ internal sealed class ClusterHasher
     private readonly string _batch;
     private bool _hasAnnounced;
 
-    private ClusterHasher(ParseResult parsed, ApiClient client, ChainPiece[] pieces, ChainCheck? check, string caller)
+    private ClusterHasher(ParseResult parsed, ApiClient api, ChainPiece[] pieces, ChainCheck? check, string caller)
     {
         _parsed = parsed;
-        _client = client;
+        _api = api;
         _check = check;
         _pieces = [.. pieces];
         _function = HashFunction.Of(pieces[0].Hash);
@@ -56,9 +56,9 @@ internal sealed class ClusterHasher
     }
 
     /// <summary>Fails unless the cluster is reachable and lets this client enqueue. Call it before long local work.</summary>
-    public static async Task RequireAccessAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    public static async Task RequireAccessAsync(ParseResult parsed, ApiClient api, CancellationToken cancellation)
     {
-        CallerView caller = await ConnectAsync(parsed, client, cancellation);
+        CallerView caller = await ConnectAsync(parsed, api, cancellation);
         if (!caller.May.Contains("enqueue"))
         {
             throw new CliException(
@@ -73,22 +73,22 @@ internal sealed class ClusterHasher
     /// <returns>The index of the first wrong piece, if any.</returns>
     public static async Task<int?> ComputeAsync(
         ParseResult parsed,
-        ApiClient client,
+        ApiClient api,
         ChainPiece[] pieces,
         ChainCheck? check,
         Action? report,
         ProgressTask bar,
         CancellationToken cancellation)
     {
-        CallerView caller = await ConnectAsync(parsed, client, cancellation);
-        return await new ClusterHasher(parsed, client, pieces, check, caller.Name).RunAsync(pieces, report, bar, cancellation);
+        CallerView caller = await ConnectAsync(parsed, api, cancellation);
+        return await new ClusterHasher(parsed, api, pieces, check, caller.Name).RunAsync(pieces, report, bar, cancellation);
     }
 
-    private static async Task<CallerView> ConnectAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    private static async Task<CallerView> ConnectAsync(ParseResult parsed, ApiClient api, CancellationToken cancellation)
     {
-        await client.ConnectAsync(cancellation);
+        await api.ConnectAsync(cancellation);
         return await Retries.ForWait(parsed).RunAsync(
-            () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
+            () => api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
     }
 
     private async Task<int?> RunAsync(ChainPiece[] pieces, Action? report, ProgressTask bar, CancellationToken cancellation)
@@ -99,7 +99,7 @@ internal sealed class ClusterHasher
         int finished = 0;
         try
         {
-            var waiter = new JobPoller(_parsed, _client, await SubmitAsync(bar, cancellation), bar, timeout: null);
+            var waiter = new JobPoller(_parsed, _api, await SubmitAsync(bar, cancellation), bar, timeout: null);
             for (bool isRight = true; isRight && finished < _pieces.Length; finished++)
             {
                 Digest512 end = await WaitAsync(waiter, finished, cancellation);
@@ -143,7 +143,7 @@ internal sealed class ClusterHasher
 
                 string path = $"/jobs?limit={ChunkJobs}&id={string.Join(',', sent)}";
                 JobPage page = await _retries.RunAsync(
-                    () => _client.GetAsync(path, ApiJson.Default.JobPage, cancellation), cancellation);
+                    () => _api.GetAsync(path, ApiJson.Default.JobPage, cancellation), cancellation);
                 HashSet<string> cancelled = [.. page.Jobs.Where(job => job.State == JobStates.Cancelled).Select(job => job.Id)];
                 unsent = Array.FindAll(unsent, index => cancelled.Contains(ids[index]));
             }
@@ -164,7 +164,7 @@ internal sealed class ClusterHasher
         {
             var options = new JobOptions { Function = _function, Batch = _batch };
             byte[] body = Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n");
-            await new BulkEnqueue(_client, _function).SendAsync(
+            await new BulkEnqueue(_api, _function).SendAsync(
                 options.Query, body, (i, job) => ids[i] = job.Id.ToString(), cancellation);
             return ids;
         }
@@ -175,7 +175,7 @@ internal sealed class ClusterHasher
         })
         {
             // These refusals are temporary, because pulling finished pieces frees quota for the next.
-            _client.FailOver();
+            _api.FailOver();
             throw new CliException(ExitCode.NoLeader, failure.Message);
         }
     }
@@ -190,7 +190,7 @@ internal sealed class ClusterHasher
             Task<ListedResult> waiting = waiter.WaitAsync(index, cancellation);
             while (!waiting.IsCompleted && !_hasAnnounced && _check is not null)
             {
-                if (await Task.WhenAny(waiting, Task.Delay(LookAheadInterval, _client.Time, CancellationToken.None)) != waiting)
+                if (await Task.WhenAny(waiting, Task.Delay(LookAheadInterval, _api.Time, CancellationToken.None)) != waiting)
                 {
                     AnnounceWrongPiece(_check, waiter, after: index);
                 }
@@ -239,21 +239,21 @@ internal sealed class ClusterHasher
     private async Task<int> PullAsync(string extraQuery, CancellationToken cancellation)
     {
         string path = $"/pullCompleted?top={Limits.MaxJobsPerCommand}&batch={_batch}{extraQuery}";
-        string json = await _client.SendAsync(HttpMethod.Post, path, cancellation);
+        string json = await _api.SendAsync(HttpMethod.Post, path, cancellation);
         return ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob).Count;
     }
 
     /// <summary>Leaves no job of the batch to compute or to pull.</summary>
     private async Task CleanUpAsync(bool cancelsRest, CancellationToken cancellation)
     {
-        using var timeout = new TimeoutTokenSource(CleanUpTimeout, _client.Time, cancellation);
+        using var timeout = new TimeoutTokenSource(CleanUpTimeout, _api.Time, cancellation);
         string remedy = $"jobnode cancel --batch {_batch}{ConnectionFlags.Repeat(_parsed)}";
         try
         {
             if (cancelsRest)
             {
                 await _retries.RunAsync(
-                    () => _client.SendAsync(HttpMethod.Post, $"/jobs/cancel?batch={_batch}", timeout.Token), timeout.Token);
+                    () => _api.SendAsync(HttpMethod.Post, $"/jobs/cancel?batch={_batch}", timeout.Token), timeout.Token);
             }
 
             remedy = $"jobnode pull --batch {_batch} --all{ConnectionFlags.Repeat(_parsed)}";

@@ -19,7 +19,7 @@ internal sealed record SumFlags(bool IsQuiet, bool IsStatusOnly, bool IsStrict, 
 /// <c>jobnode verify --check</c>: reads the files of a <see cref="SumList"/> a chunk at a time, and computes their chains.
 /// <see cref="SumReport"/> prints the verdicts.
 /// </summary>
-internal sealed class SumCheck(ParseResult parsed, ApiClient client, VerifyOptions options, SumFlags flags, ulong iterations)
+internal sealed class SumCheck(ParseResult parsed, ApiClient api, VerifyOptions options, SumFlags flags, ulong iterations)
 {
     /// <summary>The files that are read before their chains are computed. On the cluster, each chunk is a batch.</summary>
     private const int ChunkLines = 1 << 16;
@@ -48,7 +48,7 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient client, VerifyOptio
         // Reading may take hours. A sum of one iteration is complete once its file is read, and needs no cluster.
         if (options.UsesCluster && iterations > 1)
         {
-            await ClusterHasher.RequireAccessAsync(parsed, client, cancellation);
+            await ClusterHasher.RequireAccessAsync(parsed, api, cancellation);
         }
 
         try
@@ -86,7 +86,7 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient client, VerifyOptio
         ChainPiece[] pieces = chunk.CreatePieces();
         if (pieces.Length > 0 && options.UsesCluster)
         {
-            await ClusterHasher.ComputeAsync(parsed, client, pieces, check: null, () => PrintDecided(chunk), bar, cancellation);
+            await ClusterHasher.ComputeAsync(parsed, api, pieces, check: null, () => PrintDecided(chunk), bar, cancellation);
         }
         else if (pieces.Length > 0)
         {

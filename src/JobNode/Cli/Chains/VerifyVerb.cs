@@ -32,7 +32,7 @@ internal sealed record VerifyOptions(
 /// <remarks>
 /// WRONG, with exit code 1, means that a chain was computed and differs. Input that cannot be checked is a usage error.
 /// </remarks>
-internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOptions options)
+internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOptions options)
 {
     /// <summary>A longer check of a list says which lines it uses before it starts, and not only in its verdict.</summary>
     private const ulong LongListIterations = 1_000_000_000;
@@ -84,7 +84,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         verb.DefineJson("Print a line of JSON per file: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
             + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong or unreadable, the number of its first wrong "
             + "\"piece\", and the \"lines\" of a list that were used.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
+        return verb.WithApiAction((parsed, api, cancellation) =>
         {
             var options = new VerifyOptions(
                 File: parsed.GetPath(file),
@@ -100,7 +100,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
             if (!parsed.GetValue(check))
             {
                 RejectFlags(parsed, [quiet, status, strict, warn, ignoreMissing], "needs --check");
-                return new VerifyVerb(parsed, client, options).RunAsync(cancellation);
+                return new VerifyVerb(parsed, api, options).RunAsync(cancellation);
             }
 
             RejectFlags(parsed, [proofFile, step, result, progressFile], "cannot be used with --check");
@@ -116,7 +116,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
                 IsStrict: parsed.GetValue(strict),
                 Warns: parsed.GetValue(warn),
                 IgnoresMissing: parsed.GetValue(ignoreMissing));
-            return new SumCheck(parsed, client, options, flags, count).RunAsync(cancellation);
+            return new SumCheck(parsed, api, options, flags, count).RunAsync(cancellation);
         });
     }
 
@@ -249,8 +249,8 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
 
     private async Task<VerifiedFile> ReadJobAsync(string id, CancellationToken cancellation)
     {
-        id = await ShortIds.ExpandAsync(client, id, cancellation);
-        JobView job = await client.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
+        id = await ShortIds.ExpandAsync(api, id, cancellation);
+        JobView job = await api.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
         if (job.Result is null)
         {
             throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run: "
@@ -291,7 +291,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         using var proof = new MemoryStream();
         try
         {
-            await client.DownloadAsync($"/jobs/{id}/proof", proof, cancellation);
+            await api.DownloadAsync($"/jobs/{id}/proof", proof, cancellation);
         }
         catch (CliException failure) when (failure.Code == ExitCode.Failed)
         {
@@ -458,7 +458,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         // Reading may take hours. A chain of one iteration is complete once its file is read, and needs no cluster.
         if (options.UsesCluster && claim.Iterations > 1)
         {
-            await ClusterHasher.RequireAccessAsync(parsed, client, cancellation);
+            await ClusterHasher.RequireAccessAsync(parsed, api, cancellation);
         }
 
         return await ReadFileAsync(() => VerifyInput.ReadAsync(options.File, function, cancellation));
@@ -480,7 +480,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         return await parsed.WithProgressAsync(
             options.File,
             check.Total,
-            bar => ClusterHasher.ComputeAsync(parsed, client, check.Pieces, check, report: null, bar, cancellation),
+            bar => ClusterHasher.ComputeAsync(parsed, api, check.Pieces, check, report: null, bar, cancellation),
             showEta: false);
     }
 }

@@ -10,18 +10,18 @@ namespace JobNode.Cli.Files;
 /// <summary>Keeps a batch from being done while a run sends its files. Unless it finishes, the batch stays incomplete.</summary>
 internal sealed class BatchSender : IAsyncDisposable
 {
-    private readonly ApiClient _client;
+    private readonly ApiClient _api;
     private readonly string _batch;
     private readonly InputSource _source;
     private readonly SenderLease _lease;
 
-    private BatchSender(ApiClient client, string batch, InputSource source, string? run)
+    private BatchSender(ApiClient api, string batch, InputSource source, string? run)
     {
-        _client = client;
+        _api = api;
         _batch = batch;
         _source = source;
         RunQuery = run is null ? "" : $"&run={Uri.EscapeDataString(run)}";
-        _lease = new SenderLease(client.Connection, Path);
+        _lease = new SenderLease(api.Connection, Path);
     }
 
     /// <summary>The parameter for the run's other requests. It is empty if the cluster is too old for runs.</summary>
@@ -35,7 +35,7 @@ internal sealed class BatchSender : IAsyncDisposable
     /// <returns>Null if the jobs have no batch.</returns>
     /// <exception cref="CliException">The request failed, or the cluster is too old for --replace.</exception>
     public static async Task<BatchSender?> BeginAsync(
-        ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, CancellationToken cancellation)
+        ParseResult parsed, ApiClient api, JobOptions options, InputFiles inputs, CancellationToken cancellation)
     {
         if (options.Batch is not { } batch)
         {
@@ -46,11 +46,11 @@ internal sealed class BatchSender : IAsyncDisposable
             $"{SenderLease.PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={SenderLease.Duration}";
         RunView begun = await BeginAsync(sender, options, PostAsync);
         parsed.WriteNotices(begun.Warning is null ? [] : [begun.Warning]);
-        return new BatchSender(client, batch, inputs.Source, begun.Run);
+        return new BatchSender(api, batch, inputs.Source, begun.Run);
 
         async Task<RunView> PostAsync(string path)
         {
-            string json = await parsed.RetryAsync(() => client.SendAsync(HttpMethod.Post, path, cancellation), cancellation);
+            string json = await parsed.RetryAsync(() => api.SendAsync(HttpMethod.Post, path, cancellation), cancellation);
             return ApiClient.Deserialize(json, ApiJson.Default.RunView);
         }
     }
@@ -61,10 +61,10 @@ internal sealed class BatchSender : IAsyncDisposable
         // Up to 0.17, a wildcard's sender was named after its arguments.
         if (_source.ListName != _source.Name)
         {
-            await _client.SendAsync(HttpMethod.Delete, SenderLease.PathOf(_batch, _source.ListName), cancellation);
+            await _api.SendAsync(HttpMethod.Delete, SenderLease.PathOf(_batch, _source.ListName), cancellation);
         }
 
-        string response = await _client.SendAsync(HttpMethod.Delete, Path, cancellation);
+        string response = await _api.SendAsync(HttpMethod.Delete, Path, cancellation);
         _lease.HasFinished = true;
         return ApiClient.Deserialize(response, ApiJson.Default.RunView);
     }

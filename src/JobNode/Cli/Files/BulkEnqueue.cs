@@ -18,10 +18,10 @@ internal readonly record struct SentJob(JobId Id, bool IsReplay, Digest512? Resu
 }
 
 /// <summary>Sends jobs to <c>POST /jobs</c>.</summary>
-/// <param name="client">The cluster.</param>
+/// <param name="api">The cluster.</param>
 /// <param name="function">The jobs' function.</param>
 /// <param name="wantsResults">Whether to ask for the results that are known at once.</param>
-internal sealed class BulkEnqueue(ApiClient client, HashFunction function, bool wantsResults = false)
+internal sealed class BulkEnqueue(ApiClient api, HashFunction function, bool wantsResults = false)
 {
     /// <param name="query">Starts with <see cref="JobOptions.Query"/>.</param>
     /// <param name="lines">NDJSON, with a newline after each job.</param>
@@ -31,7 +31,7 @@ internal sealed class BulkEnqueue(ApiClient client, HashFunction function, bool 
     public Task SendAsync(string query, ReadOnlyMemory<byte> lines, Action<int, SentJob> onJob, CancellationToken cancellation)
     {
         string? preference = wantsResults ? BulkResponseWriter.WithResults : null;
-        return BulkRequest.SendAsync(client.Connection, query, lines, preference, ReadAccepted, cancellation).WithExitCodeAsync();
+        return BulkRequest.SendAsync(api.Connection, query, lines, preference, ReadAccepted, cancellation).WithExitCodeAsync();
 
         bool ReadAccepted(int index, ReadOnlySpan<byte> line)
         {

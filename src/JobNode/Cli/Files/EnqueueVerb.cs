@@ -17,12 +17,12 @@ namespace JobNode.Cli.Files;
 
 /// <summary><c>jobnode enqueue</c>: submits files as jobs, recursing into directories, and prints their IDs or results.</summary>
 /// <remarks>Results come with the jobs or are read by ID, so other jobs in the batch never show up.</remarks>
-internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, bool waits)
+internal sealed class EnqueueVerb(ParseResult parsed, ApiClient api, JobOptions options, InputFiles inputs, bool waits)
 {
     /// <summary>The jobs are already durable, so a notice about them is not worth a long wait.</summary>
     private static readonly TimeSpan NoticeTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly FileRun _run = new(parsed, client, options, inputs, wantsResults: waits);
+    private readonly FileRun _run = new(parsed, api, options, inputs, wantsResults: waits);
 
     /// <summary>A message for each job without a result, or for a run that has left its batch incomplete.</summary>
     private readonly List<string> _failures = [];
@@ -81,7 +81,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         Option<bool> pull = verb.Define(ResultsVerb.PullFlag());
         verb.DefineJson("Print a line of JSON per file: {\"file\", \"id\", \"sent\"}, and \"result\" with --wait. "
             + "\"sent\" is false if the cluster already had the job.");
-        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
             bool waits = parsed.GetValue(wait);
             bool pulls = parsed.GetValue(pull);
@@ -106,9 +106,9 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             InputFiles inputs = await parsed.WithProgressAsync(
                 "Listing the files",
                 1,
-                _ => SlowListing.WaitAsync(listing, client.ConnectAsync, client.Time, cancellation),
+                _ => SlowListing.WaitAsync(listing, api.ConnectAsync, api.Time, cancellation),
                 showEta: false);
-            return await new EnqueueVerb(parsed, client, options, inputs, waits).RunAsync(pulls && waits, cancellation);
+            return await new EnqueueVerb(parsed, api, options, inputs, waits).RunAsync(pulls && waits, cancellation);
         });
     }
 
@@ -186,12 +186,12 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
 
     private async Task PullAsync(CancellationToken cancellation)
     {
-        await ResultsVerb.PullAsync(parsed, client, Sent.Select(file => file.Job.Id.ToString()), cancellation);
+        await ResultsVerb.PullAsync(parsed, api, Sent.Select(file => file.Job.Id.ToString()), cancellation);
 
         // Only a run reports this count, and a cluster without runs has no superseded jobs.
         if (_finished?.Superseded is not null)
         {
-            await SupersededResults.PullAsync(parsed, client, Batch, cancellation);
+            await SupersededResults.PullAsync(parsed, api, Batch, cancellation);
         }
     }
 
@@ -295,7 +295,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     /// <summary>Fails if the job that --idempotency-key has found will never have a result.</summary>
     private async Task RejectIfCancelledAsync(JobId id, CancellationToken cancellation)
     {
-        JobView job = await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation);
+        JobView job = await api.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation);
         if (job is { State: JobStates.Cancelled })
         {
             _run.Jobs[0] = default;
@@ -344,7 +344,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             unfinished = [.. _run.Jobs.Where(job => job is { Exists: true, Result: null }).Select(job => job.Id.ToString())];
         }
 
-        var waiter = new JobPoller(parsed, client, unfinished, bar, timeout: null)
+        var waiter = new JobPoller(parsed, api, unfinished, bar, timeout: null)
         {
             OthersCompleted = _run.Jobs.Count(job => job.Result is not null),
         };
@@ -489,10 +489,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     /// <summary>Returns null if the job cannot be read in time, since the command has already succeeded.</summary>
     private async Task<JobView?> TryReadAsync(JobId id, CancellationToken cancellation)
     {
-        using var timeout = new TimeoutTokenSource(NoticeTimeout, client.Time, cancellation);
+        using var timeout = new TimeoutTokenSource(NoticeTimeout, api.Time, cancellation);
         try
         {
-            return await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, timeout.Token);
+            return await api.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, timeout.Token);
         }
         catch (Exception error) when (error is CliException or OperationCanceledException)
         {

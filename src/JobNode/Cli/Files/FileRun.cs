@@ -20,17 +20,17 @@ namespace JobNode.Cli.Files;
 /// been hashed by then, so requests grow until they hide the network's latency.</para>
 /// </remarks>
 /// <param name="parsed">The command line.</param>
-/// <param name="client">The cluster.</param>
+/// <param name="api">The cluster.</param>
 /// <param name="options">The jobs' settings.</param>
 /// <param name="inputs">The files. Those that cannot be read are added to its errors.</param>
 /// <param name="wantsResults">Whether to ask for the results that are known at once.</param>
-internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, bool wantsResults)
+internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions options, InputFiles inputs, bool wantsResults)
 {
     /// <summary>In the progress bar, submitting a file weighs as much as hashing this many bytes.</summary>
     private const int BytesPerFile = 16 << 10;
 
-    private readonly LegacyRun _legacy = new(parsed, client, options, inputs);
-    private readonly BulkEnqueue _bulk = new(client, options.Function, wantsResults);
+    private readonly LegacyRun _legacy = new(parsed, api, options, inputs);
+    private readonly BulkEnqueue _bulk = new(api, options.Function, wantsResults);
     private string _query = $"{options.Query}&source={Uri.EscapeDataString(inputs.Source.Name)}";
 
     /// <summary>This limit is halved whenever a proxy refuses a request as too large.</summary>
@@ -46,15 +46,15 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
     public async Task<RunView?> SendAsync(ProgressTask bar, Action<int> onLastRequest, CancellationToken cancellation)
     {
         List<InputFile> files = inputs.Files;
-        Task connecting = client.ConnectAsync(cancellation);
+        Task connecting = api.ConnectAsync(cancellation);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var hasher = new FileHasher(options.Function, files.Count, i => files[i].Open(), mayBlock: i => files[i].IsStream);
         IAsyncEnumerable<List<HashedFile>> chunks =
-            HashOrder.ReadChunksAsync(hasher.Start(stop.Token), files.Count, client.Time, stop.Token);
+            HashOrder.ReadChunksAsync(hasher.Start(stop.Token), files.Count, api.Time, stop.Token);
         try
         {
             await connecting;
-            await using BatchSender? sender = await BatchSender.BeginAsync(parsed, client, options, inputs, cancellation);
+            await using BatchSender? sender = await BatchSender.BeginAsync(parsed, api, options, inputs, cancellation);
             _query += sender?.RunQuery;
 
             // The sizes are read only if there is a bar, since that takes a system call per file.

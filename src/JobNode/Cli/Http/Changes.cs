@@ -12,7 +12,7 @@ internal static class Changes
     /// because it says how much was changed, which the answer to a retry might not.
     /// </remarks>
     public static async Task ChangeAsync(
-        this ApiClient client,
+        this ApiClient api,
         ParseResult parsed,
         HttpMethod method,
         string path,
@@ -22,7 +22,7 @@ internal static class Changes
     {
         var retries = Retries.ForRequest(parsed, attempts: key is null ? 1 : 2);
         string json = await retries.RunAsync(
-            () => client.SendAsync(method, path, cancellation, key, ownJobs: ownJobs),
+            () => api.SendAsync(method, path, cancellation, key, ownJobs: ownJobs),
             cancellation,
             isFinal: failure => failure is { Code: ExitCode.NoLeader, Problem: not null });
         if (parsed.AsJson)

@@ -47,9 +47,9 @@ internal sealed class Retries : RetryPolicy<CliException>
     };
 
     /// <summary>Retries forever, because a consumer never gives up.</summary>
-    public static Retries ForConsumer(ParseResult parsed, ApiClient client) => new(parsed)
+    public static Retries ForConsumer(ParseResult parsed, ApiClient api) => new(parsed)
     {
-        OnOutage = failure => parsed.WriteNotice($"no answer from {failure.Node}; trying {client.Node}. No result is lost."),
+        OnOutage = failure => parsed.WriteNotice($"no answer from {failure.Node}; trying {api.Node}. No result is lost."),
     };
 
     protected override bool IsTransient(CliException failure)

@@ -15,7 +15,7 @@ using JobNode.Raft.Legacy;
 namespace JobNode.Cli.Legacy;
 
 /// <summary>Gives each file the part of its <see cref="ContentKeys"/> that the node cannot derive.</summary>
-internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs)
+internal sealed class LegacyRun(ParseResult parsed, ApiClient api, JobOptions options, InputFiles inputs)
 {
     /// <summary>Several files are probed, because one may have been edited.</summary>
     private const int MaxProbes = 3;
@@ -91,7 +91,7 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
         int[] probes = await ChooseProbesAsync(cancellation);
         foreach (HashedFile file in await HashAsync(probes, cancellation))
         {
-            CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
+            CallerView caller = await api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
             var job = new Job
             {
                 ClientName = caller.Name,
@@ -115,7 +115,7 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     private async Task<int[]> ChooseProbesAsync(CancellationToken cancellation)
     {
         string path = new JobSelection { Batch = options.Batch }.AppendTo("/jobs?limit=1000");
-        JobPage page = await client.GetAsync(path, ApiJson.Default.JobPage, cancellation, ownJobs: true);
+        JobPage page = await api.GetAsync(path, ApiJson.Default.JobPage, cancellation, ownJobs: true);
         HashSet<string> names =
         [
             .. page.Jobs
@@ -142,7 +142,7 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
     {
         try
         {
-            return await client.SendAsync(HttpMethod.Get, path, cancellation);
+            return await api.SendAsync(HttpMethod.Get, path, cancellation);
         }
         catch (CliException failure) when (failure.Problem?.Status == StatusCodes.Status404NotFound)
         {

@@ -25,8 +25,8 @@ internal static class DataVerbs
         Option<int?> keep = verb.Define(Flags.Number(
             "--keep", "Treat FILE as a directory: add a backup named by its time, and keep only the newest N.", 1, 10_000));
         verb.DefineJson("Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
-            BackUpAsync(parsed, client, parsed.GetPath(file), parsed.GetValue(keep), cancellation));
+        return verb.WithApiAction((parsed, api, cancellation) =>
+            BackUpAsync(parsed, api, parsed.GetPath(file), parsed.GetValue(keep), cancellation));
     }
 
     public static Verb CreateRestore()
@@ -76,7 +76,7 @@ internal static class DataVerbs
     }
 
     private static async Task BackUpAsync(
-        ParseResult parsed, ApiClient client, string file, int? keep, CancellationToken cancellation)
+        ParseResult parsed, ApiClient api, string file, int? keep, CancellationToken cancellation)
     {
         if (keep is not null)
         {
@@ -85,7 +85,7 @@ internal static class DataVerbs
                 throw new CliException(ExitCode.Usage, $"--keep needs an existing directory, and {file} is none.");
             }
 
-            file = Path.Combine(file, BackupDirectory.NameOf(client.Time.GetUtcNow()));
+            file = Path.Combine(file, BackupDirectory.NameOf(api.Time.GetUtcNow()));
 
             // Partial backups go first, because they may hold the space that this one needs.
             BackupDirectory.DeletePartial(Path.GetDirectoryName(file)!);
@@ -99,7 +99,7 @@ internal static class DataVerbs
             }
 
             parsed.WarnIfShellCorrupts(StandardStream.Output);
-            await StreamAsync(StandardOutput.Open(), client, cancellation);
+            await StreamAsync(StandardOutput.Open(), api, cancellation);
             return;
         }
 
@@ -114,12 +114,12 @@ internal static class DataVerbs
         if (isSpecialFile)
         {
             await StreamAsync(
-                new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite), client, cancellation);
+                new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite), api, cancellation);
             return;
         }
 
         FileSystemInfo? linkTarget = File.Exists(path) ? File.ResolveLinkTarget(path, returnFinalTarget: true) : null;
-        SavedBackup saved = await SaveAsync(linkTarget?.FullName ?? path, client, cancellation);
+        SavedBackup saved = await SaveAsync(linkTarget?.FullName ?? path, api, cancellation);
         await parsed.WriteAsync(
             $"Saved {saved.Bytes} bytes to {path}.", saved with { File = path }, CliJson.Default.SavedBackup);
         if (keep is not null)
@@ -129,13 +129,13 @@ internal static class DataVerbs
     }
 
     /// <summary>Streams the backup to a pipe. Prints nothing, because standard output may be that pipe.</summary>
-    private static async Task StreamAsync(Stream pipe, ApiClient client, CancellationToken cancellation)
+    private static async Task StreamAsync(Stream pipe, ApiClient api, CancellationToken cancellation)
     {
         try
         {
             await using (pipe)
             {
-                await client.DownloadAsync("/backup", pipe, cancellation);
+                await api.DownloadAsync("/backup", pipe, cancellation);
             }
         }
         catch (IOException error)
@@ -145,7 +145,7 @@ internal static class DataVerbs
     }
 
     /// <summary>Downloads to a temporary file and renames it, so that no partial backup has the final name.</summary>
-    private static async Task<SavedBackup> SaveAsync(string path, ApiClient client, CancellationToken cancellation)
+    private static async Task<SavedBackup> SaveAsync(string path, ApiClient api, CancellationToken cancellation)
     {
         string tempPath = BackupDirectory.PartialPathOf(path);
         try
@@ -153,7 +153,7 @@ internal static class DataVerbs
             HttpResponseHeaders headers;
             await using (FileStream file = DurableFile.Create(tempPath))
             {
-                headers = await client.DownloadAsync("/backup", file, cancellation);
+                headers = await api.DownloadAsync("/backup", file, cancellation);
                 DurableFile.Sync(file);
             }
 

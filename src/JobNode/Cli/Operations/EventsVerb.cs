@@ -22,12 +22,12 @@ internal static class EventsVerb
         Option<TimeSpan?> last = verb.Define(
             Flags.Duration("--last", "How far back to look, such as 12h (default: the last 500 events).", needsUnit: true));
         verb.DefineJson("Print the response of GET /events, a line of JSON.");
-        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
             string query = parsed.GetValue(last) is { } span
                 ? string.Create(CultureInfo.InvariantCulture, $"?last={span.TotalSeconds}s")
                 : "";
-            string json = await client.SendAsync(HttpMethod.Get, $"/events{query}", cancellation);
+            string json = await api.SendAsync(HttpMethod.Get, $"/events{query}", cancellation);
             if (parsed.AsJson)
             {
                 await parsed.Out.WriteLineAsync(json);

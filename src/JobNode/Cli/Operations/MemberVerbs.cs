@@ -44,16 +44,16 @@ internal static class MemberVerbs
         Option<string?> to = verb.Define(
             Flags.Text("--to", "ID", "ID, ID prefix or address of the next leader (default: any voter)."));
         verb.DefineJson();
-        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
             string path = "/transfer";
             if (parsed.GetValue(to) is { } name)
             {
-                ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+                ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
                 path += $"?to={FindMember(status.Nodes, name).Id}";
             }
 
-            await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
         });
     }
 
@@ -66,7 +66,7 @@ internal static class MemberVerbs
             "jobnode drain --leave --node 10.0.0.3:5000      # permanently");
         Option<bool> leave = verb.Define(Flags.Switch("--leave", "Also remove the node from the cluster."));
         verb.DefineJson();
-        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
             if (ConnectionFlags.HasSeveralNodes(parsed))
             {
@@ -74,15 +74,15 @@ internal static class MemberVerbs
             }
 
             bool isLeaving = parsed.GetValue(leave);
-            ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+            ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
             NodeStatus node = status.Node;
-            await client.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
-            await WaitUntilStoppedAsync(client, cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
+            await WaitUntilStoppedAsync(api, cancellation);
             bool isVoter = node.Role != "worker";
             bool hasPeers = status.Nodes.Any(other => other.Id != node.Id);
             if (isLeaving && isVoter && hasPeers)
             {
-                await ConfirmLeftAsync(client, node, cancellation);
+                await ConfirmLeftAsync(api, node, cancellation);
             }
 
             await parsed.Error.WriteLineAsync(Terminal.Format(parsed.Error, $"{node.ApiAddress} has stopped."));
@@ -121,27 +121,27 @@ internal static class MemberVerbs
             $"jobnode members {name} 1f2e                     # an ID prefix");
         Argument<string> id = verb.Define(new Argument<string>("ID") { Description = "The node's ID, ID prefix or address." });
         verb.DefineJson();
-        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
-            ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+            ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
             MemberStatus node = FindMember(status.Nodes, parsed.GetRequiredValue(id));
             string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
 
             // The status has no ID for a voter that has been down since before the leader started.
             string member = node.Id.Length > 0 ? node.Id : Uri.EscapeDataString(node.Address);
-            await client.ChangeAsync(parsed, method, string.Format(path, member), cancellation, key);
+            await api.ChangeAsync(parsed, method, string.Format(path, member), cancellation, key);
         });
     }
 
-    private static async Task WaitUntilStoppedAsync(ApiClient client, CancellationToken cancellation)
+    private static async Task WaitUntilStoppedAsync(ApiClient api, CancellationToken cancellation)
     {
-        long started = client.Time.GetTimestamp();
+        long started = api.Time.GetTimestamp();
         try
         {
-            while (client.Time.GetElapsedTime(started) < DrainTimeout)
+            while (api.Time.GetElapsedTime(started) < DrainTimeout)
             {
-                await client.SendAsync(HttpMethod.Get, "/livez", cancellation);
-                await Task.Delay(PollInterval, client.Time, cancellation);
+                await api.SendAsync(HttpMethod.Get, "/livez", cancellation);
+                await Task.Delay(PollInterval, api.Time, cancellation);
             }
         }
         catch (CliException failure) when (failure.Code == ExitCode.Unreachable)
@@ -150,43 +150,43 @@ internal static class MemberVerbs
         }
 
         throw new CliException(
-            $"{client.Node} is still running after {DrainTimeout.TotalSeconds} s. Its log says what it is waiting for.");
+            $"{api.Node} is still running after {DrainTimeout.TotalSeconds} s. Its log says what it is waiting for.");
     }
 
     /// <summary>Asks the other nodes, some of which may be down, until one no longer lists a stopped node as a voter.</summary>
-    private static async Task ConfirmLeftAsync(ApiClient client, NodeStatus node, CancellationToken cancellation)
+    private static async Task ConfirmLeftAsync(ApiClient api, NodeStatus node, CancellationToken cancellation)
     {
         string problem = "no other node answers, so it may still be a voter. Check with 'jobnode members' once they are back.";
-        long started = client.Time.GetTimestamp();
-        for (int asked = 0; asked < client.Connection.Nodes.Count || client.Time.GetElapsedTime(started) < LeaveTimeout; asked++)
+        long started = api.Time.GetTimestamp();
+        for (int asked = 0; asked < api.Connection.Nodes.Count || api.Time.GetElapsedTime(started) < LeaveTimeout; asked++)
         {
             try
             {
-                IReadOnlyList<MemberStatus> nodes = (await client.GetStatusAsync(cancellation)).Status.Nodes;
+                IReadOnlyList<MemberStatus> nodes = (await api.GetStatusAsync(cancellation)).Status.Nodes;
                 bool isStillVoter = nodes.Any(other => other.Address == node.Address && other.Role != "worker");
                 if (nodes.Count > 0 && !isStillVoter)
                 {
                     return;
                 }
 
-                problem = $"it is still a voter: run 'jobnode members remove {node.Id} --node {client.Node}'. If the "
+                problem = $"it is still a voter: run 'jobnode members remove {node.Id} --node {api.Node}'. If the "
                     + "others have no majority, start it again instead.";
-                client.FailOver();
+                api.FailOver();
             }
             catch (CliException failure) when (failure.Code == ExitCode.Unreachable)
             {
                 // The client has moved on to the next node.
             }
 
-            await Task.Delay(PollInterval, client.Time, cancellation);
+            await Task.Delay(PollInterval, api.Time, cancellation);
         }
 
         throw new CliException($"{node.ApiAddress} has stopped, but {problem}");
     }
 
-    private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    private static async Task ListAsync(ParseResult parsed, ApiClient api, CancellationToken cancellation)
     {
-        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
+        (ClusterStatus status, string json) = await api.GetStatusAsync(cancellation);
         if (parsed.AsJson)
         {
             using JsonDocument document = JsonDocument.Parse(json);

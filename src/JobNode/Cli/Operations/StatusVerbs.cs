@@ -43,15 +43,15 @@ internal static class StatusVerbs
             implicitValue: DefaultRefreshSeconds));
         Option<bool> verbose = verb.Define(VerboseFlag());
         verb.DefineJson("Print the response of GET /status, a line of JSON; with --watch, a line each time.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
+        return verb.WithApiAction((parsed, api, cancellation) =>
         {
             bool isVerbose = parsed.GetValue(verbose);
             if (parsed.GetValue(watch) is { } seconds)
             {
-                return WatchAsync(parsed, client, seconds, isVerbose, () => FetchStatusAsync(client, cancellation), cancellation);
+                return WatchAsync(parsed, api, seconds, isVerbose, () => FetchStatusAsync(api, cancellation), cancellation);
             }
 
-            return ShowAsync(parsed, isVerbose, FetchStatusAsync(client, cancellation));
+            return ShowAsync(parsed, isVerbose, FetchStatusAsync(api, cancellation));
         });
     }
 
@@ -66,21 +66,21 @@ internal static class StatusVerbs
             Flags.Seconds("--every", $"Seconds between updates (default {DefaultRefreshSeconds}).", MaxRefreshSeconds));
         Option<bool> verbose = verb.Define(VerboseFlag());
         verb.DefineJson("Print a single line of JSON: {\"status\": GET /status, \"jobs\": GET /jobs}.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
+        return verb.WithApiAction((parsed, api, cancellation) =>
         {
             bool isVerbose = parsed.GetValue(verbose);
             var output = new AnsiConsoleOutput(parsed.Out);
             if (!output.IsTerminal || parsed.AsJson)
             {
-                return ShowAsync(parsed, isVerbose, FetchTopAsync(client, int.MaxValue, isSummary: false, cancellation));
+                return ShowAsync(parsed, isVerbose, FetchTopAsync(api, int.MaxValue, isSummary: false, cancellation));
             }
 
             return WatchAsync(
                 parsed,
-                client,
+                api,
                 parsed.GetValue(every) ?? DefaultRefreshSeconds,
                 isVerbose,
-                () => FetchTopAsync(client, output.Height, isSummary: !isVerbose, cancellation),
+                () => FetchTopAsync(api, output.Height, isSummary: !isVerbose, cancellation),
                 cancellation);
         });
     }
@@ -88,16 +88,16 @@ internal static class StatusVerbs
     private static Option<bool> VerboseFlag() =>
         Flags.Switch("--verbose", "Also show the raft term, log index, kernels, lanes and capacity, as piped output does.");
 
-    private static async Task<Frame> FetchStatusAsync(ApiClient client, CancellationToken cancellation)
+    private static async Task<Frame> FetchStatusAsync(ApiClient api, CancellationToken cancellation)
     {
-        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
-        return new Frame(status, [], json) { Clients = await ReadClientsAsync(client, status, cancellation) };
+        (ClusterStatus status, string json) = await api.GetStatusAsync(cancellation);
+        return new Frame(status, [], json) { Clients = await ReadClientsAsync(api, status, cancellation) };
     }
 
     /// <summary>Fetches the status, and the jobs that fit below it on a screen of this many lines.</summary>
-    private static async Task<Frame> FetchTopAsync(ApiClient client, int lines, bool isSummary, CancellationToken cancellation)
+    private static async Task<Frame> FetchTopAsync(ApiClient api, int lines, bool isSummary, CancellationToken cancellation)
     {
-        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
+        (ClusterStatus status, string json) = await api.GetStatusAsync(cancellation);
         if (status.Leader is null)
         {
             // Only the leader can list jobs.
@@ -106,7 +106,7 @@ internal static class StatusVerbs
 
         int nodeLines = isSummary ? Math.Min(status.Nodes.Count, StatusText.MaxNodes + 1) : status.Nodes.Count;
         int limit = Math.Clamp(lines - ReservedLines - nodeLines, 1, MaxJobs);
-        string page = await client.SendAsync(HttpMethod.Get, $"/jobs?state=pending&limit={limit}", cancellation);
+        string page = await api.SendAsync(HttpMethod.Get, $"/jobs?state=pending&limit={limit}", cancellation);
         JobPage pending = ApiClient.Deserialize(page, ApiJson.Default.JobPage);
         JobView[] runningFirst = [.. pending.Jobs.OrderBy(job => job.State != JobStates.Running)];
         return new Frame(status, runningFirst, $"{{\"status\":{json},\"jobs\":{page}}}");
@@ -114,7 +114,7 @@ internal static class StatusVerbs
 
     /// <summary>Returns no clients if the request fails: it must not delay the status, and older nodes lack the route.</summary>
     private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
-        ApiClient client, ClusterStatus status, CancellationToken cancellation)
+        ApiClient api, ClusterStatus status, CancellationToken cancellation)
     {
         bool hasUnfinishedJobs = status.Queue.Pending + status.Queue.Running > 0;
         if (status.Leader is null || !hasUnfinishedJobs)
@@ -122,10 +122,10 @@ internal static class StatusVerbs
             return [];
         }
 
-        using var timeout = new TimeoutTokenSource(TimeSpan.FromSeconds(1), client.Time, cancellation);
+        using var timeout = new TimeoutTokenSource(TimeSpan.FromSeconds(1), api.Time, cancellation);
         try
         {
-            return await client.GetAsync("/clients", ApiJson.Default.ListClientView, timeout.Token);
+            return await api.GetAsync("/clients", ApiJson.Default.ListClientView, timeout.Token);
         }
         catch (Exception error) when (error is CliException or OperationCanceledException
             && !cancellation.IsCancellationRequested)
@@ -154,7 +154,7 @@ internal static class StatusVerbs
     /// </summary>
     private static async Task<int> WatchAsync(
         ParseResult parsed,
-        ApiClient client,
+        ApiClient api,
         int seconds,
         bool isVerbose,
         Func<Task<Frame>> fetch,
@@ -168,7 +168,7 @@ internal static class StatusVerbs
 
         using var quit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         cancellation = quit.Token;
-        _ = WatchQuitKeyAsync(quit, client.Time);
+        _ = WatchQuitKeyAsync(quit, api.Time);
         return await console.Live(new Text("")).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom)
             .StartAsync(live =>
             {
@@ -189,7 +189,7 @@ internal static class StatusVerbs
             Frame? last = null;
             while (!cancellation.IsCancellationRequested)
             {
-                string node = client.Node;
+                string node = api.Node;
                 string now = $"{DateTime.Now:HH:mm:ss}";
                 try
                 {
@@ -198,12 +198,12 @@ internal static class StatusVerbs
                     if (last.Status.Leader is null)
                     {
                         // This node may be partitioned from a healthy majority.
-                        client.FailOver();
+                        api.FailOver();
                     }
                 }
                 catch (CliException failure) when (last is not null && failure.Code != ExitCode.Failed)
                 {
-                    string next = client.Node == node ? "again" : $"{client.Node} next";
+                    string next = api.Node == node ? "again" : $"{api.Node} next";
                     showError($"{now}  {node} is unreachable, trying {next}");
                 }
                 catch (OperationCanceledException)
@@ -211,7 +211,7 @@ internal static class StatusVerbs
                     break;
                 }
 
-                await Task.Delay(TimeSpan.FromSeconds(seconds), client.Time, cancellation)
+                await Task.Delay(TimeSpan.FromSeconds(seconds), api.Time, cancellation)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 

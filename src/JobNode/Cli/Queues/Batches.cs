@@ -19,7 +19,7 @@ internal static class Batches
 
     /// <summary>Reads the selected clients' part of the selected batch.</summary>
     /// <exception cref="CliException">There is no such batch; the message suggests the nearest name.</exception>
-    public static async Task<BatchView> ReadAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
+    public static async Task<BatchView> ReadAsync(ApiClient api, JobSelection selection, CancellationToken cancellation)
     {
         string name = Normalize(selection.Batch!);
         string query = new JobSelection { Client = selection.Client }.AppendTo("");
@@ -28,15 +28,15 @@ internal static class Batches
         // A URL cannot have . or .. as a path segment.
         if (name is "." or "..")
         {
-            return await FindInListAsync(client, selection, cancellation);
+            return await FindInListAsync(api, selection, cancellation);
         }
 
-        return await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
+        return await api.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
     }
 
     /// <summary>Reads the selected clients' batches, in no particular order. A search may return more than it matches.</summary>
     public static async IAsyncEnumerable<BatchView> ListAsync(
-        ApiClient client, JobSelection selection, [EnumeratorCancellation] CancellationToken cancellation)
+        ApiClient api, JobSelection selection, [EnumeratorCancellation] CancellationToken cancellation)
     {
         string path = selection.AppendTo("/batches?limit=1000");
         string? cursor = null;
@@ -46,14 +46,14 @@ internal static class Batches
             try
             {
                 string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
-                page = await client.GetAsync(path + next, ApiJson.Default.BatchPage, cancellation, selection.PrefersOwnJobs);
+                page = await api.GetAsync(path + next, ApiJson.Default.BatchPage, cancellation, selection.PrefersOwnJobs);
             }
             catch (CliException failure) when (cursor is null && failure.Problem?.Type == "/problems/parameter-invalid")
             {
                 // Nodes up to 0.16 can only list all batches at once.
                 string whole = (selection with { Search = null }).AppendTo("/batches");
                 List<BatchView> all =
-                    await client.GetAsync(whole, ApiJson.Default.ListBatchView, cancellation, selection.PrefersOwnJobs);
+                    await api.GetAsync(whole, ApiJson.Default.ListBatchView, cancellation, selection.PrefersOwnJobs);
                 page = new BatchPage(all, null);
             }
 
@@ -125,7 +125,7 @@ internal static class Batches
     }
 
     /// <inheritdoc cref="ReadAsync"/>
-    private static async Task<BatchView> FindInListAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
+    private static async Task<BatchView> FindInListAsync(ApiClient api, JobSelection selection, CancellationToken cancellation)
     {
         string name = Normalize(selection.Batch!);
 
@@ -134,7 +134,7 @@ internal static class Batches
         {
             var search = new JobSelection { Search = name, Client = selection.Client, IsAllClients = isAllClients };
             BatchView? found =
-                await ListAsync(client, search, cancellation).FirstOrDefaultAsync(each => each.Name == name, cancellation);
+                await ListAsync(api, search, cancellation).FirstOrDefaultAsync(each => each.Name == name, cancellation);
             if (found is not null)
             {
                 return found;
@@ -142,6 +142,6 @@ internal static class Batches
         }
 
         string detail = $"there is no batch {name}.";
-        throw new CliException(detail) { Problem = new ProblemView(UnknownType, "", 404, detail, client.Node) };
+        throw new CliException(detail) { Problem = new ProblemView(UnknownType, "", 404, detail, api.Node) };
     }
 }

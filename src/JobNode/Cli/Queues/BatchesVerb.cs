@@ -23,14 +23,14 @@ internal static class BatchesVerb
         Option<string?> close = verb.Define(
             Flags.Filter("--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."));
         verb.DefineJson("Print the array that GET /batches returns, on one line.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
+        return verb.WithApiAction((parsed, api, cancellation) =>
         {
             if (parsed.GetValue(close) is { } name)
             {
-                return CloseAsync(parsed, client, name, cancellation);
+                return CloseAsync(parsed, api, name, cancellation);
             }
 
-            return ListAsync(parsed, client, selection.Read(parsed), cancellation);
+            return ListAsync(parsed, api, selection.Read(parsed), cancellation);
         });
     }
 
@@ -60,19 +60,19 @@ internal static class BatchesVerb
     private static string DescribeOwners(IReadOnlyList<string> owners) =>
         owners.Count > 2 ? $"{owners[0]} and {owners.Count - 1} others" : string.Join(", ", owners);
 
-    private static async Task CloseAsync(ParseResult parsed, ApiClient client, string name, CancellationToken cancellation)
+    private static async Task CloseAsync(ParseResult parsed, ApiClient api, string name, CancellationToken cancellation)
     {
         // The read fails if there is no such batch.
-        await Batches.ReadAsync(client, new JobSelection { Batch = name, IsAllClients = true }, cancellation);
-        await client.ChangeAsync(parsed, HttpMethod.Delete, $"/senders?batch={Uri.EscapeDataString(name)}", cancellation);
+        await Batches.ReadAsync(api, new JobSelection { Batch = name, IsAllClients = true }, cancellation);
+        await api.ChangeAsync(parsed, HttpMethod.Delete, $"/senders?batch={Uri.EscapeDataString(name)}", cancellation);
     }
 
     private static async Task ListAsync(
-        ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
+        ParseResult parsed, ApiClient api, JobSelection selection, CancellationToken cancellation)
     {
-        await client.ConnectAsync(cancellation);
-        selection = await new JobScope(parsed, client, selection).FixAsync(cancellation);
-        List<BatchView> batches = await Batches.ListAsync(client, selection, cancellation)
+        await api.ConnectAsync(cancellation);
+        selection = await new JobScope(parsed, api, selection).FixAsync(cancellation);
+        List<BatchView> batches = await Batches.ListAsync(api, selection, cancellation)
             .OrderBy(batch => batch.Name, StringComparer.Ordinal).ToListAsync(cancellation);
         if (parsed.AsJson)
         {
@@ -83,7 +83,7 @@ internal static class BatchesVerb
         Terminal.Open(parsed.Out).Write(BuildTable(batches, isForScript: !Terminal.IsTerminal(parsed.Out)));
         IEnumerable<BatchView> incomplete = batches.Where(batch => batch.State == BatchStates.Incomplete);
         parsed.WriteNotices([.. incomplete.Select(batch => DescribeIncomplete(batch, selection))]);
-        if (selection.MayHideOthers && await HaveOtherClientsBatchesAsync(client, selection, cancellation))
+        if (selection.MayHideOthers && await HaveOtherClientsBatchesAsync(api, selection, cancellation))
         {
             parsed.WriteNotice("other clients have jobs in batches too; --all-clients counts everybody's.");
         }
@@ -93,7 +93,7 @@ internal static class BatchesVerb
         $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name, selection))}";
 
     private static ValueTask<bool> HaveOtherClientsBatchesAsync(
-        ApiClient client, JobSelection own, CancellationToken cancellation) =>
-        Batches.ListAsync(client, own.OfAllClients, cancellation)
+        ApiClient api, JobSelection own, CancellationToken cancellation) =>
+        Batches.ListAsync(api, own.OfAllClients, cancellation)
             .AnyAsync(batch => batch.Owners!.Any(owner => owner != own.Client), cancellation);
 }

@@ -55,12 +55,12 @@ internal static class BulkVerbs
             priority = Flags.Number("--priority", "From 0 to 9; higher runs first.", 0, Limits.MaxPriority).Required();
         }
 
-        verb.WithApiAction((parsed, client, cancellation) =>
+        verb.WithApiAction((parsed, api, cancellation) =>
         {
             string route = priority is null ? $"/jobs/{name}" : $"/jobs/priority?priority={parsed.GetValue(priority)}";
             JobSelection jobs = selection.Read(parsed);
             TextReader? answers = parsed.GetValue(yes) ? null : parsed.Answers;
-            return RunAsync(name, route, jobs, answers, parsed, client, cancellation);
+            return RunAsync(name, route, jobs, answers, parsed, api, cancellation);
         });
         if (priority is not null)
         {
@@ -76,7 +76,7 @@ internal static class BulkVerbs
         JobSelection selection,
         TextReader? answers,
         ParseResult parsed,
-        ApiClient client,
+        ApiClient api,
         CancellationToken cancellation)
     {
         if (selection.Ids.Count == 0 && !selection.HasFilter)
@@ -85,58 +85,58 @@ internal static class BulkVerbs
                 ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
         }
 
-        await client.ConnectAsync(cancellation);
+        await api.ConnectAsync(cancellation);
         if (selection.Ids.Count > 0)
         {
             JobSelection distinct = selection with { Ids = [.. selection.Ids.Distinct()] };
             return await distinct.ForEachIdAsync(
-                parsed, (id, _) => ChangeOneAsync(verb, route, id, parsed, client, cancellation));
+                parsed, (id, _) => ChangeOneAsync(verb, route, id, parsed, api, cancellation));
         }
 
         bool selectsWholeBatch = selection is { Batch: not null, Client: null, Search: null, State: null };
         if (verb == "cancel" && selectsWholeBatch)
         {
-            await RequireBatchAsync(selection, client, cancellation);
+            await RequireBatchAsync(selection, api, cancellation);
         }
 
         string path = selection.AppendTo(route) + (selection.IsAllClients ? "&allClients=true" : "");
         if (answers is not null)
         {
-            await ConfirmAndChangeAsync(verb, path, selection.PrefersOwnJobs, answers, parsed, client, cancellation);
+            await ConfirmAndChangeAsync(verb, path, selection.PrefersOwnJobs, answers, parsed, api, cancellation);
             return 0;
         }
 
-        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs);
+        await api.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs);
         return 0;
     }
 
     private static async Task ChangeOneAsync(
-        string verb, string route, string typedId, ParseResult parsed, ApiClient client, CancellationToken cancellation)
+        string verb, string route, string typedId, ParseResult parsed, ApiClient api, CancellationToken cancellation)
     {
-        string id = await ShortIds.ExpandAsync(client, typedId, cancellation);
+        string id = await ShortIds.ExpandAsync(api, typedId, cancellation);
         if (verb == "cancel")
         {
             // Cancelling a single job is idempotent, so it needs no key.
-            await client.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation);
             return;
         }
 
         char separator = route.Contains('?') ? '&' : '?';
         string path = $"{route}{separator}id={JobSelection.ParseId(id)}";
-        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey());
+        await api.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey());
     }
 
     /// <summary>Fails if a batch does not exist, or if none of it would be selected because it belongs to others.</summary>
     /// <remarks>Scripts rely on this exit code of <c>cancel --batch</c>, as they do on the 200 of the route behind it.</remarks>
-    private static async Task RequireBatchAsync(JobSelection selection, ApiClient client, CancellationToken cancellation)
+    private static async Task RequireBatchAsync(JobSelection selection, ApiClient api, CancellationToken cancellation)
     {
-        BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
+        BatchView batch = await Batches.ReadAsync(api, selection, cancellation);
         if (batch.Owners is null || !selection.PrefersOwnJobs)
         {
             return;
         }
 
-        CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
+        CallerView caller = await api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
         if (caller is { MayChangeOthers: false } && !batch.Owners.Contains(caller.Name))
         {
             throw new CliException($"the batch {batch.Name} has only jobs of other clients. To cancel those, add --all-clients.");
@@ -150,12 +150,12 @@ internal static class BulkVerbs
         bool ownJobs,
         TextReader answers,
         ParseResult parsed,
-        ApiClient client,
+        ApiClient api,
         CancellationToken cancellation)
     {
         while (true)
         {
-            string json = await client.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation, ownJobs: ownJobs);
+            string json = await api.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation, ownJobs: ownJobs);
             ChangedJobs dryRun = ApiClient.Deserialize(json, ApiJson.Default.ChangedJobs);
 
             // A pause also holds future jobs, so it is worth a question even if it matches none now.
@@ -176,7 +176,7 @@ internal static class BulkVerbs
             try
             {
                 string counted = $"&dryRunId={Uri.EscapeDataString(dryRun.DryRunId!)}";
-                await client.ChangeAsync(parsed, HttpMethod.Post, path + counted, cancellation, ApiClient.NewKey(), ownJobs);
+                await api.ChangeAsync(parsed, HttpMethod.Post, path + counted, cancellation, ApiClient.NewKey(), ownJobs);
                 return;
             }
             catch (CliException failure) when (failure.Problem?.Type == "/problems/dry-run-expired" && dryRun.Jobs > 0)

@@ -11,17 +11,17 @@ internal readonly record struct JobCounts(long Pending, long Paused, long Comple
 
     /// <summary>Counts by batch and client; the other filters do not apply.</summary>
     /// <exception cref="CliException">The batch does not exist, or the request failed.</exception>
-    public static async Task<JobCounts> ReadAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
+    public static async Task<JobCounts> ReadAsync(ApiClient api, JobSelection selection, CancellationToken cancellation)
     {
         if (selection.Batch is not null)
         {
-            BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
+            BatchView batch = await Batches.ReadAsync(api, selection, cancellation);
             return new JobCounts(batch.Pending, batch.Paused, batch.Completed) { Batch = batch };
         }
 
         // The route has no "client" parameter, but "Prefer: own-jobs" leaves out the rows of all other clients.
         bool ownJobs = selection.PrefersOwnJobs || selection.MayHideOthers;
-        List<ClientView> rows = await client.GetAsync("/clients", ApiJson.Default.ListClientView, cancellation, ownJobs);
+        List<ClientView> rows = await api.GetAsync("/clients", ApiJson.Default.ListClientView, cancellation, ownJobs);
         rows.RemoveAll(row => selection.Client is not null && row.Name != selection.Client);
         return new JobCounts(rows.Sum(row => row.Pending), rows.Sum(row => row.Paused), rows.Sum(row => row.Completed));
     }

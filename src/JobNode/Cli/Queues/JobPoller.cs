@@ -14,7 +14,7 @@ namespace JobNode.Cli.Queues;
 /// the whole. Waiting costs three requests per second, and one per page of results, however many jobs there are.
 /// </remarks>
 internal sealed class JobPoller(
-    ParseResult parsed, ApiClient client, IReadOnlyList<string> ids, ProgressTask bar, TimeSpan? timeout)
+    ParseResult parsed, ApiClient api, IReadOnlyList<string> ids, ProgressTask bar, TimeSpan? timeout)
 {
     /// <summary>The most IDs that <c>GET /jobs</c> accepts.</summary>
     private const int PageSize = 100;
@@ -124,7 +124,7 @@ internal sealed class JobPoller(
             if (jobs.Length > 1)
             {
                 string path = $"/jobs?{QueryOf(jobs)}";
-                JobPage page = await client.GetAsync(path, ApiJson.Default.JobPage, cancellation);
+                JobPage page = await api.GetAsync(path, ApiJson.Default.JobPage, cancellation);
                 foreach (JobView view in page.Jobs)
                 {
                     found[view.Id] = view;
@@ -161,7 +161,7 @@ internal sealed class JobPoller(
     {
         try
         {
-            ResultPage page = await client.GetAsync($"/results?{QueryOf(jobs)}", ApiJson.Default.ResultPage, cancellation);
+            ResultPage page = await api.GetAsync($"/results?{QueryOf(jobs)}", ApiJson.Default.ResultPage, cancellation);
             Dictionary<string, ListedResult> found = page.Jobs.ToDictionary(job => job.Id, StringComparer.OrdinalIgnoreCase);
             foreach (Entry job in jobs)
             {
@@ -183,7 +183,7 @@ internal sealed class JobPoller(
         try
         {
             string path = $"/jobs/{Uri.EscapeDataString(job.Id)}{query}";
-            job.Update(await client.GetAsync(path, ApiJson.Default.JobView, cancellation), _rounds);
+            job.Update(await api.GetAsync(path, ApiJson.Default.JobView, cancellation), _rounds);
         }
         catch (CliException failure) when (!failure.IsTransient)
         {

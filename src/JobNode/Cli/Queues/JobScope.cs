@@ -10,7 +10,7 @@ namespace JobNode.Cli.Queues;
 /// so one job that arrives or expires would silently switch a running command. This class asks once, and then names the clients
 /// in every request.
 /// </summary>
-internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelection selection)
+internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection selection)
 {
     private bool _isFixed = !selection.PrefersOwnJobs;
     private bool _hasWarned;
@@ -29,13 +29,13 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
         {
             // This list is the cheapest, because only the running jobs are scanned.
             bool hasJobs = false;
-            await client.SendAsync(
+            await api.SendAsync(
                 HttpMethod.Get,
                 new JobSelection { State = JobStates.Running, Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
                 cancellation,
                 ownJobs: true,
                 onHeaders: headers => hasJobs = headers.Contains(ApiHeaders.PreferenceApplied));
-            CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
+            CallerView caller = await api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
             if (!caller.OwnJobsOnly)
             {
                 Selection = Selection with

@@ -39,19 +39,19 @@ internal static class JobsVerb
             Flags.Number("--limit", $"At most this many jobs (default {DefaultLimit}).", 1, MaxPageSize));
         Option<bool> all = verb.Define(Flags.Switch("--all", "List all jobs."));
         verb.DefineJson("Print the response of GET /jobs, a line of JSON per page; with IDs, that of GET /jobs/ID.");
-        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
             JobSelection selection = flags.Read(parsed);
             if (selection.Ids.Count > 0)
             {
                 return await selection.ForEachIdAsync(
-                    parsed, (id, index) => DescribeAsync(parsed, client, id, index, cancellation));
+                    parsed, (id, index) => DescribeAsync(parsed, api, id, index, cancellation));
             }
 
             // Scripts rely on getting every client's jobs.
             bool isForScript = parsed.AsJson || !Terminal.IsTerminal(parsed.Out);
             selection = selection with { IsAllClients = selection.IsAllClients || isForScript };
-            await ListAsync(parsed, client, selection, parsed.GetValue(limit), parsed.GetValue(all), cancellation);
+            await ListAsync(parsed, api, selection, parsed.GetValue(limit), parsed.GetValue(all), cancellation);
             return 0;
         });
     }
@@ -83,11 +83,11 @@ internal static class JobsVerb
     private static string StateOf(JobView job) => job.Paused ? JobStates.Paused : job.State;
 
     private static async Task DescribeAsync(
-        ParseResult parsed, ApiClient client, string id, int index, CancellationToken cancellation)
+        ParseResult parsed, ApiClient api, string id, int index, CancellationToken cancellation)
     {
-        string wholeId = await ShortIds.ExpandAsync(client, id, cancellation);
+        string wholeId = await ShortIds.ExpandAsync(api, id, cancellation);
         string path = $"/jobs/{JobSelection.ParseId(wholeId)}";
-        string json = await client.SendAsync(HttpMethod.Get, path, cancellation);
+        string json = await api.SendAsync(HttpMethod.Get, path, cancellation);
         if (parsed.AsJson)
         {
             await parsed.Out.WriteLineAsync(json);
@@ -96,7 +96,7 @@ internal static class JobsVerb
 
         JobView job = ApiClient.Deserialize(json, ApiJson.Default.JobView);
         List<JobHistoryEntry> history =
-            await client.GetAsync($"{path}/history", ApiJson.Default.ListJobHistoryEntry, cancellation);
+            await api.GetAsync($"{path}/history", ApiJson.Default.ListJobHistoryEntry, cancellation);
         string separator = index == 0 ? "" : "\n";
         await parsed.Out.WriteLineAsync(separator + Terminal.Format(parsed.Out, DetailLines(job, history)));
         if (job.Paused)
@@ -133,14 +133,14 @@ internal static class JobsVerb
     }
 
     private static async Task ListAsync(
-        ParseResult parsed, ApiClient client, JobSelection selection, int? limit, bool isAll, CancellationToken cancellation)
+        ParseResult parsed, ApiClient api, JobSelection selection, int? limit, bool isAll, CancellationToken cancellation)
     {
         if (isAll && limit is not null)
         {
             throw new CliException(ExitCode.Usage, "--all and --limit cannot be used together.");
         }
 
-        var scope = new JobScope(parsed, client, selection);
+        var scope = new JobScope(parsed, api, selection);
         selection = await scope.FixAsync(cancellation);
         int pageSize = isAll ? MaxPageSize : limit ?? DefaultLimit;
         string query = selection.AppendTo($"/jobs?limit={pageSize}");
@@ -148,7 +148,7 @@ internal static class JobsVerb
         int found = 0;
         if (selection.Batch is not null && !parsed.AsJson)
         {
-            BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
+            BatchView batch = await Batches.ReadAsync(api, selection, cancellation);
             string progress = Batches.Describe(batch, isForScript: !Terminal.IsTerminal(parsed.Out));
             await parsed.Out.WriteLineAsync(Terminal.Format(parsed.Out, progress, ""));
         }
@@ -156,7 +156,7 @@ internal static class JobsVerb
         do
         {
             string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
-            string json = await client.SendAsync(HttpMethod.Get, query + next, cancellation, ownJobs: selection.PrefersOwnJobs);
+            string json = await api.SendAsync(HttpMethod.Get, query + next, cancellation, ownJobs: selection.PrefersOwnJobs);
             JobPage page = ApiClient.Deserialize(json, ApiJson.Default.JobPage);
             if (parsed.AsJson)
             {
@@ -182,18 +182,18 @@ internal static class JobsVerb
             scope.WarnOfOtherClients();
         }
 
-        if (selection.MayHideOthers && await HidesJobsAsync(client, selection, cancellation))
+        if (selection.MayHideOthers && await HidesJobsAsync(api, selection, cancellation))
         {
             parsed.WriteNotice("these are only your jobs; use --all-clients to see the others.");
         }
     }
 
     /// <summary>Whether listing only the caller's own jobs leaves out others that are unfinished or unpulled.</summary>
-    private static async Task<bool> HidesJobsAsync(ApiClient client, JobSelection own, CancellationToken cancellation)
+    private static async Task<bool> HidesJobsAsync(ApiClient api, JobSelection own, CancellationToken cancellation)
     {
         async Task<long> CountAsync(JobSelection selection)
         {
-            JobCounts counts = await JobCounts.ReadAsync(client, selection, cancellation);
+            JobCounts counts = await JobCounts.ReadAsync(api, selection, cancellation);
             return counts.Pending + counts.Completed;
         }
 

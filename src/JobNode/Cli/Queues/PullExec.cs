@@ -17,15 +17,15 @@ namespace JobNode.Cli.Queues;
 /// the result is redelivered.
 /// </remarks>
 internal sealed class PullExec(
-    PullVerb pull, PullNotices notices, PullOptions options, ParseResult parsed, ApiClient client)
+    PullVerb pull, PullNotices notices, PullOptions options, ParseResult parsed, ApiClient api)
 {
-    private readonly Retries _retries = Retries.ForConsumer(parsed, client);
+    private readonly Retries _retries = Retries.ForConsumer(parsed, api);
     private readonly TimeSpan _lease = TimeSpan.FromSeconds(options.LeaseSeconds ?? 60);
     private readonly ProcessStartInfo _shell = Shell.Prepare(options.Command!);
 
     public async Task RunAsync(CancellationToken cancellation)
     {
-        var delays = new RedeliveryDelays(_lease, client.Time);
+        var delays = new RedeliveryDelays(_lease, api.Time);
         long remaining = options.Count ?? long.MaxValue;
         while (remaining > 0 && !cancellation.IsCancellationRequested)
         {
@@ -42,7 +42,7 @@ internal sealed class PullExec(
 
             foreach (PulledJob job in jobs)
             {
-                long startedAt = client.Time.GetTimestamp();
+                long startedAt = api.Time.GetTimestamp();
                 int code = await RunCommandAsync(job, key);
                 if (code == 0)
                 {
@@ -53,7 +53,7 @@ internal sealed class PullExec(
                 }
                 else
                 {
-                    TimeSpan delay = delays.AddFailure(job.Id, client.Time.GetElapsedTime(startedAt));
+                    TimeSpan delay = delays.AddFailure(job.Id, api.Time.GetElapsedTime(startedAt));
                     await PostponeAsync(job, key, code, delay, cancellation);
                 }
             }
@@ -96,7 +96,7 @@ internal sealed class PullExec(
         // A second Ctrl-C exits immediately and kills the child.
         bool isExiting = false;
         AppDomain.CurrentDomain.ProcessExit += OnProcessExit;
-        await using var renewal = new LeaseRenewal(RenewAsync, _lease, client.Time, parsed.WriteNotice);
+        await using var renewal = new LeaseRenewal(RenewAsync, _lease, api.Time, parsed.WriteNotice);
         try
         {
             await using Stream input = command.StandardInput.BaseStream;
@@ -131,7 +131,7 @@ internal sealed class PullExec(
     private async Task<List<PulledJob>> PullAsync(string key, TimeSpan lease, string wait, CancellationToken cancellation)
     {
         // Reading the status also refreshes the list of failover nodes.
-        (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
+        (ClusterStatus status, _) = await api.GetStatusAsync(cancellation);
         string json = await pull.PullAsync(1, key, cancellation, $"&lease={Math.Ceiling(lease.TotalSeconds)}s&wait={wait}");
         List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
         if (jobs.Count == 0)
@@ -142,7 +142,7 @@ internal sealed class PullExec(
         return jobs;
     }
 
-    private Task<string> AcknowledgeAsync(string id, string key) => client.SendAsync(
+    private Task<string> AcknowledgeAsync(string id, string key) => api.SendAsync(
         HttpMethod.Post,
         "/ack",
         CancellationToken.None,

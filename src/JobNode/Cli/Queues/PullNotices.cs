@@ -7,7 +7,7 @@ using JobNode.Settings;
 namespace JobNode.Cli.Queues;
 
 /// <summary>Explains on standard error what a pull did not return. A failure to find out never fails the pull.</summary>
-internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope scope)
+internal sealed class PullNotices(ParseResult parsed, ApiClient api, JobScope scope)
 {
     /// <summary>The cluster's number of paused jobs at the last check; null before the first.</summary>
     private long? _pausedInCluster;
@@ -162,7 +162,7 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
     {
         try
         {
-            return await JobCounts.ReadAsync(client, jobs, cancellation);
+            return await JobCounts.ReadAsync(api, jobs, cancellation);
         }
         catch (CliException failure)
         {

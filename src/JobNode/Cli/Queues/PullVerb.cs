@@ -15,7 +15,7 @@ namespace JobNode.Cli.Queues;
 /// A pull removes results from the queue. Any node replays the response for the same idempotency key, so the key is kept until
 /// the results are written, and printed if they cannot be.
 /// </remarks>
-internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions options)
+internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions options)
 {
     private const int DefaultTop = 10;
     private const int DefaultFollowTop = 1000;
@@ -29,7 +29,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     /// <summary>The process's standard output, or null if the command writes elsewhere.</summary>
     private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? StandardOutput.Open() : null;
 
-    private readonly JobScope _scope = new(parsed, client, options.Selection);
+    private readonly JobScope _scope = new(parsed, api, options.Selection);
 
     /// <summary>The key of the last pull whose output may not have been read.</summary>
     private string? _doubtedKey;
@@ -69,7 +69,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             + "(default 60). Failing results wait longer if they would starve the others.", MaxLeaseSeconds));
         verb.DefineJson("Print the response of POST /pullCompleted, a line of JSON; with --follow or --all, a line "
             + "per result.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
+        return verb.WithApiAction((parsed, api, cancellation) =>
         {
             var options = new PullOptions
             {
@@ -88,14 +88,14 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
                 throw new CliException(ExitCode.Usage, error);
             }
 
-            return new PullVerb(parsed, client, options).RunAsync(cancellation);
+            return new PullVerb(parsed, api, options).RunAsync(cancellation);
         });
     }
 
     private async Task RunAsync(CancellationToken cancellation)
     {
-        await client.ConnectAsync(cancellation);
-        var notices = new PullNotices(parsed, client, _scope);
+        await api.ConnectAsync(cancellation);
+        var notices = new PullNotices(parsed, api, _scope);
         if (!options.IsFollowing)
         {
             await PullReadyAsync(notices, cancellation);
@@ -106,7 +106,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
         }
         else
         {
-            await new PullExec(this, notices, options, parsed, client).RunAsync(cancellation);
+            await new PullExec(this, notices, options, parsed, api).RunAsync(cancellation);
         }
     }
 
@@ -158,7 +158,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
 
     private async Task FollowAsync(PullNotices notices, CancellationToken cancellation)
     {
-        var retries = Retries.ForConsumer(parsed, client);
+        var retries = Retries.ForConsumer(parsed, api);
 
         // The key of a pull that has not been answered yet.
         string? key = null;
@@ -175,7 +175,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
                 int pulled = await retries.RunAsync(() => PollAsync(top), cancellation);
                 if (pulled < top)
                 {
-                    await Task.Delay(PollInterval, client.Time, cancellation);
+                    await Task.Delay(PollInterval, api.Time, cancellation);
                 }
             }
             catch (OperationCanceledException)
@@ -201,10 +201,10 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
             }
 
             // Check for results first: even an empty pull appends to the log.
-            (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
+            (ClusterStatus status, _) = await api.GetStatusAsync(cancellation);
             if (status.Leader is null)
             {
-                client.FailOver();
+                api.FailOver();
                 return 0;
             }
 
@@ -243,7 +243,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     {
         await _scope.FixAsync(cancellation);
         string path = $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={options.Order}{extraQuery}";
-        string json = await client.SendAsync(
+        string json = await api.SendAsync(
             HttpMethod.Post, _scope.Selection.AppendTo(path), cancellation, key, ownJobs: _scope.Selection.PrefersOwnJobs);
         if (json != "[]")
         {

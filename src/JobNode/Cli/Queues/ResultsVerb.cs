@@ -13,7 +13,7 @@ using JobNode.Settings;
 namespace JobNode.Cli.Queues;
 
 /// <summary><c>jobnode results</c>: prints every result of a batch, and fails unless the list is complete.</summary>
-internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelection selection)
+internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelection selection)
 {
     /// <summary>A page has about 250 KB, so that it arrives within the request timeout on a slow link.</summary>
     private const int PageSize = 1000;
@@ -53,8 +53,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         Option<bool> pull = verb.Define(PullFlag());
         verb.DefineJson("Print a line of JSON per result: {\"id\", \"name\", \"state\", \"result\", \"iterations\", "
             + "\"hash\"}.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
-            new ResultsVerb(parsed, client, selection.Read(parsed)).RunAsync(parsed.GetValue(pull), cancellation));
+        return verb.WithApiAction((parsed, api, cancellation) =>
+            new ResultsVerb(parsed, api, selection.Read(parsed)).RunAsync(parsed.GetValue(pull), cancellation));
     }
 
     public static Option<bool> PullFlag() => Flags.Switch(
@@ -64,7 +64,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
 
     /// <summary>Takes results out of the queue. Any that were pulled before are ignored.</summary>
     public static async Task PullAsync(
-        ParseResult parsed, ApiClient client, IEnumerable<string> ids, CancellationToken cancellation)
+        ParseResult parsed, ApiClient api, IEnumerable<string> ids, CancellationToken cancellation)
     {
         try
         {
@@ -72,7 +72,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             {
                 string json = JsonSerializer.Serialize([.. chunk], ApiJson.Default.ListString);
                 await parsed.RetryAsync(
-                    () => client.SendAsync(HttpMethod.Post, "/ack", cancellation, body: new StringContent(json)), cancellation);
+                    () => api.SendAsync(HttpMethod.Post, "/ack", cancellation, body: new StringContent(json)), cancellation);
             }
         }
         catch (CliException failure)
@@ -83,8 +83,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
 
     private async Task<int> RunAsync(bool pulls, CancellationToken cancellation)
     {
-        await client.ConnectAsync(cancellation);
-        var scope = new JobScope(parsed, client, _selection);
+        await api.ConnectAsync(cancellation);
+        var scope = new JobScope(parsed, api, _selection);
         _selection = await parsed.RetryAsync(() => scope.FixAsync(cancellation), cancellation);
         ResultPage? page = null;
         do
@@ -107,7 +107,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
 
         // This read also fails if there is no such batch, which GET /results lists as empty.
         JobSelection wholeBatch = _selection.MayHideOthers ? _selection.OfAllClients : _selection;
-        BatchView whole = await parsed.RetryAsync(() => Batches.ReadAsync(client, wholeBatch, cancellation), cancellation);
+        BatchView whole = await parsed.RetryAsync(() => Batches.ReadAsync(api, wholeBatch, cancellation), cancellation);
         bool hasJobsOfOthers = whole.Owners?.Count > 1 && whole.Total > _listed + page.Expired;
         if (_selection.MayHideOthers && hasJobsOfOthers)
         {
@@ -123,10 +123,10 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
 
         if (pulls)
         {
-            await PullAsync(parsed, client, _unpulled, cancellation);
+            await PullAsync(parsed, api, _unpulled, cancellation);
             if (whole.Superseded > 0)
             {
-                await SupersededResults.PullAsync(parsed, client, _selection, cancellation);
+                await SupersededResults.PullAsync(parsed, api, _selection, cancellation);
             }
         }
 
@@ -191,7 +191,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         return gaps;
     }
 
-    private Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation) => client.GetAsync(
+    private Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation) => api.GetAsync(
         _selection.AppendTo($"/results?limit={PageSize}{cursor}"),
         ApiJson.Default.ResultPage,
         cancellation,

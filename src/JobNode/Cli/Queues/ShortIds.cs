@@ -22,7 +22,7 @@ internal static class ShortIds
 
     /// <summary>Returns the whole ID for a short one, among the jobs that the caller may read. Other text is unchanged.</summary>
     /// <exception cref="CliException">No job matches, or several do.</exception>
-    public static async Task<string> ExpandAsync(ApiClient client, string text, CancellationToken cancellation)
+    public static async Task<string> ExpandAsync(ApiClient api, string text, CancellationToken cancellation)
     {
         (UInt128 suffix, UInt128 mask) = JobId.ParseSuffix(text);
         bool isShortId = mask != 0 && !JobId.TryParse(text, out _);
@@ -38,7 +38,7 @@ internal static class ShortIds
         do
         {
             string cursor = page is null ? "" : $"&cursor={Uri.EscapeDataString(page.NextCursor!)}";
-            page = await client.GetAsync(path + cursor, ApiJson.Default.JobPage, cancellation);
+            page = await api.GetAsync(path + cursor, ApiJson.Default.JobPage, cancellation);
             found.UnionWith(page.Jobs.Select(job => job.Id).Where(HasSuffix));
         }
         while (page.NextCursor is not null);

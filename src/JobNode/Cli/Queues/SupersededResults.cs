@@ -14,7 +14,7 @@ internal static class SupersededResults
 {
     /// <summary>Pulls the superseded results of a batch whose list has been pulled, and says what that leaves behind.</summary>
     public static async Task PullAsync(
-        ParseResult parsed, ApiClient client, JobSelection batch, CancellationToken cancellation)
+        ParseResult parsed, ApiClient api, JobSelection batch, CancellationToken cancellation)
     {
         JobSelection superseded = batch with { State = JobStates.Superseded };
         int pulled = 0;
@@ -24,9 +24,9 @@ internal static class SupersededResults
         {
             string path = superseded.AppendTo(cursor is null ? "/jobs?limit=1000" : $"/jobs?limit=1000&cursor={cursor}");
             JobPage page = await parsed.RetryAsync(
-                () => client.GetAsync(path, ApiJson.Default.JobPage, cancellation, superseded.PrefersOwnJobs), cancellation);
+                () => api.GetAsync(path, ApiJson.Default.JobPage, cancellation, superseded.PrefersOwnJobs), cancellation);
             string[] ids = [.. page.Jobs.Where(job => job.State == JobStates.Completed).Select(job => job.Id)];
-            await ResultsVerb.PullAsync(parsed, client, ids, cancellation);
+            await ResultsVerb.PullAsync(parsed, api, ids, cancellation);
             pulled += ids.Length;
             unfinished += page.Jobs.Count(job => JobStates.Unfinished.Contains(job.State));
             cursor = page.NextCursor;

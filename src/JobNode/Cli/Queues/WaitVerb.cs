@@ -9,7 +9,7 @@ using Spectre.Console;
 namespace JobNode.Cli.Queues;
 
 /// <summary><c>jobnode wait</c>: waits for jobs by ID, or for a batch.</summary>
-internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelection selection, TimeSpan? timeout, bool asSums)
+internal sealed class WaitVerb(ParseResult parsed, ApiClient api, JobSelection selection, TimeSpan? timeout, bool asSums)
 {
     private const int FirstPollMs = 50;
     private const int MaxPollMs = 1000;
@@ -30,8 +30,8 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         Option<bool> sums = verb.Define(
             Flags.Switch("--sums", $"With IDs: print each result with its job's name, in {HashSetting.SumPrograms} format."));
         verb.DefineJson("Print the response of GET /jobs/ID or GET /batches/NAME, a line of JSON.");
-        return verb.WithApiAction((parsed, client, cancellation) =>
-            new WaitVerb(parsed, client, selection.Read(parsed), parsed.GetValue(timeout), parsed.GetValue(sums))
+        return verb.WithApiAction((parsed, api, cancellation) =>
+            new WaitVerb(parsed, api, selection.Read(parsed), parsed.GetValue(timeout), parsed.GetValue(sums))
                 .RunAsync(cancellation));
     }
 
@@ -42,7 +42,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             throw new CliException(ExitCode.Usage, "specify either job IDs or --batch.");
         }
 
-        await client.ConnectAsync(cancellation);
+        await api.ConnectAsync(cancellation);
         Func<ProgressTask, CancellationToken, Task<int>> wait = selection.Batch is null ? WaitForJobsAsync : WaitForBatchAsync;
         try
         {
@@ -63,18 +63,18 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
         List<string> ids = [];
         int lookupCode = await selection.ForEachIdAsync(parsed, async (id, _) =>
         {
-            string wholeId = await retries.RunAsync(() => ShortIds.ExpandAsync(client, id, cancellation), cancellation);
+            string wholeId = await retries.RunAsync(() => ShortIds.ExpandAsync(api, id, cancellation), cancellation);
             ids.Add(wholeId);
         });
 
-        var poller = new JobPoller(parsed, client, ids, bar, timeout);
+        var poller = new JobPoller(parsed, api, ids, bar, timeout);
         JobSelection found = selection with { Ids = ids };
         int waitCode = await found.ForEachIdAsync(parsed, async (_, index) =>
         {
             ListedResult job = await poller.WaitAsync(index, cancellation);
             if (parsed.AsJson)
             {
-                string json = await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation);
+                string json = await api.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation);
                 parsed.PrintLine(json);
             }
             else if (asSums)
@@ -100,9 +100,9 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
     private async Task<int> WaitForBatchAsync(ProgressTask bar, CancellationToken cancellation)
     {
         var retries = Retries.ForWait(parsed, timeout);
-        var scope = new JobScope(parsed, client, selection);
+        var scope = new JobScope(parsed, api, selection);
         Task<BatchView> ReadAsync() => retries.RunAsync(
-            async () => await Batches.ReadAsync(client, await scope.FixAsync(cancellation), cancellation), cancellation);
+            async () => await Batches.ReadAsync(api, await scope.FixAsync(cancellation), cancellation), cancellation);
 
         BatchView batch = await ReadAsync();
         scope.WarnOfOtherClients();
@@ -125,7 +125,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
                 throw new CliException($"the batch is not finished yet. {Describe(batch)}");
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(delayMs), client.Time, cancellation);
+            await Task.Delay(TimeSpan.FromMilliseconds(delayMs), api.Time, cancellation);
             batch = await ReadAsync();
         }
 

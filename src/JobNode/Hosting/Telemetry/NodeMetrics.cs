@@ -185,7 +185,7 @@ internal sealed class NodeMetrics : IDisposable
 
         Gauge<double>("oldest_pending_job_age_seconds", "Age of the oldest unfinished job in seconds", () =>
         {
-            long? oldestMs = jobs.ReadClients((tables, client) => tables.Queues.OldestPendingMs(client)).Min();
+            long? oldestMs = jobs.ReadClients((tables, account) => tables.Queues.OldestPendingMs(account)).Min();
             return oldestMs is null ? 0 : Math.Max(0, (time.GetUtcNow().ToUnixTimeMilliseconds() - oldestMs.Value) / 1e3);
         });
         _meter.CreateObservableCounter(

@@ -43,14 +43,14 @@ internal sealed class Batch
     {
         Jobs.SetState(sequence, delta > 0 ? job.State : JobState.None);
         Totals.UpdateCounts(job, delta);
-        PartOf(job.Client).UpdateCounts(job, delta);
+        PartOf(job.ClientNumber).UpdateCounts(job, delta);
     }
 
     /// <summary>Records the source of a job that is about to be added; zero if it has none.</summary>
     /// <returns>Whether the part's source has changed.</returns>
-    public bool AddSource(int client, ulong source)
+    public bool AddSource(int clientNumber, ulong source)
     {
-        BatchTotals part = PartOf(client);
+        BatchTotals part = PartOf(clientNumber);
         ulong before = part.Source;
         part.Source = part.Retained == 0 || before == source ? source : 0;
         return part.Source != before;
@@ -63,12 +63,12 @@ internal sealed class Batch
         if (isCounted)
         {
             Totals.Evicted += Evictions.Of(job);
-            Parts[job.Client].Evicted += Evictions.Of(job);
+            Parts[job.ClientNumber].Evicted += Evictions.Of(job);
         }
 
-        if (Parts[job.Client].Retained == 0)
+        if (Parts[job.ClientNumber].Retained == 0)
         {
-            Parts.Remove(job.Client);
+            Parts.Remove(job.ClientNumber);
         }
     }
 
@@ -86,11 +86,12 @@ internal sealed class Batch
             totals.Restore(times);
         }
 
-        foreach ((uint client, ulong source) in snapshot.Sources)
+        foreach ((uint clientNumber, ulong source) in snapshot.Sources)
         {
-            PartOf((int)client).Source = source;
+            PartOf((int)clientNumber).Source = source;
         }
     }
 
-    private BatchTotals PartOf(int client) => CollectionsMarshal.GetValueRefOrAddDefault(Parts, client, out _) ??= new();
+    private BatchTotals PartOf(int clientNumber) =>
+        CollectionsMarshal.GetValueRefOrAddDefault(Parts, clientNumber, out _) ??= new();
 }

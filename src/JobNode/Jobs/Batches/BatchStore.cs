@@ -36,7 +36,7 @@ internal sealed class BatchStore(Clients clients)
         Records.TryFind(key, out int slot) ? Records[slot].Name.ToString(Records[slot].NameOverflow) : "";
 
     /// <summary>Returns the number of batches in which a client has jobs.</summary>
-    public int CountParts(int client) => _partsByClient.GetValueOrDefault(client);
+    public int CountParts(int clientNumber) => _partsByClient.GetValueOrDefault(clientNumber);
 
     /// <summary>Whether a client has a job in any state, either in a batch or, if its key is zero, at all.</summary>
     public bool HasJobsOf(string client, UInt128 batch)
@@ -54,19 +54,19 @@ internal sealed class BatchStore(Clients clients)
 
     /// <summary>Appends a new job to its batch, which is created if necessary.</summary>
     /// <returns>The job's sequence number in the batch.</returns>
-    public ulong Append(int jobSlot, int client, in NewLabel label)
+    public ulong Append(int jobSlot, int clientNumber, in NewLabel label)
     {
         UInt128 key = label.BatchKey;
         Batch batch = Find(key) ?? AddBatch(key, label.Batch);
         ReserveSequence(key, batch);
-        if (!batch.Parts.ContainsKey(client))
+        if (!batch.Parts.ContainsKey(clientNumber))
         {
-            AddPart(client, key);
+            AddPart(clientNumber, key);
         }
 
-        if (batch.AddSource(client, label.Source))
+        if (batch.AddSource(clientNumber, label.Source))
         {
-            Save(key, batch, client);
+            Save(key, batch, clientNumber);
         }
 
         return batch.Jobs.Append(jobSlot);
@@ -92,21 +92,21 @@ internal sealed class BatchStore(Clients clients)
         UInt128 key = label.Batch;
         Batch batch = _batches[key];
         batch.Evict(job, label.Sequence, jobSlot, isCounted);
-        Save(key, batch, job.Client);
-        Save(key, batch, client: null);
+        Save(key, batch, job.ClientNumber);
+        Save(key, batch, clientNumber: null);
         if (batch.Jobs.Count == 0)
         {
             _batches.Remove(key);
             Records.Remove(Records.Find(key));
         }
 
-        if (batch.Parts.ContainsKey(job.Client))
+        if (batch.Parts.ContainsKey(job.ClientNumber))
         {
             return false;
         }
 
-        CountPart(job.Client, -1);
-        Index.Remove(job.Client, key, isLast: batch.Jobs.Count == 0);
+        CountPart(job.ClientNumber, -1);
+        Index.Remove(job.ClientNumber, key, isLast: batch.Jobs.Count == 0);
         return true;
     }
 
@@ -119,7 +119,7 @@ internal sealed class BatchStore(Clients clients)
         }
 
         batch.Totals.Evicted += jobs;
-        Save(key, batch, client: null);
+        Save(key, batch, clientNumber: null);
         if (clients.Find(client) is { } owner && batch.Parts.TryGetValue(owner.Number, out BatchTotals? part))
         {
             part.Evicted += jobs;
@@ -148,7 +148,7 @@ internal sealed class BatchStore(Clients clients)
         }
 
         Save(key, batch, owner.Number);
-        Save(key, batch, client: null);
+        Save(key, batch, clientNumber: null);
     }
 
     /// <summary>Clamps the times of all batches.</summary>
@@ -156,19 +156,19 @@ internal sealed class BatchStore(Clients clients)
     {
         foreach ((UInt128 key, Batch batch) in _batches.Where(batch => batch.Value.Totals.HasTimeAfter(timeMs)))
         {
-            Rewind(key, batch, client: null, batch.Totals);
-            foreach ((int client, BatchTotals part) in batch.Parts)
+            Rewind(key, batch, clientNumber: null, batch.Totals);
+            foreach ((int clientNumber, BatchTotals part) in batch.Parts)
             {
-                Rewind(key, batch, client, part);
+                Rewind(key, batch, clientNumber, part);
             }
         }
 
-        void Rewind(UInt128 key, Batch batch, int? client, BatchTotals totals)
+        void Rewind(UInt128 key, Batch batch, int? clientNumber, BatchTotals totals)
         {
             totals.RewindClock(timeMs);
-            if (Saved.TryFind(SavedTotals.KeyOf(key, client), out _))
+            if (Saved.TryFind(SavedTotals.KeyOf(key, clientNumber), out _))
             {
-                Save(key, batch, client);
+                Save(key, batch, clientNumber);
             }
         }
     }
@@ -179,15 +179,15 @@ internal sealed class BatchStore(Clients clients)
         UInt128 key = snapshot.Key.ToUInt128();
         Batch batch = AddBatch(key, snapshot.Name, snapshot.First, snapshot.Next);
         batch.Restore(snapshot);
-        foreach ((int client, BatchTotals part) in batch.Parts)
+        foreach ((int clientNumber, BatchTotals part) in batch.Parts)
         {
-            Saved.Add(new SavedTotals(key, client, part));
+            Saved.Add(new SavedTotals(key, clientNumber, part));
         }
 
         bool hasSavedTotals = snapshot.First + (ulong)snapshot.Evicted.Count + (ulong)snapshot.Times.Count > 0;
         if (hasSavedTotals)
         {
-            Saved.Add(new SavedTotals(key, client: null, batch.Totals) { First = snapshot.First });
+            Saved.Add(new SavedTotals(key, clientNumber: null, batch.Totals) { First = snapshot.First });
         }
     }
 
@@ -200,9 +200,9 @@ internal sealed class BatchStore(Clients clients)
         }
 
         batch.UpdateCounts(job, label.Sequence, 1);
-        if (batch.Parts[job.Client].Retained == 1)
+        if (batch.Parts[job.ClientNumber].Retained == 1)
         {
-            AddPart(job.Client, label.Batch);
+            AddPart(job.ClientNumber, label.Batch);
         }
 
         return true;
@@ -231,23 +231,23 @@ internal sealed class BatchStore(Clients clients)
         Records.Replace(slot, Records[slot] with { NextSequence = batch.Jobs.Next + 1 });
     }
 
-    private void AddPart(int client, UInt128 batch)
+    private void AddPart(int clientNumber, UInt128 batch)
     {
-        CountPart(client, 1);
-        Index.Add(client, batch);
+        CountPart(clientNumber, 1);
+        Index.Add(clientNumber, batch);
     }
 
-    private void CountPart(int client, int delta)
+    private void CountPart(int clientNumber, int delta)
     {
         PartCount += delta;
-        _partsByClient[client] = CountParts(client) + delta;
+        _partsByClient[clientNumber] = CountParts(clientNumber) + delta;
     }
 
     /// <summary>Updates the saved copy of a part's totals, or of the whole batch's if the client is null.</summary>
-    private void Save(UInt128 key, Batch batch, int? client)
+    private void Save(UInt128 key, Batch batch, int? clientNumber)
     {
-        int slot = Saved.Find(SavedTotals.KeyOf(key, client));
-        bool exists = client is null ? batch.Jobs.Count > 0 : batch.Parts.ContainsKey(client.Value);
+        int slot = Saved.Find(SavedTotals.KeyOf(key, clientNumber));
+        bool exists = clientNumber is null ? batch.Jobs.Count > 0 : batch.Parts.ContainsKey(clientNumber.Value);
         if (!exists)
         {
             if (slot >= 0)
@@ -258,9 +258,9 @@ internal sealed class BatchStore(Clients clients)
             return;
         }
 
-        SavedTotals saved = client is null
-            ? new SavedTotals(key, client, batch.Totals) { First = batch.Jobs.First }
-            : new SavedTotals(key, client, batch.Parts[client.Value]);
+        SavedTotals saved = clientNumber is null
+            ? new SavedTotals(key, clientNumber, batch.Totals) { First = batch.Jobs.First }
+            : new SavedTotals(key, clientNumber, batch.Parts[clientNumber.Value]);
         if (slot < 0)
         {
             Saved.Add(saved);

@@ -61,7 +61,7 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
         ulong sequence = 0;
         if (hasBatch)
         {
-            sequence = batches.Append(jobSlot, job.Client, label);
+            sequence = batches.Append(jobSlot, job.ClientNumber, label);
         }
 
         var record = new Label { Job = job.Id, Batch = label.BatchKey, Sequence = sequence, Run = label.Run };
@@ -105,7 +105,7 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
 
         if (wasLastOfClient)
         {
-            runs.RemoveIfUnused(label.Batch, clients[job.Client].Name);
+            runs.RemoveIfUnused(label.Batch, clients[job.ClientNumber].Name);
         }
     }
 

@@ -10,19 +10,19 @@ namespace JobNode.Jobs.Batches;
 /// </summary>
 internal readonly struct SavedTotals : ITableItem
 {
-    private readonly int? _client;
+    private readonly int? _clientNumber;
     private readonly ulong _source;
     private readonly Evictions _evicted;
     private readonly (long Enqueued, long Completed, long Cancelled) _lastMs;
 
     /// <param name="batch">The batch key.</param>
-    /// <param name="client">The owner of a part, or null for the whole batch.</param>
+    /// <param name="clientNumber">The owner of a part, or null for the whole batch.</param>
     /// <param name="totals">The current totals.</param>
-    public SavedTotals(UInt128 batch, int? client, BatchTotals totals)
+    public SavedTotals(UInt128 batch, int? clientNumber, BatchTotals totals)
     {
-        Key = KeyOf(batch, client);
+        Key = KeyOf(batch, clientNumber);
         Batch = batch;
-        _client = client;
+        _clientNumber = clientNumber;
         _source = totals.Source;
         _evicted = totals.Evicted;
         _lastMs = (totals.LastEnqueuedMs, totals.LastCompletedMs, totals.LastCancelledMs);
@@ -35,8 +35,8 @@ internal readonly struct SavedTotals : ITableItem
     /// <summary>No retained job of the batch has a lower sequence number.</summary>
     public ulong First { get; init; }
 
-    public static UInt128 KeyOf(UInt128 batch, int? client) =>
-        new StateHash(StateHash.ItemKind.Batch).Add(batch).Add((ulong)(client + 1 ?? 0)).Finish();
+    public static UInt128 KeyOf(UInt128 batch, int? clientNumber) =>
+        new StateHash(StateHash.ItemKind.Batch).Add(batch).Add((ulong)(clientNumber + 1 ?? 0)).Finish();
 
     /// <summary>The checksum excludes these totals: a voter that has loaded an older version's snapshot knows less.</summary>
     public UInt128 Hash() => UInt128.Zero;
@@ -50,13 +50,13 @@ internal readonly struct SavedTotals : ITableItem
             LastCompletedMs = _lastMs.Completed,
             LastCancelledMs = _lastMs.Cancelled,
         };
-        if (_client is { } client)
+        if (_clientNumber is { } clientNumber)
         {
-            evicted.Client = (uint)client;
-            times.Client = (uint)client;
+            evicted.Client = (uint)clientNumber;
+            times.Client = (uint)clientNumber;
             if (_source != 0)
             {
-                snapshot.Sources[(uint)client] = _source;
+                snapshot.Sources[(uint)clientNumber] = _source;
             }
         }
 

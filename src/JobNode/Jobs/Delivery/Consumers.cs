@@ -4,7 +4,7 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Delivery;
 
 /// <summary>
-/// The names of the clients that received results, interned for <see cref="PullRecord.Client"/>. They are only displayed, so
+/// The names of the clients that received results, interned for <see cref="PullRecord.Consumer"/>. They are only displayed, so
 /// the numbers may differ between nodes.
 /// </summary>
 internal sealed class Consumers

@@ -116,7 +116,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
             FirstJob = firstJob,
             JobCount = (uint)outcome.Jobs.Count,
             Kind = isLease ? PullKind.Leased : PullKind.Taken,
-            Client = consumer,
+            Consumer = consumer,
         });
         outcome.OwnEmptyPull = isEmpty ? Pulls.Empty.Next : 0;
         return outcome;
@@ -153,7 +153,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
                 TimeMs = nowMs,
                 FirstJob = firstJob,
                 JobCount = (uint)outcome.Jobs.Count,
-                Client = Pulls.Consumers.Acquire(command.Client?.Name),
+                Consumer = Pulls.Consumers.Acquire(command.Client?.Name),
             });
         }
 

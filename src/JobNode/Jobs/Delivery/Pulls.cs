@@ -15,9 +15,9 @@ namespace JobNode.Jobs.Delivery;
 /// <param name="FirstJob">The sequence number of its first job in the queue of pulled or leased jobs.</param>
 /// <param name="JobCount">The length of the range.</param>
 /// <param name="Kind">Whether the results were dequeued or leased, or the lease has ended.</param>
-/// <param name="Client">The receiver's number in <see cref="Pulls.Consumers"/>, or 0 if unknown. Excluded from the hash.</param>
+/// <param name="Consumer">The receiver's number in <see cref="Pulls.Consumers"/>, or 0 if unknown. It is not hashed.</param>
 internal readonly record struct PullRecord(
-    UInt128 Key, long TimeMs, ulong Sequence, ulong FirstJob, uint JobCount, PullKind Kind, ushort Client) : ITableItem
+    UInt128 Key, long TimeMs, ulong Sequence, ulong FirstJob, uint JobCount, PullKind Kind, ushort Consumer) : ITableItem
 {
     /// <summary>Stored in two bytes, because a four-byte enum would pad the record from 48 to 64 bytes.</summary>
     private readonly ushort _kind = (ushort)Kind;
@@ -219,7 +219,7 @@ internal sealed class Pulls
             _shortcuts.Remove(pull.Key);
         }
 
-        Consumers.Release(pull.Client);
+        Consumers.Release(pull.Consumer);
         Records.Remove(slot);
     }
 

@@ -139,13 +139,13 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
     private Subqueue? FindSubqueue(int ordinal)
     {
         bool holdsFinishedJobs = filter.Batches is null && ordinal >= PendingQueue.QueueCount;
-        if (!holdsFinishedJobs || filter.Clients is not [int client])
+        if (!holdsFinishedJobs || filter.Clients is not [int clientNumber])
         {
             return null;
         }
 
         JobState state = JobState.Completed + (ordinal - PendingQueue.QueueCount);
-        return tables.Clients.Find(client)?.Results[state];
+        return tables.Clients.Find(clientNumber)?.Results[state];
     }
 
     /// <summary>Returns null if the queue does not exist, or if it is that of a batch without the filter's clients.</summary>
@@ -256,7 +256,7 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
     /// <summary>Applies the filter's criteria other than the state and the batch.</summary>
     private bool Matches(in JobRecord job)
     {
-        if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused))
+        if (!filter.MatchesClient(job.ClientNumber) || (filter.IsPausedOnly && !job.IsPaused))
         {
             return false;
         }
@@ -302,7 +302,7 @@ internal sealed record JobFilter(
     /// <summary>The cursor of a chronological page that begins with this job.</summary>
     public PageCursor CursorByTime(in JobRecord job) => new(0, (ulong)job.EnqueuedMs, IsNewestFirst ? job.Id + 1 : job.Id);
 
-    public bool MatchesClient(int client) => Clients is null || Clients.Contains(client);
+    public bool MatchesClient(int clientNumber) => Clients is null || Clients.Contains(clientNumber);
 
     public bool MatchesState(JobState state) => State == JobState.None || State == state;
 }

@@ -20,18 +20,18 @@ internal static class SmallClientPages
     /// </summary>
     public static IEnumerable<(int Slot, PageCursor Cursor)>? TrySort(JobTables tables, JobFilter filter, PageCursor from)
     {
-        if (filter.Clients is not [int number] || tables.Clients.Find(number) is not { Jobs: <= MaxJobs } client)
+        if (filter.Clients is not [int number] || tables.Clients.Find(number) is not { Jobs: <= MaxJobs } account)
         {
             return null;
         }
 
-        if (CountScanned(tables, filter) <= 2 * client.Jobs)
+        if (CountScanned(tables, filter) <= 2 * account.Jobs)
         {
             return null;
         }
 
         var order = Comparer<PageCursor>.Create((a, b) => Compare(a, b, filter.IsNewestFirst));
-        return SlotsOf(tables, client)
+        return SlotsOf(tables, account)
             .Select(slot => (Slot: slot, Cursor: CursorOf(tables, tables.Jobs[slot], filter)))
             .Where(job => job.Cursor.Queue >= 0 && order.Compare(job.Cursor, from) >= 0)
             .OrderBy(job => job.Cursor, order);
@@ -72,15 +72,15 @@ internal static class SmallClientPages
         return new PageCursor(queue, filter.IsNewestFirst ? label.Sequence + 1 : label.Sequence);
     }
 
-    private static IEnumerable<int> SlotsOf(JobTables tables, ClientAccount client)
+    private static IEnumerable<int> SlotsOf(JobTables tables, ClientAccount account)
     {
         SequenceQueue?[] queues =
         [
             .. Enumerable.Range(0, PendingQueue.QueuesPerClient)
-                .Select(priority => tables.Queues.Pending[PendingQueue.IndexOf(client.Number, priority)]),
-            client.Results[JobState.Completed].Queue,
-            client.Results[JobState.Pulled].Queue,
-            client.Results[JobState.Cancelled].Queue,
+                .Select(priority => tables.Queues.Pending[PendingQueue.IndexOf(account.Number, priority)]),
+            account.Results[JobState.Completed].Queue,
+            account.Results[JobState.Pulled].Queue,
+            account.Results[JobState.Cancelled].Queue,
         ];
         foreach (SequenceQueue queue in queues.OfType<SequenceQueue>())
         {

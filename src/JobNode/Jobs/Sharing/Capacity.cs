@@ -47,10 +47,10 @@ internal sealed class Capacity(JobTables tables)
                 return false;
             }
 
-            ClientAccount? client = tables.Clients.Find(command);
+            ClientAccount? account = tables.Clients.Find(command);
             UInt128 batch = command.BatchKey.ToUInt128();
             bool addsPart = batch != UInt128.Zero && !tables.Batches.HasJobsOf(Clients.NameOf(command), batch);
-            bool isLarge = client is not null && IsLarge(client, command.ClientJobsMax, maxJobs);
+            bool isLarge = account is not null && IsLarge(account, command.ClientJobsMax, maxJobs);
             long limit = isLarge ? Unreserved(maxJobs) : maxJobs;
             int partWeight = addsPart ? Policy.BatchWeight : 0;
             return after + partWeight > Math.Max(limit, before);
@@ -62,7 +62,7 @@ internal sealed class Capacity(JobTables tables)
 
     /// <summary>Whether the queue refuses some job of a client that may not use the reserve.</summary>
     public bool IsFullForLargeClient(uint quota, int maxJobs) => Load + HeaviestJob(maxJobs) > Unreserved(maxJobs)
-        && !CanEvictEarly && tables.Clients.All.Any(client => IsLarge(client, quota, maxJobs));
+        && !CanEvictEarly && tables.Clients.All.Any(account => IsLarge(account, quota, maxJobs));
 
     private static int HeaviestJob(int maxJobs) => Math.Min(1 + Limits.MaxProofPoints + Limits.BatchWeight, maxJobs / 20);
 
@@ -71,14 +71,14 @@ internal sealed class Capacity(JobTables tables)
     /// <summary>
     /// Whether a client may not use the reserve. A quota above half of the capacity lets it use that much, reserve included.
     /// </summary>
-    private bool IsLarge(ClientAccount client, uint quota, int maxJobs)
+    private bool IsLarge(ClientAccount account, uint quota, int maxJobs)
     {
         if (quota == 0)
         {
             return false;
         }
 
-        long load = client.Weight + ((long)tables.Batches.CountParts(client.Number) * Policy.BatchWeight);
+        long load = account.Weight + ((long)tables.Batches.CountParts(account.Number) * Policy.BatchWeight);
         return load > Math.Max(maxJobs / 2, quota);
     }
 

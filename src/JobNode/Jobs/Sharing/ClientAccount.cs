@@ -6,7 +6,7 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Sharing;
 
 /// <summary>The owner of jobs, and the unit of fair shares, quotas and pauses.</summary>
-/// <param name="number">Stands for the name in <see cref="JobRecord.Client"/>.</param>
+/// <param name="number">Stands for the name in <see cref="JobRecord.ClientNumber"/>.</param>
 internal sealed class ClientAccount(int number)
 {
     public int Number => number;

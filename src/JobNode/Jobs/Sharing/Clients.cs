@@ -8,7 +8,10 @@ namespace JobNode.Jobs.Sharing;
 /// The clients that have jobs. A new client gets the lowest free number, so all nodes agree on it whatever their history. A
 /// client is forgotten with its last job.
 /// </summary>
-/// <remarks>A job stores its client's number, because a name would not fit in its 128 bytes.</remarks>
+/// <remarks>
+/// A job stores its client's number, because a name would not fit in its 128 bytes. In the code, <c>Client</c> is the name,
+/// and <c>ClientNumber</c> the number. Only the messages of the log have an older field <c>Client</c> for the number.
+/// </remarks>
 internal sealed class Clients
 {
     private readonly List<ClientAccount?> _byNumber = [];
@@ -35,9 +38,9 @@ internal sealed class Clients
     {
         get
         {
-            if (Find(number) is { } client)
+            if (Find(number) is { } account)
             {
-                return client;
+                return account;
             }
 
             if (Buckets is null)
@@ -64,7 +67,7 @@ internal sealed class Clients
             return Buckets.Find(name);
         }
 
-        return Find(name) is { } client ? [client.Number] : [];
+        return Find(name) is { } account ? [account.Number] : [];
     }
 
     /// <summary>Returns the display name for a job's client, or null if it is unknown.</summary>
@@ -80,7 +83,7 @@ internal sealed class Clients
     public string Identify(Job command) => Buckets?.Identify(command) ?? NameOf(command);
 
     /// <summary>Whether a job is known to belong to another client.</summary>
-    public bool IsForeign(in JobRecord job, string name) => Buckets is null && NameOf(job.Client) != name;
+    public bool IsForeign(in JobRecord job, string name) => Buckets is null && NameOf(job.ClientNumber) != name;
 
     /// <summary>Returns the number for a new job's client, and registers its name if it is new.</summary>
     public int Register(Job command)
@@ -103,43 +106,43 @@ internal sealed class Clients
     /// <summary>Adds a client, or names one that has only a number.</summary>
     public ClientAccount Add(int number, string name)
     {
-        ClientAccount client = GetOrCreate(number);
-        client.Name = name;
+        ClientAccount account = GetOrCreate(number);
+        account.Name = name;
         if (name.Length > 0)
         {
-            bool isNewName = _byName.TryAdd(name, client);
+            bool isNewName = _byName.TryAdd(name, account);
             Invariant.That(isNewName, "clients have distinct names");
         }
 
-        Checksum += Hash(client);
-        return client;
+        Checksum += Hash(account);
+        return account;
     }
 
     /// <summary>Subtracts an evicted job.</summary>
     /// <returns>True if its client is now forgotten.</returns>
     public bool RemoveJob(int number)
     {
-        ClientAccount client = this[number];
-        client.Jobs--;
-        bool isForgotten = client.Jobs == 0 && Buckets is null;
+        ClientAccount account = this[number];
+        account.Jobs--;
+        bool isForgotten = account.Jobs == 0 && Buckets is null;
         if (isForgotten)
         {
-            Remove(client);
+            Remove(account);
         }
 
         return isForgotten;
     }
 
-    public void Remove(ClientAccount client)
+    public void Remove(ClientAccount account)
     {
-        Checksum -= Hash(client);
-        _byName.Remove(client.Name);
-        _byNumber[client.Number] = null;
-        _free.Add(client.Number);
+        Checksum -= Hash(account);
+        _byName.Remove(account.Name);
+        _byNumber[account.Number] = null;
+        _free.Add(account.Number);
     }
 
-    private static UInt128 Hash(ClientAccount client) =>
-        new StateHash(StateHash.ItemKind.Client).Add((ulong)client.Number).AddText(client.Name).Finish();
+    private static UInt128 Hash(ClientAccount account) =>
+        new StateHash(StateHash.ItemKind.Client).Add((ulong)account.Number).AddText(account.Name).Finish();
 
     private ClientAccount GetOrCreate(int number)
     {

@@ -48,7 +48,7 @@ internal sealed class JobSnapshot : IDisposable
         _header.Pauses.Add(tables.Pauses.All);
         _header.Senders.Add(tables.Senders.All);
         _header.Clients.Add(
-            tables.Clients.All.Select(client => new ClientName { Client = (uint)client.Number, Name = client.Name }));
+            tables.Clients.All.Select(account => new ClientName { Client = (uint)account.Number, Name = account.Name }));
         _header.Cancellations.Add(tables.Queues.Cancellations.All);
         _header.Consumers.Add(tables.Deliveries.Pulls.Consumers.All);
         tables.LegacyRules.WriteTo(_header);
@@ -69,7 +69,7 @@ internal sealed class JobSnapshot : IDisposable
                 FirstSequence = pull.FirstJob,
                 Jobs = pull.JobCount,
                 Kind = pull.Kind,
-                Client = pull.Client <= maxConsumers ? pull.Client : 0U,
+                Client = pull.Consumer <= maxConsumers ? pull.Consumer : 0U,
             }),
             ToMessages(Freeze(tables.Batches.Records), Freeze(tables.Batches.Saved)),
             ToMessages(Freeze(tables.Runs.Records), run => run.ToState()),
@@ -316,14 +316,14 @@ internal sealed class JobSnapshot : IDisposable
         input.ReadFields();
         var state = (JobState)input.Varint(Job.StateFieldNumber);
         ulong priority = input.Varint(Job.PriorityFieldNumber);
-        ulong client = input.Varint(Job.ClientFieldNumber);
+        ulong clientNumber = input.Varint(Job.ClientFieldNumber);
         var function = (HashKind)input.Varint(Job.HashFieldNumber);
         ulong done = input.Varint(Job.DoneFieldNumber);
         ulong iterations = input.Varint(Job.IterationsFieldNumber);
         Require(state is >= JobState.Pending and <= JobState.Cancelled, "a job's state is invalid");
         Require(Enum.IsDefined(function), "a job's function is unknown");
         Require(priority <= Limits.MaxPriority, "a priority is out of bounds");
-        Require(client < (uint)tables.LegacyRules.MaxClients, "a client is out of bounds");
+        Require(clientNumber < (uint)tables.LegacyRules.MaxClients, "a client is out of bounds");
         Require(done >= 1 && done <= iterations, "a job's progress is out of bounds");
         var record = new JobRecord
         {
@@ -337,7 +337,7 @@ internal sealed class JobSnapshot : IDisposable
             State = state,
             Function = function,
             Priority = (int)priority,
-            Client = (ushort)client,
+            ClientNumber = (ushort)clientNumber,
             IsGlobalPriority = input.Varint(Job.IsGlobalPriorityFieldNumber) != 0,
             HasProof = input.Varint(Job.HasProofFieldNumber) != 0,
             PauseLevel = ReadPauseLevel(input),

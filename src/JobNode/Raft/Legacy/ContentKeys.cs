@@ -84,7 +84,7 @@ internal static class ContentKeys
     /// <summary>Whether the file may have a job under a content key. This check is much cheaper than the search.</summary>
     private static bool MayExist(JobTables tables, Job file)
     {
-        if (tables.Clients.Find(file) is not { } client)
+        if (tables.Clients.Find(file) is not { } account)
         {
             return false;
         }
@@ -94,7 +94,7 @@ internal static class ContentKeys
             return true;
         }
 
-        return tables.Batches.Find(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 };
+        return tables.Batches.Find(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(account.Number) is { Source: 0 };
     }
 
     private static UInt128? FindKey(JobTables tables, Job file)
@@ -129,7 +129,7 @@ internal static class ContentKeys
             }
 
             JobLabel label = tables.Labels.Of(job.Id);
-            if (BelongsTo(file, tables.Clients.NameOf(job.Client), label.Batch, label.Name))
+            if (BelongsTo(file, tables.Clients.NameOf(job.ClientNumber), label.Batch, label.Name))
             {
                 found = key;
             }

@@ -31,10 +31,11 @@ internal sealed partial class EtaService(
     public JobEta OfJob(in JobRecord job) => Consult()?.OfJob(job, Now) ?? JobEta.Unknown;
 
     /// <summary>Estimates the seconds until a batch, or one client's part of it, completes.</summary>
-    public double? OfBatch(UInt128 key, int? client) => (Consult()?.OfBatch(key, Now, client) ?? JobEta.Unknown).SecondsToEnd;
+    public double? OfBatch(UInt128 key, int? clientNumber) =>
+        (Consult()?.OfBatch(key, Now, clientNumber) ?? JobEta.Unknown).SecondsToEnd;
 
     /// <summary>Estimates the seconds until all of a client's jobs complete.</summary>
-    public double? OfClient(int client) => (Consult()?.OfClient(client, Now) ?? JobEta.Unknown).SecondsToEnd;
+    public double? OfClient(int clientNumber) => (Consult()?.OfClient(clientNumber, Now) ?? JobEta.Unknown).SecondsToEnd;
 
     public async Task RunAsync(CancellationToken leading)
     {

@@ -13,10 +13,10 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     private const int JobsPerRead = 2_048;
 
     /// <summary>The end of each batch, by its key and client; a null client stands for the whole batch.</summary>
-    private readonly Dictionary<(UInt128 Batch, int? Client), double> _batches = [];
+    private readonly Dictionary<(UInt128 Batch, int? ClientNumber), double> _batches = [];
     private readonly Dictionary<int, double> _clients = backlog.Groups
         .Where(group => !double.IsNaN(group.End))
-        .GroupBy(group => group.Client)
+        .GroupBy(group => group.ClientNumber)
         .ToDictionary(group => group.Key, group => group.Max(group => group.End));
 
     private readonly double _end =
@@ -60,11 +60,11 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         At(backlog.KeyOf(job), job.Sequence, job.Iterations).After(SecondsTo(now));
 
     /// <summary>Estimates when a batch, or one client's part of it, completes.</summary>
-    public JobEta OfBatch(UInt128 key, TimeSpan now, int? client = null) =>
-        Until(_batches.GetValueOrDefault((key, client), double.NaN), now);
+    public JobEta OfBatch(UInt128 key, TimeSpan now, int? clientNumber = null) =>
+        Until(_batches.GetValueOrDefault((key, clientNumber), double.NaN), now);
 
     /// <summary>Estimates when all of a client's jobs complete.</summary>
-    public JobEta OfClient(int client, TimeSpan now) => Until(_clients.GetValueOrDefault(client, double.NaN), now);
+    public JobEta OfClient(int clientNumber, TimeSpan now) => Until(_clients.GetValueOrDefault(clientNumber, double.NaN), now);
 
     /// <summary>Estimates when the queue is drained.</summary>
     public JobEta OfQueue(TimeSpan now) => Until(_end, now);
@@ -111,7 +111,7 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
                 if (!double.IsNaN(end))
                 {
                     _batches[(key, null)] = Math.Max(end, _batches.GetValueOrDefault((key, null), end));
-                    _batches[(key, job.Client)] = Math.Max(end, _batches.GetValueOrDefault((key, job.Client), end));
+                    _batches[(key, job.ClientNumber)] = Math.Max(end, _batches.GetValueOrDefault((key, job.ClientNumber), end));
                 }
             }
         }

@@ -8,7 +8,7 @@ namespace JobNode.Scheduler.Eta;
 /// <param name="left">The first job's remaining iterations.</param>
 internal sealed class JobGroup(in JobRecord first, double left)
 {
-    public int Client { get; } = first.Client;
+    public int ClientNumber { get; } = first.ClientNumber;
 
     /// <summary>Priority within the client's own jobs.</summary>
     public int Priority { get; } = first.Priority;

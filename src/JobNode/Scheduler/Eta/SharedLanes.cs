@@ -13,15 +13,15 @@ internal sealed class SharedLanes
     private readonly int _lanes;
 
     /// <summary>The clients of the ranks that have no lane yet, highest first.</summary>
-    private readonly Queue<HashSet<Client>> _ranks;
+    private readonly Queue<HashSet<ClientGroups>> _ranks;
 
     /// <summary>The running groups of satisfied and of limited clients, keyed by the clock's value when they finish.</summary>
     private readonly PriorityQueue<JobGroup, double> _fast = new();
-    private readonly PriorityQueue<(Client Client, int Index), double> _slow = new();
+    private readonly PriorityQueue<(ClientGroups Owner, int Index), double> _slow = new();
 
     /// <summary>The iterations that a group of either speed has done since the start.</summary>
     private (double Fast, double Slow) _clock;
-    private HashSet<Client> _limited = [];
+    private HashSet<ClientGroups> _limited = [];
 
     /// <summary>The rounded <see cref="Share"/> with which the limited clients were last served.</summary>
     private (int Floor, int Ceiling) _served;
@@ -31,7 +31,7 @@ internal sealed class SharedLanes
     {
         _lanes = lanes;
         _ranks = new(groups.GroupBy(group => group.Rank).OrderByDescending(rank => rank.Key)
-            .Select(rank => rank.GroupBy(group => group.Client).Select(jobs => new Client(jobs)).ToHashSet()));
+            .Select(rank => rank.GroupBy(group => group.ClientNumber).Select(jobs => new ClientGroups(jobs)).ToHashSet()));
         Rebalance(now: 0);
     }
 
@@ -69,11 +69,11 @@ internal sealed class SharedLanes
         }
         else
         {
-            (Client client, int index) = _slow.Dequeue();
-            Finish(client.Groups[index], now);
-            client.Ends[index] = double.NaN;
-            client.Finished++;
-            Serve(client, now);
+            (ClientGroups owner, int index) = _slow.Dequeue();
+            Finish(owner.Groups[index], now);
+            owner.Ends[index] = double.NaN;
+            owner.Finished++;
+            Serve(owner, now);
         }
 
         Rebalance(now);
@@ -96,36 +96,36 @@ internal sealed class SharedLanes
             }
 
             _served = share;
-            foreach (Client client in _limited.ToArray())
+            foreach (ClientGroups owner in _limited.ToArray())
             {
-                Serve(client, now);
+                Serve(owner, now);
             }
         }
 
         // The groups of a client that has become satisfied are removed lazily.
-        while (_slow.TryPeek(out (Client Client, int) next, out _) && !_limited.Contains(next.Client))
+        while (_slow.TryPeek(out (ClientGroups Owner, int) next, out _) && !_limited.Contains(next.Owner))
         {
             _slow.Dequeue();
         }
     }
 
     /// <summary>Starts as many groups of a limited client as its share allows. If that is all, they get a lane each.</summary>
-    private void Serve(Client client, double now)
+    private void Serve(ClientGroups owner, double now)
     {
         Visits++;
-        for (; client.Started < Math.Min(client.Groups.Length, client.Finished + _served.Ceiling); client.Started++)
+        for (; owner.Started < Math.Min(owner.Groups.Length, owner.Finished + _served.Ceiling); owner.Started++)
         {
-            JobGroup group = client.Groups[client.Started];
+            JobGroup group = owner.Groups[owner.Started];
             group.Begin(now);
             Count(group, 1);
-            client.Ends[client.Started] = _clock.Slow + (group.Left * group.Jobs * group.Slowdown);
-            _slow.Enqueue((client, client.Started), client.Ends[client.Started]);
+            owner.Ends[owner.Started] = _clock.Slow + (group.Left * group.Jobs * group.Slowdown);
+            _slow.Enqueue((owner, owner.Started), owner.Ends[owner.Started]);
         }
 
-        if (client.Groups.Length - client.Finished <= _served.Floor)
+        if (owner.Groups.Length - owner.Finished <= _served.Floor)
         {
-            _limited.Remove(client);
-            _fast.EnqueueRange(client.Groups.Zip(client.Ends, (group, end) => (group, End: end - _clock.Slow + _clock.Fast))
+            _limited.Remove(owner);
+            _fast.EnqueueRange(owner.Groups.Zip(owner.Ends, (group, end) => (group, End: end - _clock.Slow + _clock.Fast))
                 .Where(running => !double.IsNaN(running.End)));
         }
     }
@@ -140,9 +140,9 @@ internal sealed class SharedLanes
         _running = (_running.Groups + delta, _running.JobsPerIteration + (delta / Math.Max(1, group.Left)));
 
     /// <summary>A client's jobs of one rank.</summary>
-    private sealed class Client
+    private sealed class ClientGroups
     {
-        public Client(IEnumerable<JobGroup> groups)
+        public ClientGroups(IEnumerable<JobGroup> groups)
         {
             Groups = [.. groups.OrderBy(group => (-group.Priority, !group.IsOverdue, group.Left, group.FirstSequence))];
             Ends = new double[Groups.Length];

@@ -54,7 +54,7 @@ internal sealed class TimeSharing
         var sharing = new TimeSharing(
             Array.ConvertAll(byFunction, some => some.Max(group => (double?)group.End) ?? 0),
             Array.ConvertAll(byFunction, some => Math.Min(1, some.Sum(group => (double)group.Jobs) / threads)),
-            FunctionShares.Of(groups.Select(group => (group.Client, group.Rank, group.Priority, group.Function))));
+            FunctionShares.Of(groups.Select(group => (group.ClientNumber, group.Rank, group.Priority, group.Function))));
         foreach (JobGroup group in byFunction.SelectMany(some => some))
         {
             group.First = Stretch(group.First);
