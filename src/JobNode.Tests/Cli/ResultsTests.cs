@@ -31,6 +31,16 @@ public sealed class ResultsTests(SharedNode node) : IClassFixture<SharedNode>
     }
 
     [Fact]
+    public async Task A_job_named_like_a_missing_folder_is_not_taken_for_the_output_file()
+    {
+        await node.UploadAsync("slash", "no-such-folder/");
+
+        CliRun run = await node.RunAsync("op", "results -b slash");
+
+        Assert.Equal(new CliRun(0, $"{Convert.ToHexStringLower(SHA512.HashData([]))}  no-such-folder/\n", "", null), run);
+    }
+
+    [Fact]
     public async Task A_run_that_waits_can_take_its_own_results_out_of_the_queue()
     {
         await node.EnqueueAsync("ana", "nightly", 1, iterations: 1);

@@ -255,6 +255,11 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
 
     private bool IsOutputFile(string name)
     {
+        if (_outputFile is null)
+        {
+            return false;
+        }
+
         // Comparing the names first spares most jobs a visit to the file system.
         bool hasSameFileName = Path.GetFileName(name.AsSpan()).SequenceEqual(Path.GetFileName(_outputFile));
         return hasSameFileName && InputFiles.IdentityOf(StoredName.Unescape(name)) == _outputFile;
