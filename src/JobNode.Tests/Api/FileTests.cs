@@ -5,7 +5,11 @@ using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Jobs;
 
 namespace JobNode.Tests.Api;
 
@@ -142,6 +146,26 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
             async () => await cluster.RequestAsync(HttpMethod.Get, other, "/batches", ApiJson.Default.ListBatchView)
                 is [{ State: "incomplete" }],
             () => "the batch is incomplete");
+    }
+
+    [Fact]
+    public async Task A_refusal_by_the_leader_says_when_to_retry_at_every_node()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        Command[] senders = [.. Enumerable.Range(1, Limits.MaxSendersPerClient).Select(batch => new Command
+        {
+            AddSender = new Sender { BatchKey = RandomCommands.Number(batch), Client = "127.0.0.1" },
+        })];
+        await cluster.Get<Proposer>(await cluster.WaitForLeaderAsync()).ProposeAsync(senders, default);
+
+        for (int asked = 0; asked < 3; asked++)
+        {
+            using HttpResponseMessage response =
+                await cluster.Http.PostAsync(cluster.Api(asked, "/senders?batch=b&source=d"), null);
+            Assert.Equal((429, TimeSpan.FromSeconds(30)), ((int)response.StatusCode, response.Headers.RetryAfter?.Delta));
+        }
     }
 
     [Fact]

@@ -7,6 +7,7 @@ using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Http.Features;
+using Microsoft.Net.Http.Headers;
 
 namespace JobNode.Api.Endpoints;
 
@@ -287,6 +288,7 @@ internal sealed class LeaderProxy(
 
     private static bool IsRelayed(string header) =>
         header.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+        || header.Equals(HeaderNames.RetryAfter, StringComparison.OrdinalIgnoreCase)
         || header.Equals(ApiHeaders.PreferenceApplied, StringComparison.OrdinalIgnoreCase)
         || header.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase);
 }
