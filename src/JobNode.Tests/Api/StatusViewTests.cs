@@ -84,16 +84,24 @@ public sealed class StatusViewTests
         await cluster.UntilHealthyAsync();
         var monitor = cluster.Get<ClusterMonitor>(0);
         var view = cluster.Get<StatusView>(0);
-        Assert.False(view.IsLeaderSaturated);
+        Assert.Equal("0", await ReadMetricAsync());
 
         // The real leader replaces the report once a second.
         await ClusterUnderTest.UntilAsync(
-            () =>
+            async () =>
             {
                 monitor.OnReport($"{cluster.OptionsOf(0).ClusterListen}", new Report(monitor.Report) { FedShare = 0.25 });
-                return view.IsReady && view.IsLeaderSaturated && view.Describe().FedShare > 0;
+                return view.IsReady && view.Describe().FedShare > 0 && await ReadMetricAsync() == "1";
             },
-            "the leader is the limit");
+            () => "the leader is the limit");
+
+        async Task<string> ReadMetricAsync()
+        {
+            string metrics = await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics"));
+            return metrics.Split('\n')
+                .Single(line => line.StartsWith("jobnode_leader_saturated", StringComparison.Ordinal))
+                .Split(' ')[1];
+        }
     }
 
     private static long ReadDurableCommitIndex(SimulatedDisk disk)
