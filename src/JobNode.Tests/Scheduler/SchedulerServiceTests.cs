@@ -202,7 +202,7 @@ public sealed class SchedulerServiceTests
         await Task.WhenAll(writes);
 
         JobRecord last = cluster.JobsOf(0).Read(tables => tables.Jobs.Find(JobId.From(chunks[^1][0].Enqueue.Id)))!.Value;
-        Assert.InRange((int)last.Sequence, 0, (2 * Proposer.BackgroundCommandsPerEntry) + 1);
+        Assert.InRange((int)last.Sequence, 0, Proposer.BackgroundCommandsPerEntry + 1);
     }
 
     [Fact]

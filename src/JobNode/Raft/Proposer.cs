@@ -27,6 +27,9 @@ internal sealed class Proposer(
     /// <summary>A client's command waits for at most two entries with this many of the scheduler's.</summary>
     public const int BackgroundCommandsPerEntry = 1_024;
 
+    /// <summary>An entry with this many of the scheduler's commands is part of a flood.</summary>
+    private const int MinFloodWeight = BackgroundCommandsPerEntry / 4;
+
     /// <summary>
     /// An entry costs the voters as much as ten commands. So while requests are queued on the thread pool, the proposer yields up
     /// to this many times to let their commands join the next entry. A fixed delay would also slow down an idle node.
@@ -42,8 +45,9 @@ internal sealed class Proposer(
     private readonly List<Proposal> _inFlight = [];
     private bool _isBusy;
 
-    /// <summary>Whether the last entry left background commands behind, and how many others it had.</summary>
+    /// <summary>Whether the last entry left background commands behind.</summary>
     private bool _hasBacklog;
+    private int _lastBackgroundWeight;
     private int _lastForegroundWeight;
 
     /// <summary>The latest term in which this node, as leader, has applied all entries of earlier terms.</summary>
@@ -184,13 +188,12 @@ internal sealed class Proposer(
         lock (_lock)
         {
             // A client that interrupts a flood of results gets an entry of its own. The next one has results again.
-            bool isInterruption = _hasBacklog && _lastForegroundWeight == 0 && _queue.Count > 0;
-            if (!isInterruption)
-            {
-                // Results go first, for the pulls in the same entry. Beside bulk enqueues they get an equal share, to keep up.
-                Take(_background, Math.Clamp(_lastForegroundWeight, BackgroundCommandsPerEntry, MaxCommandsPerEntry));
-            }
+            bool isFlood = _lastBackgroundWeight >= MinFloodWeight && _lastForegroundWeight == 0;
+            bool isInterruption = isFlood && _queue.Count > 0;
 
+            // Results go first, for the pulls in the same entry. Beside bulk enqueues they get an equal share, to keep up.
+            int backgroundLimit = Math.Clamp(_lastForegroundWeight, BackgroundCommandsPerEntry, MaxCommandsPerEntry);
+            _lastBackgroundWeight = isInterruption ? 0 : Take(_background, backgroundLimit);
             _lastForegroundWeight = Take(_queue, MaxCommandsPerEntry);
             _hasBacklog = _background.Count > 0;
             _isBusy = _inFlight.Count > 0;
