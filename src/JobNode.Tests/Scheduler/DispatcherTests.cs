@@ -134,13 +134,13 @@ public sealed class DispatcherTests
         RunnerState[] runners = [Join("a", threads: 2, lanes: 16), Join("b", threads: 2, lanes: 16)];
         Enqueue(4, Long);
         Assign();
-        Assert.Equal([2, 2], runners.Select(runner => runner.Jobs.Count));
+        Assert.Equal([2, 2], runners.Select(runner => runner.JobCount));
         Enqueue(28, Long);
         Assign();
-        Assert.Equal([16, 16], runners.Select(runner => runner.Jobs.Count));
+        Assert.Equal([16, 16], runners.Select(runner => runner.JobCount));
         Enqueue(100, Long);
         Assign();
-        Assert.Equal([16, 16], runners.Select(runner => runner.Jobs.Count));
+        Assert.Equal([16, 16], runners.Select(runner => runner.JobCount));
 
         // Short jobs have separate capacity.
         Enqueue(1, 1_000);
@@ -156,13 +156,13 @@ public sealed class DispatcherTests
         Assign();
         RunnerState second = Join("b", threads: 1, lanes: 16, isOneCore: true);
         Assign();
-        Assert.Equal((16, 8), (first.Jobs.Count, second.Jobs.Count));
+        Assert.Equal((16, 8), (first.JobCount, second.JobCount));
 
         first.Outbox.Take();
         Rebalance();
         ConfirmRevoked(first, 7_000_000);
         Assign();
-        Assert.Equal((13, 11), (first.Jobs.Count, second.Jobs.Count));
+        Assert.Equal((13, 11), (first.JobCount, second.JobCount));
         Assert.Equal(3, second.Outbox.Take()!.Assigned.Count(job => job.Done == 7_000_000));
         Rebalance();
         Assert.Null(second.Outbox.Take());
@@ -184,7 +184,7 @@ public sealed class DispatcherTests
             Rebalance();
         }
 
-        Assert.Equal((0, 2), (starved.Jobs.Count, other.Jobs.Count));
+        Assert.Equal((0, 2), (starved.JobCount, other.JobCount));
         Enqueue(5, Long);
         Assign();
         Assert.Empty(starved.Jobs);
@@ -192,7 +192,7 @@ public sealed class DispatcherTests
         starved.Member = healthy;
         Rebalance();
         Assign();
-        Assert.Equal(2, starved.Jobs.Count);
+        Assert.Equal(2, starved.JobCount);
     }
 
     [Fact]
@@ -213,10 +213,10 @@ public sealed class DispatcherTests
         RunnerState[] runners = [Join("a", 2, 16), Join("b", 2, 16, isLocal: true), Join("c", 2, 16)];
         Enqueue(1, 1_000);
         Assign();
-        Assert.Equal([0, 1, 0], runners.Select(runner => runner.Jobs.Count));
+        Assert.Equal([0, 1, 0], runners.Select(runner => runner.JobCount));
         Enqueue(5, 1_000);
         Assign();
-        Assert.Equal([2, 2, 2], runners.Select(runner => runner.Jobs.Count));
+        Assert.Equal([2, 2, 2], runners.Select(runner => runner.JobCount));
     }
 
     [Fact]

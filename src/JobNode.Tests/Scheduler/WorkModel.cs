@@ -248,7 +248,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         bool hasWaiting = JobStateMachineTests.ListAll(Tables).Exists(job =>
             job is { State: JobState.Pending, IsPaused: false } && _dispatcher.FindRunning(new JobId(job.Id)) is null);
         Assert.True(!hasWaiting || _dispatcher.Runners.TrueForAll(
-            runner => runner.IsQuarantined || runner.Jobs.Count >= runner.Member.Lanes), "a lane is idle while jobs wait");
+            runner => runner.IsQuarantined || runner.JobCount >= runner.Member.Lanes), "a lane is idle while jobs wait");
     }
 
     private void SendOutboxes()

@@ -51,6 +51,9 @@ internal sealed class DispatchedJob
 
     public bool HasProof { get; private set; }
 
+    /// <summary>The job's position among those of its runner. <see cref="AssignedJobs"/> owns this.</summary>
+    public int Slot { get; set; }
+
     /// <summary>Where the job is on its runner. <see cref="Lookahead"/> owns this.</summary>
     public LanePhase Phase { get; set; }
 

@@ -530,7 +530,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     private RunnerState? FindChecker(ComputedPiece piece) => Runners
         .Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
         .Where(runner => runner.LanesOf(piece.Job.Function).Speed.Lanes > 0)
-        .MinBy(runner => (runner.IsStraggler, runner.Jobs.Count));
+        .MinBy(runner => (runner.IsStraggler, runner.JobCount));
 
     private void ReassignChecks(RunnerState runner)
     {

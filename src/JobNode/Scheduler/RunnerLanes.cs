@@ -8,8 +8,6 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 {
-    private int _shortJobs;
-
     /// <summary>Progress is ignored: it hardly matters within the prefetch window.</summary>
     private double _shortIterations;
 
@@ -19,9 +17,11 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
     public Lookahead Lookahead => field ??= new Lookahead(this);
 
-    public HashSet<DispatchedJob> LongJobs { get; } = [];
+    public AssignedJobs ShortJobs { get; } = [];
 
-    public bool HasJobs => LongJobs.Count + _shortJobs > 0;
+    public AssignedJobs LongJobs { get; } = [];
+
+    public bool HasJobs => LongJobs.Count + ShortJobs.Count > 0;
 
     public void UpdateSpeed() => Speed = NodeSpeed.Of(runner.Member, function);
 
@@ -38,14 +38,14 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
         // A flood of tiny jobs can keep a runner at its limit, which must not block its lanes for long ones.
         long maxJobs = runner.MaxJobs + (isShort ? 0 : speed.Lanes);
-        if (!runner.AcceptsJobs || speed.Lanes == 0 || runner.Jobs.Count + runner.Unacked >= maxJobs)
+        if (!runner.AcceptsJobs || speed.Lanes == 0 || runner.JobCount + runner.Unacked >= maxJobs)
         {
             return double.PositiveInfinity;
         }
 
         // Jobs of other functions occupy threads, but not these lanes.
-        int jobs = LongJobs.Count + (isShort ? _shortJobs : 0);
-        int busy = jobs + runner.Jobs.Count - LongJobs.Count - _shortJobs;
+        int jobs = LongJobs.Count + (isShort ? ShortJobs.Count : 0);
+        int busy = jobs + runner.JobCount - LongJobs.Count - ShortJobs.Count;
         if (busy < speed.Threads)
         {
             bool isIdleLeader = runner.IsLocal && busy == 0;
@@ -65,7 +65,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     {
         if (job.IsShort)
         {
-            _shortJobs++;
+            ShortJobs.Add(job);
             _shortIterations += job.Iterations;
         }
         else
@@ -79,7 +79,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     {
         if (job.IsShort)
         {
-            _shortJobs--;
+            ShortJobs.Remove(job);
             _shortIterations -= job.Iterations;
         }
         else

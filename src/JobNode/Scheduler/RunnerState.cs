@@ -39,7 +39,9 @@ internal sealed class RunnerState
     /// <summary>Identifies the load by which <see cref="Placement"/> has ranked the runner.</summary>
     public int Version { get; private set; }
 
-    public HashSet<DispatchedJob> Jobs { get; } = [];
+    public IEnumerable<DispatchedJob> Jobs => _lanes.SelectMany(lanes => lanes.LongJobs.Concat(lanes.ShortJobs));
+
+    public int JobCount { get; private set; }
 
     public IEnumerable<DispatchedJob> LongJobs => _lanes.SelectMany(lanes => lanes.LongJobs);
 
@@ -119,8 +121,8 @@ internal sealed class RunnerState
     public void Add(DispatchedJob job)
     {
         job.AssignTo(this);
-        Jobs.Add(job);
         LanesOf(job.Function).Add(job);
+        JobCount++;
         _hasChanged = true;
     }
 
@@ -133,10 +135,9 @@ internal sealed class RunnerState
     /// <summary>Removes a job without notifying the runner.</summary>
     public void Remove(DispatchedJob job)
     {
-        bool wasAssigned = Jobs.Remove(job);
-        Invariant.That(wasAssigned, "the job is assigned to this runner");
         job.AssignTo(null);
         LanesOf(job.Function).Remove(job);
+        JobCount--;
         _hasChanged = true;
     }
 

@@ -38,7 +38,7 @@ internal sealed class SaturationMeter
     {
         RunnerState[] working = [.. runners.Where(runner => runner.AcceptsJobs)];
         long lanes = working.Sum(runner => runner.Member.Lanes);
-        bool hasBacklog = runnableJobs > Math.Max(lanes, working.Sum(runner => runner.Jobs.Count));
+        bool hasBacklog = runnableJobs > Math.Max(lanes, working.Sum(runner => runner.JobCount));
 
         // A node that works alone is limited by its one machine, whichever part of it is the busiest.
         if (!hasBacklog || Array.TrueForAll(working, runner => runner.IsLocal))

@@ -83,7 +83,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
 
     public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(
         dispatcher => new AssignedWork(
-            dispatcher.Runners.ToDictionary(runner => VoterName.Of(runner.Member), runner => runner.Jobs.Count),
+            dispatcher.Runners.ToDictionary(runner => VoterName.Of(runner.Member), runner => runner.JobCount),
             dispatcher.Jobs.UnsavedIterations,
             dispatcher.Saturation.FedShare),
         token);
