@@ -15,7 +15,11 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
     public const uint Protocol = 12;
 
+    private const int CommandsPerPrefetch = 128;
+
     private static readonly Outcome _success = new();
+
+    private readonly JobPrefetcher _prefetcher = new();
 
     /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
@@ -33,25 +37,34 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         _events = new List<JobEvent>(outcomes.Length);
         _emit ??= Emit;
         _enqueues = new EnqueueRules(Tables, maxJobs, _emit);
-        PrefetchJobs(entry);
         for (int i = 0; i < outcomes.Length; i++)
         {
+            if (i % CommandsPerPrefetch == 0)
+            {
+                PrefetchJobs(entry, first: i);
+            }
+
             outcomes[i] = Apply(Tables.LegacyRules.Restrict(entry.Commands[i]), entry.TimeMs);
         }
 
         return new ApplyResult(outcomes, _events);
     }
 
-    /// <summary>The scheduler's commands name jobs all over the table. This makes their cache misses overlap.</summary>
-    private void PrefetchJobs(Entry entry)
+    /// <summary>Prefetches the jobs that the scheduler's commands name, from this command on.</summary>
+    private void PrefetchJobs(Entry entry, int first)
     {
-        for (int i = 0; i < entry.Commands.Count; i++)
+        Span<UInt128> ids = stackalloc UInt128[Math.Min(CommandsPerPrefetch, entry.Commands.Count - first)];
+        int count = 0;
+        for (int i = first; i < first + ids.Length; i++)
         {
             if ((entry.Commands[i].Complete ?? entry.Commands[i].Checkpoint) is { } chain)
             {
-                Tables.Jobs.Records.Prefetch(chain.Id.ToUInt128());
+                ids[count] = chain.Id.ToUInt128();
+                count++;
             }
         }
+
+        _prefetcher.Load(Tables, ids[..count]);
     }
 
     private Outcome Apply(Command command, long timeMs)

@@ -43,6 +43,25 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         return table is null ? -1 : SlotOf(table[Probe(table, hash, key)]);
     }
 
+    /// <summary>Returns the slot that most likely holds a key, or -1. It loads no item, and so cannot be sure.</summary>
+    public int Guess(UInt128 key)
+    {
+        ulong hash = StateHash.HashKey(key);
+        if (_partitions[PartitionOf(hash)] is not { } table)
+        {
+            return -1;
+        }
+
+        int mask = table.Length - 1;
+        int bucket = HomeOf(hash) & mask;
+        while (table[bucket] != 0 && !HasTag(table[bucket], hash))
+        {
+            bucket = (bucket + 1) & mask;
+        }
+
+        return SlotOf(table[bucket]);
+    }
+
     /// <summary>Loads a key's bucket into the CPU cache. The misses of consecutive calls overlap.</summary>
     public void Prefetch(UInt128 key)
     {

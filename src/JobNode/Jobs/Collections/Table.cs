@@ -90,6 +90,9 @@ internal sealed class Table<T>
         return slot >= 0;
     }
 
+    /// <inheritdoc cref="SlotIndex.Guess"/>
+    public int Guess(UInt128 key) => _index.Guess(key);
+
     /// <inheritdoc cref="SlotIndex.Prefetch"/>
     public void Prefetch(UInt128 key) => _index.Prefetch(key);
 
