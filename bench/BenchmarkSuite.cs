@@ -26,12 +26,15 @@ internal static class BenchmarkSuite
         new("slowdisk", "Leader stability on slow disks", 1, run => new ClusterBenchmarks(run).CountElectionsAsync()),
         new("spread", "Rebalancing as nodes join", 1, run => new ScalingBenchmarks(run).AddNodesAsync()),
         new("fleet", "Thousands of simulated cores on one leader", 1, run => new FleetBenchmark(run).RunAsync()),
-        new("estimates", "ETA accuracy", 1, run => EtaAccuracy.RunAsync(run.IsQuick)),
+        new("estimates", "ETA accuracy", 3, EtaAccuracy.RunAsync),
         new("micro", "Microbenchmarks", 1, run => Task.Run(() => MicroBenchmarks.Run(run.IsQuick, run.Directory))),
 
         // One section per instruction set, so that a run never overwrites figures that its CPU cannot produce.
         new("hash", $"Hash kernels on a CPU with {Machine.InstructionSet}", 1, MeasureKernelsAsync),
     ];
+
+    /// <summary>These measure only the build under test, or code that is compiled into this program.</summary>
+    private static readonly string[] SingleBuildBenchmarks = ["multibuffer", "peers", "growth", "estimates", "micro", "hash"];
 
     public static string[] Names => [.. Benchmarks.Select(benchmark => benchmark.Name)];
 
@@ -71,6 +74,11 @@ internal static class BenchmarkSuite
         {
             var run = new BenchRun(binaries, peer, profile, rounds ?? (isQuick ? 1 : benchmark.Rounds), directory);
             string body = await benchmark.RunAsync(run);
+            if (versus is not null && SingleBuildBenchmarks.Contains(benchmark.Name))
+            {
+                body = $"**This benchmark cannot compare builds, so {versus} was not measured.**\n\n{body}";
+            }
+
             string command = $"make bench ONLY={benchmark.Name}{variables}";
             sections.Add($"{benchmark.Title}\n\nCommand: `{command}`.\n{environment}\n\n{body}");
 

@@ -6,14 +6,20 @@ namespace JobNode.Bench;
 /// <summary>Compares ETAs with actual completion times in a simulation (<see cref="EstimateTrial"/>).</summary>
 internal static class EtaAccuracy
 {
-    private const string Introduction = """
-        The dispatcher is real, while the workers and the clock are simulated. Five clients submit a million short jobs, a few
-        very long ones, batches of varying size and priority, and single jobs of varying length. One client arrives late, and
-        ETAs from before its arrival are excluded. On the busy machine, other processes take half of the CPU from then on.
+    private const double ChainRate = 4e6;
+    private const double ThreadRate = 10e6;
 
-        Each cell is the median relative error of the ETAs, with the 90th percentile (p90) in parentheses.
-
-        """;
+    private static readonly Setup[] _setups =
+    [
+        new("2 lanes", [new(Threads: 2, Lanes: 2, ThreadRate)]),
+        new("20 lanes", [new(Threads: 4, Lanes: 20, ChainRate)]),
+        new(
+            "20 lanes on two nodes, one of them half as fast",
+            [new(Threads: 2, Lanes: 10, ChainRate), new(Threads: 2, Lanes: 10, ChainRate / 2)]),
+        new("200 lanes", [new(Threads: 40, Lanes: 200, ChainRate)]),
+        new("200 lanes on five nodes", [.. Enumerable.Repeat(new Node(Threads: 8, Lanes: 40, ChainRate), 5)]),
+        new("20 lanes on a busy machine", [new(Threads: 4, Lanes: 20, ChainRate)], CpuShare: 0.5),
+    ];
 
     private static readonly (string Name, double From, double To)[] _horizons =
     [
@@ -23,35 +29,39 @@ internal static class EtaAccuracy
     ];
 
     /// <returns>The method and the table, in Markdown.</returns>
-    public static async Task<string> RunAsync(bool isQuick)
+    public static async Task<string> RunAsync(BenchRun run)
     {
-        const double ChainRate = 4e6, ThreadRate = 10e6;
-        (string Name, SimulatedCluster Cluster, double Share)[] clusters =
-        [
-            ("2 lanes", Create((2, 2, ThreadRate)), 1),
-            ("20 lanes", Create((4, 20, ChainRate)), 1),
-            ("20 lanes on two nodes, one of them half as fast", Create((2, 10, ChainRate), (2, 10, ChainRate / 2)), 1),
-            ("200 lanes", Create((40, 200, ChainRate)), 1),
-            ("200 lanes on five nodes", Create([.. Enumerable.Repeat((8u, 40u, ChainRate), 5)]), 1),
-            ("20 lanes on a busy machine", Create((4, 20, ChainRate)), 0.5),
-        ];
-        (double hours, int shortJobs) = isQuick ? (0.5, 10_000) : (2, 1_000_000);
-        string[][] rows = await Task.WhenAll(clusters.Select((cluster, seed) => Task.Run(
-            () => Describe(cluster.Name, new EstimateTrial(cluster.Cluster, seed, hours, shortJobs, cluster.Share).Run()))));
-        string header = $"|  | {string.Join(" | ", _horizons.Select(horizon => horizon.Name))} |\n| --- | --- | --- | --- |\n";
-        return $"{Introduction}\n{header}{string.Join('\n', rows.SelectMany(row => row))}";
-
-        static SimulatedCluster Create(params (uint Threads, uint Lanes, double ChainRate)[] nodes)
+        // A workload has only a few batches and clients, so one of them can decide a median. Each round is another workload.
+        string[][] rows = await Task.WhenAll(_setups.Select((setup, index) => Task.Run(() =>
         {
-            var cluster = new SimulatedCluster();
-            foreach ((uint threads, uint lanes, double chainRate) in nodes)
-            {
-                double fullRate = threads * chainRate * Math.Min(ThreadRate / ChainRate, lanes / threads);
-                cluster.Join(threads, lanes, chainRate, fullRate);
-            }
+            IEnumerable<int> seeds = Enumerable.Range(0, run.Rounds).Select(round => index + (round * _setups.Length));
+            return Describe(setup.Name, [.. seeds.SelectMany(seed => CreateTrial(setup, seed, run.IsQuick).Run())]);
+        })));
+        return $"""
+            The dispatcher is real, while the workers and the clock are simulated. Five clients submit a million short jobs, a few
+            very long ones, batches of varying size and priority, and single jobs of varying length. One client arrives late, and
+            ETAs from before its arrival are excluded. On the busy machine, other processes take half of the CPU from then on.
+            Random workloads per cluster: {run.Rounds}.
 
-            return cluster;
+            Each cell is the median relative error of the ETAs, with the 90th percentile (p90) in parentheses.
+
+            |  | {string.Join(" | ", _horizons.Select(horizon => horizon.Name))} |
+            | --- | --- | --- | --- |
+            {string.Join('\n', rows.SelectMany(row => row))}
+            """;
+    }
+
+    private static EstimateTrial CreateTrial(Setup setup, int seed, bool isQuick)
+    {
+        var cluster = new SimulatedCluster();
+        foreach ((uint threads, uint lanes, double chainRate) in setup.Nodes)
+        {
+            double fullRate = threads * chainRate * Math.Min(ThreadRate / ChainRate, lanes / threads);
+            cluster.Join(threads, lanes, chainRate, fullRate);
         }
+
+        (double hours, int shortJobs) = isQuick ? (0.5, 10_000) : (2, 1_000_000);
+        return new EstimateTrial(cluster, seed, hours, shortJobs, setup.CpuShare);
     }
 
     private static string[] Describe(
@@ -72,4 +82,8 @@ internal static class EtaAccuracy
         EstimateTrial.Subject.Batch => "batches",
         _ => "clients",
     };
+
+    private sealed record Node(uint Threads, uint Lanes, double ChainRate);
+
+    private sealed record Setup(string Name, Node[] Nodes, double CpuShare = 1);
 }

@@ -12,8 +12,8 @@ internal static class ResultsPage
         one machine and communicate over loopback. Where several programs are compared, they take turns within each round.
         Compare figures only within a section: absolute values vary with the machine and its load far more than ratios do.
 
-        To compare two builds, run `make bench ONLY="enqueue jobs" VERSUS=other/jobnode`. It prints its results and leaves
-        this page unchanged.
+        To compare two builds, run `make bench ONLY="enqueue jobs" VERSUS=other/jobnode`. The other build takes the place of
+        the peers. The results are printed, and this page is left unchanged.
         """;
 
     /// <summary>Adds or replaces a section and keeps all others.</summary>

@@ -24,7 +24,12 @@ internal static class EndToEndJobs
     {
         // wrk accepts only whole seconds.
         int seconds = (int)Math.Ceiling(run.Profile.LoadTime.TotalSeconds);
-        var servers = new Dictionary<string, string> { [Flask] = FlaskCommand };
+        Dictionary<string, string> servers = [];
+        if (!run.ComparesBuilds)
+        {
+            servers.Add(Flask, FlaskCommand);
+        }
+
         if (run.Peer is { } peer)
         {
             servers.Add($"`{peer}`", peer);
@@ -57,6 +62,11 @@ internal static class EndToEndJobs
                 }
             }
         });
+        if (run.ComparesBuilds)
+        {
+            return results;
+        }
+
         return results + $"""
 
             - jobnode: default settings, so every job is fsynced before it is acknowledged. With three nodes, uploads go to the

@@ -43,13 +43,16 @@ internal static class FolderRace
             new(tiny) { Nodes = 3 },
         ];
         Dictionary<(Folder, int), string> expected = [];
+
+        // Two builds differ by less than the machine's noise, so they must take turns quickly, without the slow peers between.
+        string[] peers = run.ComparesBuilds ? [] : [Script, Sha512Sum];
         string results = await run.MeasureAsync(
             """
             Files per second of `jobnode enqueue DIR --iterations N --batch B --wait`, from the start of the command to its last
             line. Unless a row says otherwise, N is 3, the files are in the page cache, and one node runs on the same machine. A
             ratio above 1 means that jobnode is faster.
             """,
-            [.. run.Binaries.Keys, Script, Sha512Sum],
+            [.. run.Binaries.Keys, .. peers],
             async (target, runDir, emit) =>
             {
                 foreach (IGrouping<int, Case> group in cases.GroupBy(each => each.Nodes))
@@ -81,6 +84,11 @@ internal static class FolderRace
                 }
             });
         Array.ForEach([photos, tiny, large], folder => Directory.Delete(folder.Path, recursive: true));
+        if (run.ComparesBuilds)
+        {
+            return results;
+        }
+
         return results + $"""
 
             - jobnode: default settings, so every job and result is fsynced. Its output must equal the script's.
