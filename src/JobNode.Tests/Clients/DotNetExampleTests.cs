@@ -35,7 +35,7 @@ public sealed partial class DotNetExampleTests : IAsyncLifetime
     public DotNetExampleTests()
     {
         File.WriteAllText(_files.PathOf("my-token"), $"{Token} enqueue,pull ana\n");
-        File.WriteAllText(_files.PathOf("photo.jpg"), "some bytes");
+        File.WriteAllText(_files.PathOf("LICENSE"), "some bytes");
         _cluster = new ClusterUnderTest(1, adapt: (options, _) =>
             options with { ApiTls = _files.Make("a"), ApiTokenFile = _files.PathOf("my-token"), Threads = 1 });
     }
@@ -66,7 +66,7 @@ public sealed partial class DotNetExampleTests : IAsyncLifetime
     {
         string program = await File.ReadAllTextAsync(Repository.PathOf("examples/prove.cs"));
 
-        string proof = await RunAsync(Directives().Replace(program, ""), _files.PathOf("photo.jpg"), "1000");
+        string proof = await RunAsync(Directives().Replace(program, ""), _files.PathOf("LICENSE"), "1000");
 
         Assert.StartsWith("jobnode-proof 1 sha512\n", proof);
         Assert.Matches("\n1000 [0-9a-f]{128}\n$", proof);
@@ -83,7 +83,7 @@ public sealed partial class DotNetExampleTests : IAsyncLifetime
                 CaFile = @"{{_files.PathOf("ca.pem")}}",
             })
             """;
-        program = SimpleClients().Replace(program, options).Replace("\"photo.jpg\"", $"@\"{_files.PathOf("photo.jpg")}\"");
+        program = SimpleClients().Replace(program, options).Replace("\"LICENSE\"", $"@\"{_files.PathOf("LICENSE")}\"");
         Assembly assembly = CSharpProgram.Compile(OutputKind.ConsoleApplication, Surroundings, program);
 
         // The entry point blocks until its asynchronous body has finished.
