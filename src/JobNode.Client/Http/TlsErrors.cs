@@ -14,22 +14,24 @@ internal static class TlsErrors
     public static RemoteCertificateValidationCallback CreateValidator(SettingNames settings, TimeProvider time) =>
         (stream, certificate, chain, errors) =>
         {
-            if (errors == SslPolicyErrors.None)
+            bool isValid = errors == SslPolicyErrors.None;
+            if (!isValid)
             {
-                return true;
+                string host = ((SslStream)stream).TargetHostName;
+                throw new PeerRejectedException(Explain(host, certificate, chain, settings, time.GetUtcNow()));
             }
 
-            if (certificate is not X509Certificate2 leaf || chain is null)
-            {
-                throw new PeerRejectedException("it has no certificate. Start the node with --api-cert and --api-key.");
-            }
-
-            string host = ((SslStream)stream).TargetHostName;
-            throw new PeerRejectedException(Explain(host, leaf, chain, settings, time.GetUtcNow()));
+            return isValid;
         };
 
-    private static string Explain(string host, X509Certificate2 leaf, X509Chain chain, SettingNames settings, DateTimeOffset now)
+    private static string Explain(
+        string host, X509Certificate? certificate, X509Chain? chain, SettingNames settings, DateTimeOffset now)
     {
+        if (certificate is not X509Certificate2 leaf || chain is null)
+        {
+            return "it has no certificate. Start the node with --api-cert and --api-key.";
+        }
+
         X509Certificate2[] certificates = [.. chain.ChainElements.Select(element => element.Certificate)];
         if (Array.Exists(chain.ChainStatus, status => (status.Status & Untrusted) != X509ChainStatusFlags.NoError))
         {

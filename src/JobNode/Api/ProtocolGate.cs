@@ -1,6 +1,5 @@
 using JobNode.Api.Endpoints;
 using JobNode.Membership;
-using JobNode.Protocol;
 using JobNode.Raft;
 
 namespace JobNode.Api;
