@@ -136,6 +136,8 @@ play_growth() {
     iterations=$(count_iterations)
     document Watching | sed "s/seq 500/seq 200/; s/1e9/$size/; s/--watch//" >"$work/lines"
     (cd "$work" && bash -eux lines >growth.log 2>&1) || fail "a command in docs/ec2.md fails"
+    # The target takes a second or two to reflect the new jobs, and only one minute passes here.
+    until_true wants_two_workers
     let_a_minute_pass
     launch_new
     until_true are_in_service 6
@@ -172,6 +174,7 @@ count_iterations() {
         inside "$id" curl -fsS http://127.0.0.1:5000/metrics 2>/dev/null || true
     done | awk '/^jobnode_iterations_total/ { sum += $2 } END { printf "%.0f", sum }'
 }
+wants_two_workers() { [ "$(jobnode status --json | sed 's/.*"nodesWanted":\([0-9]*\).*/\1/')" -ge 5 ]; }
 workers_are_busy() { [ "$(jobnode status --json | grep -o '"role":"worker"[^}]*"lanesBusy":[1-9]' | wc -l)" = 2 ]; }
 events_are_complete() { [ "$(jobnode events | grep -c 'no longer a member')" -ge 3 ]; }
 workers_are_gone() { [[ $(jobnode status --json) != *'"role":"worker"'* ]]; }
