@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using JobNode.Jobs.Snapshots;
 
 namespace JobNode.Jobs.Collections;
@@ -47,19 +48,8 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     public int Guess(UInt128 key)
     {
         ulong hash = StateHash.HashKey(key);
-        if (_partitions[PartitionOf(hash)] is not { } table)
-        {
-            return -1;
-        }
-
-        int mask = table.Length - 1;
-        int bucket = HomeOf(hash) & mask;
-        while (table[bucket] != 0 && !HasTag(table[bucket], hash))
-        {
-            bucket = (bucket + 1) & mask;
-        }
-
-        return SlotOf(table[bucket]);
+        uint[]? table = _partitions[PartitionOf(hash)];
+        return table is null ? -1 : SlotOf(table[FindTag(table, hash, HomeOf(hash))]);
     }
 
     /// <summary>Loads a key's bucket into the CPU cache. The misses of consecutive calls overlap.</summary>
@@ -209,15 +199,23 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     /// <summary>Returns the bucket that holds the key, or the empty bucket where it would be inserted.</summary>
     private int Probe(uint[] table, ulong hash, UInt128 key)
     {
-        int mask = table.Length - 1;
-        int bucket = HomeOf(hash) & mask;
-        while (table[bucket] != 0)
+        int bucket = FindTag(table, hash, HomeOf(hash));
+        while (table[bucket] != 0 && keyAt(SlotOf(table[bucket])) != key)
         {
-            if (HasTag(table[bucket], hash) && keyAt(SlotOf(table[bucket])) == key)
-            {
-                break;
-            }
+            bucket = FindTag(table, hash, bucket + 1);
+        }
 
+        return bucket;
+    }
+
+    /// <summary>Returns the next bucket that has the hash's tag or is empty, wrapping around at the end.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int FindTag(uint[] table, ulong hash, int start)
+    {
+        int mask = table.Length - 1;
+        int bucket = start & mask;
+        while (table[bucket] != 0 && !HasTag(table[bucket], hash))
+        {
             bucket = (bucket + 1) & mask;
         }
 
