@@ -41,6 +41,27 @@ public sealed class StatusViewTests
     }
 
     [Fact]
+    public async Task The_iterations_left_follow_each_change_as_promptly_as_the_job_counts()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+
+        string id = await cluster.EnqueueAsync(0, iterations: 1001);
+        await AssertLeftAsync(jobs: 1, iterations: 1000);
+        await cluster.EnqueueAsync(0, iterations: 501);
+        await AssertLeftAsync(jobs: 2, iterations: 1500);
+        (await cluster.Http.DeleteAsync(cluster.Api(0, $"/jobs/{id}"))).EnsureSuccessStatusCode();
+        await AssertLeftAsync(jobs: 1, iterations: 500);
+
+        async Task AssertLeftAsync(long jobs, double iterations)
+        {
+            ClusterStatus status = await cluster.StatusAsync(0);
+            Assert.Equal((jobs, iterations), (status.Queue.Pending, status.IterationsRemaining));
+        }
+    }
+
+    [Fact]
     public async Task An_unreachable_node_shows_no_load()
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });

@@ -91,7 +91,7 @@ public sealed class ReplicaTests
     private static IEnumerable<string> Answers(JobTables tables)
     {
         var report = new Report();
-        report.SetCounts(tables, running: 0, quota: 9);
+        report.SetCounts(tables, running: 0, unsavedIterations: 0, quota: 9);
         yield return $"{report} {tables.Queues.Pending.IterationsLeft} {tables.Capacity.Load} "
             + $"{LogProtocol.RequiredBy(tables)} {tables.Checksum}";
         yield return Join(tables.Quarantines.All) + Join(tables.Pauses.All);

@@ -128,8 +128,8 @@ internal sealed partial class ClusterMonitor(
             return null;
         }
 
-        Report report = jobs.Read(tables => last.WithCurrentCounts(tables, options.ClientQuota));
-        _workload?.AddEstimates(report);
+        Report report = last.Clone();
+        SetWork(report, last.Running);
         return report;
     }
 
@@ -212,13 +212,9 @@ internal sealed partial class ClusterMonitor(
     {
         AssignedWork? work = _workload is null ? null : await _workload.ReadAssignedAsync(token);
         var report = new Report { Members = { tracker.Describe() }, FedShare = work?.FedShare ?? 0 };
-        (Dictionary<string, string> quarantined, uint required) = jobs.Read(tables =>
-        {
-            report.SetCounts(tables, (ulong)(work?.JobsByNode.Values.Sum() ?? 0), options.ClientQuota);
-            report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - (work?.UnsavedIterations ?? 0));
-            return (tables.Quarantines.All.ToDictionary(node => node.Node, node => node.Reason), LogProtocol.RequiredBy(tables));
-        });
-        _workload?.AddEstimates(report);
+        SetWork(report, running: (ulong)(work?.JobsByNode.Values.Sum() ?? 0));
+        Dictionary<string, string> quarantined =
+            jobs.Read(tables => tables.Quarantines.All.ToDictionary(node => node.Node, node => node.Reason));
         foreach (Member member in report.Members)
         {
             member.JobsAssigned = (uint)(work?.JobsByNode.GetValueOrDefault(VoterName.Of(member)) ?? 0);
@@ -230,8 +226,19 @@ internal sealed partial class ClusterMonitor(
         report.SetFedRate(Report, SinceReport);
         (report.Totals.HasNamedClients, report.Totals.LacksOldKeys) =
             jobs.Read(tables => (tables.LegacyRules.HasNamedClients, !tables.LegacyRules.MayHaveOldKeys));
-        LogProtocol.Negotiate(report, voters.Learner, required);
+        LogProtocol.Negotiate(report, voters.Learner, jobs.Read(LogProtocol.RequiredBy));
         return report;
+    }
+
+    /// <summary>Sets the current job counts, the iterations left and the estimates.</summary>
+    private void SetWork(Report report, ulong running)
+    {
+        jobs.Read(tables =>
+        {
+            report.SetCounts(tables, running, _workload?.UnsavedIterations ?? 0, options.ClientQuota);
+            return report;
+        });
+        _workload?.AddEstimates(report);
     }
 
     private void CheckDivergence(Report report)

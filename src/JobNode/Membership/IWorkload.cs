@@ -6,6 +6,9 @@ namespace JobNode.Membership;
 /// <summary>The scheduler's part of a cluster report.</summary>
 internal interface IWorkload
 {
+    /// <summary>The iterations computed since the last checkpoints. Reading it never waits for the scheduler.</summary>
+    double UnsavedIterations { get; }
+
     /// <returns>The assigned work, or null if the scheduler is not running.</returns>
     Task<AssignedWork?> ReadAssignedAsync(CancellationToken token);
 
@@ -15,6 +18,5 @@ internal interface IWorkload
 
 /// <summary>Work that the replicated state does not reflect.</summary>
 /// <param name="JobsByNode">The number of jobs assigned to each connected node, by <see cref="VoterName"/>.</param>
-/// <param name="UnsavedIterations">Iterations computed since the last checkpoints.</param>
 /// <param name="FedShare">See <see cref="Report.FedShare"/>.</param>
-internal sealed record AssignedWork(IReadOnlyDictionary<string, int> JobsByNode, double UnsavedIterations, double FedShare);
+internal sealed record AssignedWork(IReadOnlyDictionary<string, int> JobsByNode, double FedShare);

@@ -39,15 +39,8 @@ internal static class ReportExtensions
         return summary;
     }
 
-    /// <summary>Returns a copy with current job counts.</summary>
-    public static Report WithCurrentCounts(this Report report, JobTables tables, int quota)
-    {
-        Report copy = report.Clone();
-        copy.SetCounts(tables, report.Running, quota);
-        return copy;
-    }
-
-    public static void SetCounts(this Report report, JobTables tables, ulong running, int quota)
+    /// <summary>Sets all that a report says about the queue, so that its figures are from one moment.</summary>
+    public static void SetCounts(this Report report, JobTables tables, ulong running, double unsavedIterations, int quota)
     {
         ulong unfinished = (ulong)tables.Queues.Pending.Count;
         report.Running = Math.Min(running, unfinished);
@@ -56,6 +49,7 @@ internal static class ReportExtensions
         report.Pulled = (ulong)tables.Queues.Pulled.Count;
         report.Cancelled = (ulong)tables.Queues.Cancelled.Count;
         report.Paused = (ulong)tables.Queues.Pending.PausedCount;
+        report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - unsavedIterations);
         report.QueueBytes = tables.Bytes;
         report.HistoryMs = tables.HistoryMs;
         report.Refusals.Clear();

@@ -23,9 +23,6 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue
     /// <summary>The number of the client's assigned jobs.</summary>
     public int Assigned { get; private set; }
 
-    /// <summary>The sum of <see cref="DispatchedJob.SinceCheckpoint"/> over its loaded jobs.</summary>
-    public UInt128 UnsavedIterations { get; set; }
-
     /// <summary>The <see cref="FairShares"/> virtual time up to which the client has been served.</summary>
     public long ServedUntil { get; set; }
 

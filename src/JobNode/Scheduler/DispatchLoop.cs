@@ -27,6 +27,10 @@ internal sealed partial class DispatchLoop(
     private readonly Dictionary<NodeSession, RunnerState> _runners = [];
     private bool _isTick;
     private TimeSpan _tickedAt = time.GetElapsedTime(0);
+    private double _unsavedIterations;
+
+    /// <summary><see cref="LoadedJobs.UnsavedIterations"/> as of the last pass. Any thread may read it.</summary>
+    public double UnsavedIterations => Volatile.Read(ref _unsavedIterations);
 
     /// <param name="action">Runs on the loop.</param>
     /// <param name="canWait">True if the action needs no scheduling pass before the next tick.</param>
@@ -151,6 +155,8 @@ internal sealed partial class DispatchLoop(
         {
             Dispatch();
         }
+
+        Volatile.Write(ref _unsavedIterations, dispatcher.Jobs.UnsavedIterations);
     }
 
     /// <summary>A large cluster can keep the loop busy for hours. On the thread pool, requests would queue behind it.</summary>

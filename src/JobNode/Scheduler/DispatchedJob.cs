@@ -243,7 +243,7 @@ internal sealed class DispatchedJob
     /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
     public Command Checkpoint()
     {
-        Owner.UnsavedIterations -= SinceCheckpoint;
+        Owner.Shares.UnsavedIterations -= SinceCheckpoint;
         Checkpointed = Done;
         return new Command { Checkpoint = ToMessage(Id) };
     }
@@ -266,6 +266,6 @@ internal sealed class DispatchedJob
     private void OnProgress(ulong iterations)
     {
         Queue.OnProgress(this, iterations);
-        Owner.UnsavedIterations += iterations;
+        Owner.Shares.UnsavedIterations += iterations;
     }
 }

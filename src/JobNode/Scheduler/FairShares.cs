@@ -27,6 +27,9 @@ internal sealed class FairShares(HashFunction function, bool isShort)
 
     public bool IsShort => isShort;
 
+    /// <summary>The sum of <see cref="DispatchedJob.SinceCheckpoint"/> over the loaded jobs of all its clients.</summary>
+    public UInt128 UnsavedIterations { get; set; }
+
     /// <summary>The preemption has candidates only if the jobs are long.</summary>
     public Preemption Preemption => field ??= new Preemption(this);
 

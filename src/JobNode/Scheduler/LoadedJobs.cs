@@ -41,7 +41,7 @@ internal sealed class LoadedJobs
     public int Runnable { get; private set; }
 
     /// <summary>The iterations that runners have reported, but that are not in the log yet.</summary>
-    public double UnsavedIterations => _clients.Values.Sum(owner => (double)owner.UnsavedIterations);
+    public double UnsavedIterations => _shares.Sum(shares => (double)shares.UnsavedIterations);
 
     /// <summary>The job that would get the next free capacity for this function and length, or null.</summary>
     public DispatchedJob? Next(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)].Peek();
@@ -65,7 +65,7 @@ internal sealed class LoadedJobs
 
     public void Remove(DispatchedJob job)
     {
-        job.Owner.UnsavedIterations -= job.SinceCheckpoint;
+        job.Owner.Shares.UnsavedIterations -= job.SinceCheckpoint;
         _jobs.Remove(job.Id);
         if (job.ChainId != job.Id)
         {

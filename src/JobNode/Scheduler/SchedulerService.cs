@@ -60,6 +60,8 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     /// <summary>The source of all estimates, refreshed by <see cref="EtaService"/>; null if there are none.</summary>
     public EtaSnapshot? Eta { get; set; }
 
+    public double UnsavedIterations => _loop?.UnsavedIterations ?? 0;
+
     public async Task RunAsync(CancellationToken leading)
     {
         _loop = _createLoop();
@@ -84,7 +86,6 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(
         dispatcher => new AssignedWork(
             dispatcher.Runners.ToDictionary(runner => VoterName.Of(runner.Member), runner => runner.JobCount),
-            dispatcher.Jobs.UnsavedIterations,
             dispatcher.Saturation.FedShare),
         token);
 
