@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.RegularExpressions;
 using JobNode.Api;
 using JobNode.Cli;
+using JobNode.Tests.Raft.DotNextFaults;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Documents;
@@ -77,6 +78,23 @@ public sealed partial class DocumentTests
         Assert.All(
             Packages().Matches(packages).Select(match => match.Groups["name"].Value),
             name => Assert.Matches($@"(?<![\w.]){Regex.Escape(name)}(?![\w.]*\w)", thirdParty));
+    }
+
+    [Fact]
+    public void The_workarounds_for_DotNext_match_the_tests_of_its_faults()
+    {
+        IEnumerable<string> rows = File.ReadLines(Repository.PathOf("ARCHITECTURE.md"))
+            .SkipWhile(line => !line.StartsWith("| What DotNext does |", StringComparison.Ordinal))
+            .Skip(2)
+            .TakeWhile(line => line.Length > 0)
+            .Select(row => row.Split('|')[1].Trim().Replace(' ', '_').Replace('-', '_'));
+        IEnumerable<string> tests = typeof(BareCluster).Assembly.GetExportedTypes()
+            .Where(type => type.Namespace == typeof(BareCluster).Namespace)
+            .SelectMany(type => type.GetMethods())
+            .Where(method => method.IsDefined(typeof(FactAttribute), inherit: false))
+            .Select(method => method.Name);
+
+        Assert.Equal(tests.Order(), rows.Order());
     }
 
     /// <summary>Also accepts a bare command without its required arguments.</summary>

@@ -202,6 +202,17 @@ public sealed class LogAdapterTests : IDisposable
     }
 
     [Fact]
+    public async Task A_follower_applies_a_configuration_entry_before_it_accepts_the_next()
+    {
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
+        var change = new JournalEntry(index: 0, term: 1, isConfiguration: true, []);
+
+        await log.Raft.AppendAsync(new LogEntryProducer<JournalEntry>([change, change]), startIndex: 1, skipCommitted: true);
+
+        Assert.Equal((2, 1), (log.Log.LastIndex, log.Log.AppliedIndex));
+    }
+
+    [Fact]
     public async Task A_truncated_entry_reads_as_term_zero()
     {
         await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
