@@ -23,7 +23,8 @@ internal static class UploadWatchdog
         while (await Task.WhenAny(result, Task.Delay(ProbeInterval, time, cancellation)).ConfigureAwait(false) != result
             && !cancellation.IsCancellationRequested)
         {
-            failures = await IsAliveAsync(http, livez, time, cancellation).ConfigureAwait(false) ? 0 : failures + 1;
+            bool isAlive = await IsAliveAsync(http, livez, time, cancellation).ConfigureAwait(false);
+            failures = isAlive ? 0 : failures + 1;
             if (failures == MaxProbeFailures && !result.IsCompleted)
             {
                 await stop.CancelAsync().ConfigureAwait(false);

@@ -59,16 +59,19 @@ internal sealed class JobLineReader(
         bool isEnd = false;
         while (!isEnd && (lines.Count == 0 || ShouldReadAhead(lines, firstAt)))
         {
-            ReadResult read = lines.Count == 0
-                ? await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout)
-                : await ReadWithTimeoutAsync(ReadAheadTimeout - time.GetElapsedTime(firstAt));
-            ReadOnlySequence<byte> rest = read.Buffer;
-            isEnd = read.IsCompleted;
+            ReadResult read;
             if (lines.Count == 0)
             {
+                read = await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout);
                 firstAt = time.GetTimestamp();
             }
+            else
+            {
+                read = await ReadWithTimeoutAsync(ReadAheadTimeout - time.GetElapsedTime(firstAt));
+            }
 
+            ReadOnlySequence<byte> rest = read.Buffer;
+            isEnd = read.IsCompleted;
             while (lines.Count < maxJobs && _parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
             {
                 lines.Add((job, line));

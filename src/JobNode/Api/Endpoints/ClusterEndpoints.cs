@@ -267,10 +267,7 @@ internal static class ClusterEndpoints
         // however slow the client is. But a full or failing disk must not prevent a backup.
         async Task WriteAsync(Stream stream)
         {
-            long space = Math.Min(health.FreeBytes - options.MinFreeDiskBytes, ResourceLimits.FileBytes);
-            bool fits = 2 * jobs.Read(tables => tables.Bytes) < space;
-            await using FileStream? spool =
-                fits ? await DedicatedThread.RunAsync(() => Spool.TryCreate(options.DataDirectory)) : null;
+            await using FileStream? spool = await TryCreateSpoolAsync();
             if (spool is null)
             {
                 await DedicatedThread.RunAsync(() => WriteAndThaw(stream));
@@ -279,6 +276,18 @@ internal static class ClusterEndpoints
             {
                 await Spool.CopyAsync(WriteAndThaw, spool, http.Response.BodyWriter, http.Time, http.RequestAborted);
             }
+        }
+
+        async Task<FileStream?> TryCreateSpoolAsync()
+        {
+            long space = Math.Min(health.FreeBytes - options.MinFreeDiskBytes, ResourceLimits.FileBytes);
+            bool fits = 2 * jobs.Read(tables => tables.Bytes) < space;
+            if (!fits)
+            {
+                return null;
+            }
+
+            return await DedicatedThread.RunAsync(() => Spool.TryCreate(options.DataDirectory));
         }
 
         void WriteAndThaw(Stream stream)

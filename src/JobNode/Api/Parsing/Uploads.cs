@@ -193,8 +193,16 @@ internal static class Uploads
         long remaining = maxBytes;
         while (true)
         {
-            ValueTask<ReadResult> reading = body.ReadAsync(token);
-            ReadResult read = http is null ? await reading : await reading.WithIdleTimeout(http, idleTimeout);
+            ReadResult read;
+            if (http is null)
+            {
+                read = await body.ReadAsync(token);
+            }
+            else
+            {
+                read = await body.ReadAsync(token).WithIdleTimeout(http, idleTimeout);
+            }
+
             (ReadOnlySequence<byte> chunk, bool isLast) = TakeChunk(read);
             remaining -= chunk.Length;
 

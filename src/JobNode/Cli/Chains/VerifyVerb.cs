@@ -330,9 +330,16 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
 
         var search = new MismatchSearch(parsed, Kernel);
         var whole = new ChainPiece(input.Digest, 1, claim.Iterations, function.Kind);
-        string cause = untriedHex is null
-            ? await ExplainInputAsync(claim, await search.FindReadingAsync(input, whole, expected, cancellation))
-            : VerifyReport.OfUntriedHex(untriedHex);
+        string cause;
+        if (untriedHex is null)
+        {
+            cause = await ExplainInputAsync(claim, await search.FindReadingAsync(input, whole, expected, cancellation));
+        }
+        else
+        {
+            cause = VerifyReport.OfUntriedHex(untriedHex);
+        }
+
         string report = VerifyReport.OfResult(verified, function, options.File, cause);
         if (claim.Id is null)
         {

@@ -27,20 +27,7 @@ internal static unsafe class Sha512Paths
     {
         if (!Avx2.IsSupported)
         {
-            // Arm's scalar kernels are plain C#. They also serve the portable build on older x86 processors and in emulators.
-            KernelPath scalar = new("scalar", Chains(1, 1, &ArmKernels.Advance1))
-            {
-                MessageKernels = [Messages(1, 1, &ArmMessageKernels.Absorb1)],
-            };
-            return !AdvSimd.Arm64.IsSupported ? [scalar] :
-            [
-                scalar,
-                new("neon", Chains(2, 2, &ArmKernels.Advance2), Chains(4, 2, &ArmKernels.Advance4))
-                {
-                    MessageKernels = [Messages(2, 2, &ArmMessageKernels.Absorb2), Messages(4, 2, &ArmMessageKernels.Absorb4)],
-                },
-                .. ArmSha512.FindPath() is { } dedicated ? [dedicated] : Array.Empty<KernelPath>(),
-            ];
+            return FindWithoutAvx2();
         }
 
         List<KernelPath> paths =
@@ -77,6 +64,28 @@ internal static unsafe class Sha512Paths
         else if (Avx512Library.Embedded.FindPath(BindAvx512, warnings) is { } path)
         {
             paths.Add(path);
+        }
+
+        return paths;
+    }
+
+    private static List<KernelPath> FindWithoutAvx2()
+    {
+        // Arm's scalar kernels are plain C#. They also serve the portable build on older x86 processors and in emulators.
+        List<KernelPath> paths =
+            [new("scalar", Chains(1, 1, &ArmKernels.Advance1)) { MessageKernels = [Messages(1, 1, &ArmMessageKernels.Absorb1)] }];
+        if (!AdvSimd.Arm64.IsSupported)
+        {
+            return paths;
+        }
+
+        paths.Add(new KernelPath("neon", Chains(2, 2, &ArmKernels.Advance2), Chains(4, 2, &ArmKernels.Advance4))
+        {
+            MessageKernels = [Messages(2, 2, &ArmMessageKernels.Absorb2), Messages(4, 2, &ArmMessageKernels.Absorb4)],
+        });
+        if (ArmSha512.FindPath() is { } dedicated)
+        {
+            paths.Add(dedicated);
         }
 
         return paths;
