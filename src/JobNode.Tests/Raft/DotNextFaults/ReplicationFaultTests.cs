@@ -3,7 +3,6 @@ using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Raft;
-using JobNode.Raft.DotNext;
 using JobNode.Tests.Cluster;
 using static JobNode.Tests.Raft.LogUnderTest;
 
