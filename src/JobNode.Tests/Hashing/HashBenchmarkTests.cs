@@ -9,15 +9,13 @@ public sealed class HashBenchmarkTests
     [Fact]
     public void The_benchmark_reports_every_path_and_long_messages()
     {
-        HashBenchmarkReport report = HashBenchmark.Run(TimeSpan.FromMilliseconds(20), threads: 2, progress: null);
+        KernelCatalog kernel = KernelCatalog.Create(null);
+        HashBenchmarkReport report = HashBenchmark.Run(kernel, TimeSpan.FromMilliseconds(20), threads: 2, progress: null);
         Assert.NotEmpty(report.Machine);
-        foreach (KernelPath path in KernelCatalog.Create(null).Paths)
+        foreach (KernelPath path in kernel.Paths)
         {
             HashBenchmarkRow row = Assert.Single(report.RowsOf(path.Function), row => row.Path == path.Name);
-
-            // The benchmark recalibrates, and may choose otherwise: how many chains to interleave, or the extra scalar lane.
-            (int min, int max) = path.Name == "shani" ? (1, X86Sha256.MaxLanes) : (path.Lanes - 1, path.Lanes + 1);
-            Assert.InRange(row.Lanes, min, max);
+            Assert.Equal(path.Lanes, row.Lanes);
             Assert.True(row.IterationsPerSecond > 0);
             Assert.Equal(path.Roofline is not null, row.ShareOfLimit > 0);
         }

@@ -44,8 +44,9 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Equal(kernel.Baseline.Lanes, lanes.Lanes);
         if (path is not null)
         {
-            // Calibration drops the extra scalar lane if the kernel measured slower with it.
-            Assert.InRange(lanes.Lanes, Math.Max(1, lanesOfPath - 1), lanesOfPath);
+            // Calibration drops the widths that measure slower. They have passed their self-test, or there would be a warning.
+            Assert.Equal(path, kernel.Baseline.Name);
+            Assert.InRange(lanes.Lanes, 1, lanesOfPath);
         }
 
         foreach (int steps in new[] { 1, 2, 3, 17, 1000 })

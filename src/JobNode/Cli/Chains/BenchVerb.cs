@@ -4,6 +4,7 @@ using System.Text.Json;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Diagnostics;
+using JobNode.Hashing.Kernels;
 using JobNode.Settings;
 using Spectre.Console;
 
@@ -31,7 +32,7 @@ internal static class BenchVerb
     private static async Task RunAsync(ParseResult parsed, TimeSpan duration, int threads, CancellationToken cancellation)
     {
         HashBenchmarkReport report = await Task
-            .Run(() => HashBenchmark.Run(duration, threads, parsed.Error.WriteLine), cancellation)
+            .Run(() => HashBenchmark.Run(KernelCatalog.Create(null), duration, threads, parsed.Error.WriteLine), cancellation)
             .WaitAsync(cancellation);
         if (parsed.AsJson)
         {

@@ -49,9 +49,8 @@ internal static unsafe class HashBenchmark
     private const int Rounds = 21;
     private const int ChunkBytes = 64 << 10;
 
-    public static HashBenchmarkReport Run(TimeSpan perRow, int threads, Action<string>? progress)
+    public static HashBenchmarkReport Run(KernelCatalog kernel, TimeSpan perRow, int threads, Action<string>? progress)
     {
-        KernelCatalog kernel = KernelCatalog.Create(null);
         List<HashBenchmarkRow> RowsOf(HashFunction function) => Run(
             kernel, function, candidates => Measure(
                 candidates, perRow / Rounds, threads, round => progress?.Invoke($"{function.Title}: {round}")));

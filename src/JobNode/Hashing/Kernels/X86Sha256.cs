@@ -12,7 +12,7 @@ namespace JobNode.Hashing.Kernels;
 /// <remarks>They compete with the vector kernels in calibration, and are twice as fast on Zen 3.</remarks>
 internal static unsafe partial class X86Sha256
 {
-    public const int MaxLanes = 4;
+    private const int MaxLanes = 4;
 
     /// <summary>Whether the CPU has the SHA extensions: CPUID leaf 7, bit 29 of EBX.</summary>
     public static bool IsSupported => Avx2.IsSupported && (X86Base.CpuId(7, 0).Ebx & (1 << 29)) != 0;
