@@ -30,8 +30,6 @@ namespace JobNode.Tests.Cluster;
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
-    private const string DisposedMember = "DotNext.Net.Cluster.Consensus.Raft.Http.RaftClusterMember";
-
     private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
@@ -334,7 +332,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             // DotNext gives up for good if it asks a voter for a pre-vote just as that voter is removed. NodeHost then restarts
             // the node, as after any failure, but this is the only one that tests must expect.
             Exception? failure = NodeRun.FindFailure(app.Services);
-            if (failure?.GetBaseException() is ObjectDisposedException { ObjectName: DisposedMember })
+            if (IsPreVoteToRemovedVoter(failure))
             {
                 _ = Task.Run(() => RestartAsync(node, running));
             }
@@ -346,6 +344,11 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         });
         return app;
     }
+
+    /// <summary>The disposed object is the voter's HTTP client or any of its handlers, depending on the timing.</summary>
+    private static bool IsPreVoteToRemovedVoter(Exception? failure) =>
+        failure?.GetBaseException() is ObjectDisposedException { StackTrace: { } stack }
+        && stack.Contains("PreVoteAsync", StringComparison.Ordinal);
 
     /// <summary>Replaces a node's application, unless the test stops the node first. It counts as running throughout.</summary>
     private async Task RestartAsync(int node, Node failed)
