@@ -29,6 +29,19 @@ bucket=${BUCKET:-$(tr '[:upper:]' '[:lower:]' <<<"$stack")-artifacts-$account-$A
 [ ${#bucket} -le 63 ] || fail "$bucket is too long for a bucket name: use a shorter STACK, or set BUCKET."
 secrets=$(dirname "${AWS_CONFIG_FILE:-$HOME/.aws/config}")/$stack-$AWS_REGION
 
+# command_for SCRIPT: prints the command that runs a script on this cluster. The caller's shell may lack the variables that
+# selected it, and without them the script would act on another cluster.
+command_for() {
+    local name
+    for name in AWS_PROFILE AWS_REGION STACK BUCKET; do
+        [ -z "${!name:-}" ] || printf '%s=%q ' "$name" "${!name}"
+    done
+    echo "deploy/$1"
+}
+
+# A printed command of the AWS CLI needs these options, for the same reason.
+aws_options="--region $AWS_REGION${AWS_PROFILE:+ --profile $(printf %q "$AWS_PROFILE")}"
+
 # The stack retains its log group, so that the log survives a rollback.
 delete_log() {
     local output

@@ -14,8 +14,8 @@ read_cluster() {
     nodes=$(run aws ec2 describe-instances --output text --filters "Name=tag:aws:autoscaling:groupName,Values=$stack-core" \
         Name=instance-state-name,Values=pending,running \
         --query "Reservations[].Instances[].[InstanceId, $ip, PublicDnsName || $ip, PublicIpAddress]")
-    [ -n "$nodes" ] || fail "the cluster has no nodes. To see why: aws autoscaling describe-scaling-activities --region" \
-        "$AWS_REGION --auto-scaling-group-name $stack-core"
+    [ -n "$nodes" ] || fail "the cluster has no nodes. To see why: aws autoscaling describe-scaling-activities" \
+        "$aws_options --auto-scaling-group-name $stack-core"
     # With a certificate, only the load balancer is reachable, under the certificate's name.
     site=''
     [ -z "$(parameter CertificateArn)" ] || site=$(parameter HostNames | cut -d, -f1)
@@ -82,7 +82,7 @@ is_locked_out() {
 explain_lockout() {
     printf '\nThe cluster does not answer this machine: only %s may call it, and your address is %s.\n' \
         "$(parameter AllowedCidr)" "$own"
-    echo "To admit your address instead, which replaces no node: PACKAGE=deployed deploy/deploy.sh AllowedCidr=$own/32"
+    echo "To admit your address instead, which replaces no node: PACKAGE=deployed $(command_for deploy.sh) AllowedCidr=$own/32"
 }
 
 # Writes the environment for the jobnode CLI and for the printed commands.
@@ -129,9 +129,9 @@ print_usage() {
     if [ -n "$balancer" ]; then
         print_calls "Any node, through the balancer:" "$balancer"
     else
-        printf '\nThere is no load balancer. When nodes are replaced, deploy/connect.sh prints their new addresses.\n'
+        printf '\nThere is no load balancer. To get the addresses of new nodes: %s\n' "$(command_for connect.sh)"
     fi
     [ -z "$site" ] || printf '\nIn the DNS, make %s an alias (CNAME) of %s.\n' "$site" "$balancer"
     [ -z "$path" ] || printf '\nManage the cluster:\n    . %q\n    jobnode status\n' "$secrets/env"
-    printf '\nGet a shell on a node:\n    aws ssm start-session --region %s --target %s\n' "$AWS_REGION" "${nodes%%[[:space:]]*}"
+    printf '\nGet a shell on a node:\n    aws ssm start-session %s --target %s\n' "$aws_options" "${nodes%%[[:space:]]*}"
 }

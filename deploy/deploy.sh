@@ -38,7 +38,7 @@ done
 explain_status() {
     case $(deployed StackStatus) in
         UPDATE_ROLLBACK_FAILED) echo "the stack could not be rolled back, so it replaces no more nodes. Fix the cause, which" \
-            "its events name, then run: aws cloudformation continue-update-rollback --region $AWS_REGION --stack-name $stack" ;;
+            "its events name, then run: aws cloudformation continue-update-rollback $aws_options --stack-name $stack" ;;
         *_IN_PROGRESS) echo "the stack is still busy ($(deployed StackStatus)). Run this again once it has finished." ;;
         *) echo "the update failed, see above, so the stack keeps its settings. Fix the cause and run this again." ;;
     esac
@@ -49,7 +49,7 @@ rolled_back=''
 case $(deployed StackStatus) in
     # Such a stack has no resources, and can only be deleted.
     ROLLBACK_COMPLETE) rolled_back=yes existing='' ;;
-    ROLLBACK_*) fail "a previous attempt failed; see the events of stack $stack. Run deploy/teardown.sh, then try again." ;;
+    ROLLBACK_*) fail "a previous attempt failed; see the events of stack $stack. Remove it first: $(command_for teardown.sh)" ;;
     *_IN_PROGRESS | UPDATE_ROLLBACK_FAILED) fail "$(explain_status)" ;;
 esac
 
@@ -147,7 +147,7 @@ update_stack() {
     show_log >&2
     [[ $reasons != *"not eligible for Free Tier"* ]] || fail "this account is on the free plan. Run this again with PLAN=free."
     [ -n "$existing" ] ||
-        fail "the stack could not be deployed, see above. Fix the cause and run this again, or run deploy/teardown.sh."
+        fail "the stack could not be deployed, see above. Fix the cause and run this again, or run: $(command_for teardown.sh)"
     read_stack
     fail "$(explain_status)${backup:+ The backup from before the update is $backup.}"
 }
@@ -168,7 +168,8 @@ prepare_update() {
 
     # Auto Scaling terminates all surplus instances at once, also when it rolls back growth, and they might be most voters.
     count=$(deployed CoreNodes) wanted=$(parameter CoreNodes)
-    while ((count += wanted > count ? 1 : wanted < count ? -1 : 0, count != wanted)); do
+    while ((wanted > count + 1 || wanted < count - 1)); do
+        count=$((wanted > count ? count + 1 : count - 1))
         echo "The cluster changes by one core node per update: next, it gets $count."
         update_stack "$image" "CoreNodes=$count"
     done
@@ -210,6 +211,11 @@ are_in_service() {
 }
 is_ready() { [ "$(status_of /readyz)" = 200 ]; }
 
+# An update does not suggest the command, because that cluster has data to lose.
+explain_removal() {
+    [ -n "$existing" ] || printf '\nAWS bills for the cluster until you remove it: %s\n' "$(command_for teardown.sh)"
+}
+
 # An instance is in service once its node reports that it is ready and, if it must vote, has caught up (deploy/ec2.sh).
 wait_until "the nodes to be in service" are_in_service
 read_cluster
@@ -218,6 +224,7 @@ write_env
 if is_locked_out; then
     printf '\nThe nodes are in service, but no test job was sent. To use the cluster:\n'
     print_usage
+    explain_removal
     explain_lockout
     exit
 fi
@@ -240,3 +247,4 @@ call "/pullCompleted?top=1&batch=deploy" -o /dev/null -X POST
 
 printf '\nThe cluster is ready, and has computed a job. Try it:\n'
 print_usage
+explain_removal

@@ -150,7 +150,7 @@ choose_core_type() {
 }
 
 quota_remedy() {
-    echo "Request an increase (free): aws service-quotas request-service-quota-increase --region $AWS_REGION" \
+    echo "Request an increase (free): aws service-quotas request-service-quota-increase $aws_options" \
         "--service-code ec2 --quota-code L-1216C47A --desired-value 32"
 }
 

@@ -27,7 +27,7 @@ can_sign() {
 read_stack
 [ -n "$existing" ] || fail "there is no stack $stack in $AWS_REGION. Check STACK and AWS_REGION."
 path=$(parameter SsmPath)
-[ -n "$path" ] || fail "this cluster has no certificates. To add them, run deploy/deploy.sh SsmPath=/jobnode/$stack."
+[ -n "$path" ] || fail "this cluster has no certificates. To add them, run: $(command_for deploy.sh) SsmPath=/jobnode/$stack"
 create_work_directory
 for name in ca.pem node.pem node-key.pem; do read_secret $name >"$work/$name"; done
 [[ $(openssl x509 -noout -issuer -in "$work/node.pem") = *"jobnode CA of "* ]] ||

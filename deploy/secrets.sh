@@ -62,7 +62,7 @@ prepare_certificates() {
     elif [ -z "$(deployed SsmPath)" ] && ! lasts node.pem 0; then
         problem="have expired"
     else
-        echo "Warning: the nodes' certificate expires within a month, or some clients reject it. Run deploy/renew.sh." >&2
+        echo "Warning: the nodes' certificate expires within a month, or some clients reject it. Run: $(command_for renew.sh)" >&2
         return 0
     fi
     if has_secret ca.pem || has_secret node.pem || has_secret node-key.pem; then

@@ -7,6 +7,8 @@ set -euo pipefail
 folder=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=deploy/account.sh
 . "$folder/account.sh"
+# shellcheck source=deploy/parameters.sh
+. "$folder/parameters.sh"
 # shellcheck source=deploy/secrets.sh
 . "$folder/secrets.sh"
 
@@ -18,15 +20,22 @@ for flag in "$@"; do
         *) fail "unexpected argument: $flag. Usage: deploy/teardown.sh [--yes] [--secrets]" ;;
     esac
 done
+
+read_stack
+default_path=/jobnode/$stack
+if [ -n "$existing" ]; then
+    path=$(deployed SsmPath)
+    notice="This removes the stack $stack in $AWS_REGION, with its queue, all results and the backups in its own bucket"
+else
+    path=$default_path
+    notice="There is no stack $stack in $AWS_REGION. This removes any log and backups that an earlier one has left there"
+fi
 if [ -z "$sure" ]; then
-    echo "This removes the stack $stack in $AWS_REGION, with its queue, all results and the backups in its own" \
-        "bucket${with_secrets:+, and its secrets}. Type its name to continue:"
+    echo "$notice${with_secrets:+, and its secrets}. Type its name to continue:"
     read -r answer || true
     [ "${answer:-}" = "$stack" ] || fail "nothing was removed."
 fi
 
-path=$(run aws cloudformation describe-stacks --stack-name "$stack" --output text \
-    --query "Stacks[0].Parameters[?ParameterKey=='SsmPath'].ParameterValue" 2>/dev/null) || path=/jobnode/$stack
 delete_stack
 delete_log
 if [ -n "${BUCKET:-}" ]; then
@@ -35,10 +44,25 @@ if [ -n "${BUCKET:-}" ]; then
 elif run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1; then
     run aws s3 rb --force "s3://$bucket"
 fi
+
+delete_secrets=(aws ssm delete-parameters --names "${secret_names[@]/#/$path/}" "$path/ca-key.pem" --output text)
 if [ -n "$with_secrets" ] && [ -n "$path" ]; then
-    run aws ssm delete-parameters --names "${secret_names[@]/#/$path/}" "$path/ca-key.pem" --output text
+    run "${delete_secrets[@]}"
     run rm -rf "$secrets"
-elif [ -n "$path" ]; then
-    echo "Its certificates and tokens are still in $path and $secrets. To delete them: deploy/teardown.sh --secrets"
+elif [ -n "$existing" ] && [ -n "$path" ]; then
+    if [ "$path" = "$default_path" ]; then
+        remedy="$(command_for teardown.sh) --secrets"
+    else
+        # Only the stack knew this path, so another run of this script would not find it.
+        remedy="${delete_secrets[*]} $aws_options && rm -rf $(printf %q "$secrets")"
+    fi
+    echo "Its certificates and tokens are still in $path and $secrets. To delete them: $remedy"
 fi
-echo "The stack $stack has been removed."
+
+# A missing stack is not an error, so that an interrupted teardown can be repeated.
+if [ -n "$existing" ]; then
+    echo "The stack $stack in $AWS_REGION has been removed."
+else
+    echo "Warning: there is no stack $stack in $AWS_REGION, so no cluster was removed. If yours is still running, set" \
+        "AWS_PROFILE, AWS_REGION and STACK as you did to deploy it, and run this again." >&2
+fi

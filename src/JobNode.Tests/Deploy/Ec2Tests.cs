@@ -135,7 +135,7 @@ public sealed class Ec2Tests : IDisposable
             Assert.Equal($"    curl -X POST \"http://{address}:5000/pullCompleted?top=10\"", lines[line + 1]);
         }
 
-        Assert.Contains("aws ssm start-session --region eu-central-1 --target i-1", lines[^1]);
+        Assert.Contains("aws ssm start-session --region eu-central-1 --target i-1", run.Output);
     }
 
     [Theory]
@@ -199,7 +199,7 @@ public sealed class Ec2Tests : IDisposable
         Shell run = await RunAsync($"{Deployed} OWN=198.51.100.1 deploy/connect.sh");
 
         Assert.True(run.Code == 0, run.Output);
-        Assert.Contains("PACKAGE=deployed deploy/deploy.sh AllowedCidr=198.51.100.1/32", run.Output);
+        Assert.Contains("PACKAGE=deployed AWS_REGION=eu-central-1 deploy/deploy.sh AllowedCidr=198.51.100.1/32", run.Output);
         Assert.Contains("TOKEN=the-token-of-the-admin", File.ReadAllText($"{_directory}/.aws/jobnode-eu-central-1/env"));
         Assert.All(File.ReadAllLines(Calls), call => Assert.Matches(@"^aws \w+ (get|describe)-", call));
     }
@@ -343,10 +343,10 @@ public sealed class Ec2Tests : IDisposable
 
     [Theory]
     [InlineData(100, true, Deployed, "")]
-    [InlineData(20, true, Deployed, "Run deploy/renew.sh")]
-    [InlineData(3649, true, "SECRETS=all", "Run deploy/renew.sh")]
-    [InlineData(100, false, Deployed, "Run deploy/renew.sh")]
-    [InlineData(-1, true, Deployed, "Run deploy/renew.sh")]
+    [InlineData(20, true, Deployed, "deploy/renew.sh")]
+    [InlineData(3649, true, "SECRETS=all", "deploy/renew.sh")]
+    [InlineData(100, false, Deployed, "deploy/renew.sh")]
+    [InlineData(-1, true, Deployed, "deploy/renew.sh")]
     [InlineData(-1, true, "SECRETS=all", "they have expired")]
     public async Task An_outdated_certificate_is_reported_and_replaced_only_if_no_node_can_be_using_it(
         int days, bool hasKeyIdentifier, string account, string expected)
@@ -364,7 +364,7 @@ public sealed class Ec2Tests : IDisposable
         Shell run = await RunAsync($"{account} deploy/deploy.sh");
 
         Assert.True(run.Code == 0, run.Output);
-        Assert.Equal(expected, Regex.Match(run.Output, "Run deploy/renew.sh|they have expired").Value);
+        Assert.Equal(expected, Regex.Match(run.Output, "deploy/renew.sh|they have expired").Value);
         Assert.Equal(expected == "they have expired", ReadChangesToSecrets() is not []);
     }
 
@@ -435,13 +435,53 @@ public sealed class Ec2Tests : IDisposable
     [Fact]
     public async Task Tearing_down_removes_nothing_before_the_name_of_the_stack_is_typed()
     {
-        Assert.Equal(1, (await RunAsync("deploy/teardown.sh <<<no")).Code);
+        Assert.Equal(1, (await RunAsync($"{Deployed} deploy/teardown.sh <<<no")).Code);
         Assert.DoesNotContain("delete", File.ReadAllText(Calls));
 
-        Assert.Equal(0, (await RunAsync("deploy/teardown.sh --secrets <<<jobnode")).Code);
+        Assert.Equal(0, (await RunAsync($"{Deployed} deploy/teardown.sh --secrets <<<jobnode")).Code);
         Assert.Contains("aws cloudformation delete-stack --stack-name jobnode", File.ReadAllText(Calls));
         Assert.Contains("aws logs delete-log-group --log-group-name /jobnode/jobnode", File.ReadAllText(Calls));
         Assert.Contains("aws ssm delete-parameters --names /jobnode/jobnode/ca.pem", File.ReadAllText(Calls));
+    }
+
+    [Theory]
+    [InlineData(Deployed, "The stack jobnode in eu-central-1 has been removed.")]
+    [InlineData("", "Warning: there is no stack jobnode in eu-central-1, so no cluster was removed.")]
+    public async Task Tearing_down_says_whether_it_found_a_cluster(string account, string verdict)
+    {
+        Shell run = await RunAsync($"{account} deploy/teardown.sh --yes");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.StartsWith(verdict, run.Output.TrimEnd().Split('\n')[^1]);
+    }
+
+    [Theory]
+    [InlineData("/jobnode/jobnode")]
+    [InlineData("/team/queue")]
+    public async Task The_secrets_of_a_removed_stack_can_be_deleted_with_the_printed_command(string path)
+    {
+        Shell teardown = await RunAsync($"STACK_HAS=SsmPath={path} deploy/teardown.sh --yes");
+        Assert.DoesNotContain("delete-parameters", File.ReadAllText(Calls));
+
+        string command = Regex.Match(teardown.Output, "(?<=To delete them: ).*").Value;
+        Shell run = await RunAsync($"{command} <<<jobnode");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Contains($"aws ssm delete-parameters --names {path}/ca.pem", File.ReadAllText(Calls));
+    }
+
+    [Theory]
+    [InlineData("deploy/deploy.sh", "teardown.sh")]
+    [InlineData("DEPLOY_CODE=255 deploy/deploy.sh", "teardown.sh")]
+    [InlineData("STACK_HAS=StackStatus=ROLLBACK_FAILED deploy/deploy.sh", "teardown.sh")]
+    [InlineData("STACK_HAS=SsmPath= deploy/renew.sh", "deploy.sh")]
+    [InlineData("STACK_HAS='LoadBalancer=no AllowedCidr=0.0.0.0/0' deploy/connect.sh", "connect.sh")]
+    public async Task A_suggested_command_acts_on_the_same_cluster(string command, string suggested)
+    {
+        const string Variables = "AWS_PROFILE=lab AWS_REGION=us-east-1 STACK=trial BUCKET=mine";
+        Shell run = await RunAsync($"{Variables} {command}");
+
+        Assert.Contains($"{Variables} deploy/{suggested}", run.Output);
     }
 
     /// <summary>Maps a CLI command to its IAM action: "ec2 describe-instances" to ec2:DescribeInstances.</summary>
