@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the shell blocks of README.md, the cluster's in several shells, and fails unless the results are correct.
+# Runs the README's quick start, and its local cluster in several shells, and fails unless the results are correct.
 # Usage: scripts/first-five-minutes.sh [PORTS]    (61 moves the ports from 5000-5031 to 6100-6131)
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -7,7 +7,14 @@ cd "$(dirname "$0")/.."
 ports=${1:-50}
 # Use a shorter job, so that it finishes even on a busy machine, where the idle-priority hash threads are starved.
 readme=$(sed "s/127\.0\.0\.1:50/127.0.0.1:$ports/g; s/3000000/300000/" README.md)
-block() { awk -v wanted="$1" '/^```/ { inside = /sh$/; number += inside; next } inside && number == wanted' <<<"$readme"; }
+
+# block HEADING: prints the shell block of a section. A position might one day select the block that deploys to AWS.
+block() {
+    awk -v heading="## $1" '/^#/ { found = $0 == heading } /^```/ { code = /sh$/; next } found && code' <<<"$readme" | grep . ||
+        { echo "first-five-minutes: README.md has no shell block under '$1'." >&2; exit 1; }
+}
+quick_start=$(block "Quick start")
+cluster=$(block "A cluster that survives a crash")
 
 TMPDIR=$(mktemp -d)
 export TMPDIR
@@ -19,8 +26,8 @@ curl -fs --retry 60 --retry-delay 1 --retry-connrefused "http://127.0.0.1:${port
 (
     cp LICENSE "$TMPDIR"
     cd "$TMPDIR"
-    eval "$(block 1)" | tee answers
-    until grep -q '"result"' answers; do eval "$(block 1 | tail -1)" | tee -a answers; done
+    eval "$quick_start" | tee answers
+    until grep -q '"result"' answers; do eval "$(tail -1 <<<"$quick_start")" | tee -a answers; done
     right=$(sha512sum <LICENSE)
     # shellcheck disable=SC2059  # the format string converts hex to bytes
     for _ in 2 3; do right=$(printf "$(sed 's/ .*//; s/../\\x&/g' <<<"$right")" | sha512sum); done
@@ -32,6 +39,6 @@ wait
 # Paste the cluster's block into each shell. 'wait' returns only after all nodes have exited.
 for shell in "bash --norc" "dash" "zsh -f"; do
     command -v "${shell%% *}" >/dev/null || continue
-    printf '%s\nwait; exit\n' "$(block 2)" | timeout 100 script -qec "$shell -i" "$TMPDIR/answers"
+    printf '%s\nwait; exit\n' "$cluster" | timeout 100 script -qec "$shell -i" "$TMPDIR/answers"
     grep -q 'Right:' "$TMPDIR/answers" || { echo "first-five-minutes: wrong result in $shell." >&2; exit 1; }
 done
