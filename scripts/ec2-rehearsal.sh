@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the steps of docs/ec2.md against a mock of AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts. Each host is a
-# network namespace with an overlay of this machine's file system, booted by systemd. Requires root.
-# Usage: scripts/ec2-rehearsal.sh [newcomer] [student] [regions] [open] [update] [-- COMMAND...]
+# Runs the steps of docs/ec2.md and the README against a mock of AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts. Each
+# host is a network namespace with an overlay of this machine's file system, booted by systemd. Requires root.
+# Usage: scripts/ec2-rehearsal.sh [readme] [newcomer] [student] [regions] [open] [update] [-- COMMAND...]
 # Runs the named scenarios (default: all), or runs COMMAND in a sandbox that can reach only the mock.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,7 +13,7 @@ if [ "${1:-}" != inside ]; then
         "$tools/bin/pip" install -q 'awscli>=1.40' 'moto[server]>=5.1'
         touch "$tools/ready"
     fi
-    [ $# -gt 0 ] || set -- newcomer student regions open update
+    [ $# -gt 0 ] || set -- readme newcomer student regions open update
     while [ $# -gt 0 ]; do
         part=("$1")
         [ "$1" != -- ] || part=("$@")
@@ -52,15 +52,21 @@ deployed() {
 says() { grep -qF -- "$1" "$work/deploy.log" || fail "the output lacks: $1"; }
 replacements() { grep -c 'replacing the nodes' "$work/cloud.log" || true; }
 
-# document HEADING: prints the shell blocks under a heading of docs/ec2.md.
+# document HEADING [FILE]: prints the shell blocks under a heading of a file, by default docs/ec2.md.
 document() {
-    awk -v heading="$1" '/^#/ { found = index($0, heading) } /^```/ { code = !code && /sh$/; next } found && code' docs/ec2.md
+    awk -v heading="$1" '/^#/ { found = index($0, heading) } /^```/ { code = !code && /sh$/; next } found && code' \
+        "${2:-docs/ec2.md}"
 }
 
 # deploy SETTINGS...: creates a cluster of three instances.
 deploy() {
     document "A cluster" | sed "s|deploy/deploy.sh|& $*|; s/eu-central-1/$AWS_REGION/" >"$work/lines"
-    bash -eu "$work/lines" >"$work/deploy.log" 2>&1 &
+    create_cluster bash -eu "$work/lines"
+}
+
+# create_cluster COMMAND...: runs a command that deploys a new stack, and boots the stack's hosts.
+create_cluster() {
+    "$@" >"$work/deploy.log" 2>&1 &
     local deploying=$!
     until_true has_created_stack
     launch_new
@@ -81,6 +87,35 @@ run_printed_lines() {
     sed -n 's/^    //p' "$work/deploy.log" >"$work/lines"
     (cd "$work" && bash -eux lines <<<"$ON_A_NODE" >lines.log 2>&1) || fail "a line that deploy.sh printed fails"
     [ "$(grep -c '^\[{"id"' "$work/lines.log")" = "$1" ] || fail "not every address returned a result"
+}
+
+check_nothing_is_left() {
+    local left
+    left=$(aws ec2 describe-instances --filters Name=instance-state-name,Values=pending,running --output text
+        aws elbv2 describe-load-balancers --output text
+        aws s3 ls
+        aws logs describe-log-groups --output text
+        aws ssm describe-parameters --parameter-filters Key=Type,Values=SecureString --output text)
+    [ -z "$left" ] || fail "teardown.sh left this behind: $left"
+}
+
+# The reader's AWS CLI defaults to another region than the README's, and the cluster is removed from a new shell.
+play_readme() {
+    local new_shell=(env -u AWS_REGION -u AWS_DEFAULT_REGION bash -euc) teardown
+    aws configure set region eu-central-1
+    use_region us-east-1
+    create_cluster "${new_shell[@]}" "$(document Deploying README.md)"
+    run_printed_lines 4
+    step "the README's block created three $(deployed CoreInstanceType) in $AWS_REGION, and the commands that it printed work"
+
+    teardown=$(sed -n 's/^AWS bills for the cluster until you remove it: //p' "$work/deploy.log")
+    "${new_shell[@]}" deploy/teardown.sh <<<jobnode >"$work/deploy.log" 2>&1 || fail "teardown.sh failed"
+    says "no cluster was removed"
+    step "in the default region, teardown.sh says that it removed no cluster"
+
+    "${new_shell[@]}" "$teardown --secrets" <<<jobnode >"$work/teardown.log" 2>&1 || fail "teardown.sh failed"
+    check_nothing_is_left
+    step "the printed command removed everything: $teardown --secrets"
 }
 
 play_newcomer() {
@@ -119,12 +154,7 @@ play_newcomer() {
 
     document Removing | sed "s/$/ --yes --secrets/" >"$work/lines"
     bash -eu "$work/lines" >"$work/teardown.log" 2>&1 || fail "teardown.sh failed"
-    left=$(aws ec2 describe-instances --filters Name=instance-state-name,Values=pending,running --output text
-        aws elbv2 describe-load-balancers --output text
-        aws s3 ls
-        aws logs describe-log-groups --output text
-        aws ssm describe-parameters --parameter-filters Key=Type,Values=SecureString --output text)
-    [ -z "$left" ] || fail "teardown.sh left this behind: $left"
+    check_nothing_is_left
     step "teardown.sh removed everything"
 }
 
