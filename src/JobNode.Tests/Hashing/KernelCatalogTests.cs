@@ -44,9 +44,12 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Equal(kernel.Baseline.Lanes, lanes.Lanes);
         if (path is not null)
         {
+            KernelPath uncalibrated = HashFunction.Sha512.FindPaths([]).Single(found => found.Name == path);
+            Assert.Equal(lanesOfPath, uncalibrated.Lanes);
+
             // Calibration drops the widths that measure slower. They have passed their self-test, or there would be a warning.
             Assert.Equal(path, kernel.Baseline.Name);
-            Assert.InRange(lanes.Lanes, 1, lanesOfPath);
+            Assert.Contains(uncalibrated.Kernels, candidate => candidate.Lanes == lanes.Lanes);
         }
 
         foreach (int steps in new[] { 1, 2, 3, 17, 1000 })
