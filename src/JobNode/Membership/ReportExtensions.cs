@@ -39,7 +39,7 @@ internal static class ReportExtensions
         return summary;
     }
 
-    /// <summary>Sets all that a report says about the queue, so that its figures are from one moment.</summary>
+    /// <summary>Sets all that a report says about the queue, so that its figures agree with each other.</summary>
     public static void SetCounts(this Report report, JobTables tables, ulong running, double unsavedIterations, int quota)
     {
         ulong unfinished = (ulong)tables.Queues.Pending.Count;
