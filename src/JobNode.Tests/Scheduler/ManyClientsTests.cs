@@ -1,3 +1,4 @@
+using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
 
 namespace JobNode.Tests.Scheduler;
@@ -78,6 +79,22 @@ public sealed class ManyClientsTests
 
             return bytes / Jobs;
         }
+    }
+
+    [Fact]
+    public void The_unsaved_progress_of_one_client_is_read_without_that_of_the_others()
+    {
+        var cluster = new SimulatedCluster();
+        cluster.Join(threads: 1, lanes: 4, chainRate: 5e6, fullRate: 1e7);
+        cluster.Enqueue(0, 1e9);
+        cluster.Enqueue(1, 1e9);
+        cluster.Enqueue(1, 1e9);
+
+        cluster.Run(seconds: 3);
+
+        Assert.Equal(3, cluster.Dispatcher.SinceCheckpoints().Count);
+        Assert.Single(cluster.Dispatcher.SinceCheckpoints([cluster.NumberOf(0)]));
+        Assert.Equal(2, cluster.Dispatcher.SinceCheckpoints([cluster.NumberOf(1)]).Count);
     }
 
     [Fact]

@@ -240,7 +240,10 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         SendOutboxes();
         DispatchedJob[] assigned = [.. _dispatcher.Runners.SelectMany(runner => runner.Jobs)];
         Assert.Equal(assigned.Length, assigned.Distinct().Count());
-        Assert.Equal(_dispatcher.SinceCheckpoints().Sum(job => job.Iterations), _dispatcher.Jobs.UnsavedIterations);
+        IReadOnlyCollection<(JobId Id, double Iterations)> unsaved = _dispatcher.SinceCheckpoints();
+        Assert.Equal(unsaved.Sum(job => job.Iterations), _dispatcher.Jobs.UnsavedIterations);
+        int[] clients = [.. Tables.Clients.All.Select(client => client.Number)];
+        Assert.True(unsaved.ToHashSet().SetEquals(_dispatcher.SinceCheckpoints(clients)), "the clients' unsaved jobs differ");
     }
 
     private void AssertNoLaneIsIdle()

@@ -9,6 +9,8 @@ namespace JobNode.Scheduler;
 /// <param name="stale">The queues that may need a refill.</param>
 internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue> stale)
 {
+    private readonly HashSet<DispatchedJob> _unsaved = [];
+
     /// <summary>The queues by priority. Most clients use only the lowest.</summary>
     private RunQueue?[] _queues = [];
 
@@ -22,6 +24,9 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue
 
     /// <summary>The number of the client's assigned jobs.</summary>
     public int Assigned { get; private set; }
+
+    /// <summary>The client's loaded jobs that have made progress since their last checkpoint.</summary>
+    public IReadOnlyCollection<DispatchedJob> Unsaved => _unsaved;
 
     /// <summary>The <see cref="FairShares"/> virtual time up to which the client has been served.</summary>
     public long ServedUntil { get; set; }
@@ -70,5 +75,19 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue
         }
 
         return _queues[priority] ??= new RunQueue(this, priority, stale);
+    }
+
+    /// <summary>Records progress that a runner has reported, but that is not in the log yet.</summary>
+    public void AddUnsaved(DispatchedJob job, ulong iterations)
+    {
+        shares.UnsavedIterations += iterations;
+        _unsaved.Add(job);
+    }
+
+    /// <summary>Stops counting a job's unsaved progress. Call this before the job is checkpointed or removed.</summary>
+    public void RemoveUnsaved(DispatchedJob job)
+    {
+        shares.UnsavedIterations -= job.SinceCheckpoint;
+        _unsaved.Remove(job);
     }
 }

@@ -243,7 +243,7 @@ internal sealed class DispatchedJob
     /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
     public Command Checkpoint()
     {
-        Owner.Shares.UnsavedIterations -= SinceCheckpoint;
+        Owner.RemoveUnsaved(this);
         Checkpointed = Done;
         return new Command { Checkpoint = ToMessage(Id) };
     }
@@ -266,6 +266,6 @@ internal sealed class DispatchedJob
     private void OnProgress(ulong iterations)
     {
         Queue.OnProgress(this, iterations);
-        Owner.Shares.UnsavedIterations += iterations;
+        Owner.AddUnsaved(this, iterations);
     }
 }

@@ -20,7 +20,7 @@ internal sealed class LoadedJobs
     private readonly FairShares[] _shares =
         [.. HashFunction.All.SelectMany(function => (FairShares[])[new(function, isShort: false), new(function, isShort: true)])];
 
-    /// <summary>The clients' queues, by client number × the number of kinds + <see cref="KindOf"/>.</summary>
+    /// <summary>The clients' queues, by <see cref="KeyOf"/>.</summary>
     private readonly Dictionary<int, ClientQueues> _clients = [];
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
@@ -50,6 +50,10 @@ internal sealed class LoadedJobs
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
 
+    /// <summary>Returns a client's jobs that have made progress since their last checkpoint, without visiting others.</summary>
+    public IEnumerable<DispatchedJob> UnsavedOf(int clientNumber) => Enumerable.Range(0, _shares.Length)
+        .SelectMany(kind => _clients.GetValueOrDefault(KeyOf(clientNumber, kind))?.Unsaved ?? []);
+
     /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
@@ -65,7 +69,7 @@ internal sealed class LoadedJobs
 
     public void Remove(DispatchedJob job)
     {
-        job.Owner.Shares.UnsavedIterations -= job.SinceCheckpoint;
+        job.Owner.RemoveUnsaved(job);
         _jobs.Remove(job.Id);
         if (job.ChainId != job.Id)
         {
@@ -140,10 +144,12 @@ internal sealed class LoadedJobs
 
     private static int KindOf(HashFunction function, bool isShort) => (2 * function.Index) + (isShort ? 1 : 0);
 
+    private int KeyOf(int clientNumber, int kind) => (clientNumber * _shares.Length) + kind;
+
     private ClientQueues OwnerOf(in JobRecord job)
     {
         int kind = KindOf(HashFunction.Of(job.Function), SchedulingPolicy.IsShort(job.Iterations, job.Function));
-        int key = (job.ClientNumber * _shares.Length) + kind;
+        int key = KeyOf(job.ClientNumber, kind);
         ref ClientQueues? owner = ref CollectionsMarshal.GetValueRefOrAddDefault(_clients, key, out _);
         owner ??= new ClientQueues(job.ClientNumber, _shares[kind], _stale);
         return owner;

@@ -25,8 +25,16 @@ internal static class RunningJobs
     }
 
     /// <summary>Iterations done since the last checkpoint, for each job that has any.</summary>
-    public static IReadOnlyCollection<(JobId Id, double Iterations)> SinceCheckpoints(this Dispatcher dispatcher) =>
-        [.. dispatcher.Jobs.All.Where(job => job.SinceCheckpoint > 0).Select(job => (job.Id, (double)job.SinceCheckpoint))];
+    /// <param name="dispatcher">The leader's dispatcher.</param>
+    /// <param name="clientNumbers">The clients whose jobs to read, or null for all.</param>
+    public static IReadOnlyCollection<(JobId Id, double Iterations)> SinceCheckpoints(
+        this Dispatcher dispatcher, int[]? clientNumbers = null)
+    {
+        IEnumerable<DispatchedJob> unsaved = clientNumbers is null
+            ? dispatcher.Jobs.All.Where(job => job.SinceCheckpoint > 0)
+            : clientNumbers.SelectMany(dispatcher.Jobs.UnsavedOf);
+        return [.. unsaved.Select(job => (job.Id, (double)job.SinceCheckpoint))];
+    }
 }
 
 /// <summary>The progress of a running job.</summary>

@@ -39,7 +39,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         string? owner = new Selection { Client = client }.WithOwner(http, jobs).Client;
         IEnumerable<UInt128> keys =
             jobs.ReadPages<UInt128, UInt128>((tables, first) => tables.ReadBatchKeys(owner, first, BatchesPerRead));
-        Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
+        Unsaved unsaved = await ReadUnsavedAsync(owner, http.RequestAborted);
         bool isLong = keys.Skip(BatchesPerRead).Any();
         return await RespondAsync(isLong, () => Merge(ReadParts(http, [.. keys], owner, unsaved)));
     }
@@ -47,7 +47,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     public async Task<IResult> ListPageAsync(HttpContext http, string? client, BatchScan scan)
     {
         string? owner = new Selection { Client = client }.WithOwner(http, jobs).Client;
-        Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
+        Unsaved unsaved = await ReadUnsavedAsync(owner, http.RequestAborted);
         (Dictionary<UInt128, string> names, string? cursor) = scan.Find(jobs, owner);
         UInt128[] keys = [.. names.Keys.Union(names.Values.SelectMany(LegacySpellings.KeysListedAs))];
         return new JsonResponse(new BatchPage(Merge(ReadParts(http, keys, owner, unsaved).Where(IsOnPage)), cursor));
@@ -63,7 +63,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     public async Task<IResult> GetAsync(HttpContext http, string? client)
     {
         Selection selection = new Selection { Client = client, Batch = Query.LastPathSegment(http) }.WithOwner(http, jobs);
-        Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
+        Unsaved unsaved = await ReadUnsavedAsync(selection.Client, http.RequestAborted);
         List<BatchView> batches = Merge(ReadParts(http, selection.ParseBatch() ?? [], selection.Client, unsaved));
         if (batches.Count == 0)
         {
@@ -175,10 +175,12 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     }
 
     /// <summary>Reads the iterations that the running jobs have computed since their checkpoints, grouped by batch.</summary>
-    private async Task<Unsaved> ReadUnsavedAsync(CancellationToken token)
+    private async Task<Unsaved> ReadUnsavedAsync(string? owner, CancellationToken token)
     {
+        // Thousands of clients may each poll their own part, so its cost must not depend on the jobs of the others.
+        int[]? clientNumbers = owner is null ? null : jobs.Read(tables => tables.Clients.NumbersOf(owner));
         IReadOnlyCollection<(JobId, double)> running =
-            await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(), token) ?? [];
+            await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(clientNumbers), token) ?? [];
 
         // A large cluster runs hundreds of thousands of jobs, so they are looked up in pages, and summed by client.
         return running.Chunk(RunningJobsPerRead)
