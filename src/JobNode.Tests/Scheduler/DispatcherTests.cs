@@ -227,7 +227,7 @@ public sealed class DispatcherTests
         runner.Member.ApiAddress = "10.0.0.1:5000";
         Assign();
         JobId[] running = _dispatcher.ListRunning();
-        Assert.Equal([1, 2, 3, 4], running.Select(id => (int)id.Value));
+        Assert.Equal([1, 2, 3, 4], running.Select(id => (int)id.Value).Order());
         Assert.All(_dispatcher.FindProgress(running).Values, job => Assert.Equal("10.0.0.1:5000", job.Node));
     }
 

@@ -200,7 +200,7 @@ internal static class JobEndpoints
         }
 
         var found = new List<LabeledJob>();
-        PageCursor? next = from ?? reader.Start;
+        PageCursor? next = from is null ? reader.Start : reader.Seek(from.Value);
         for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)
         {
             await http.YieldLockAsync(isFirst: scanned == 0);

@@ -123,18 +123,32 @@ internal sealed record Selection
             IsChronological: isOneList,
             IsSuperseded: IsSuperseded ? true : null);
         JobId[]? ids = ParseIds();
-        if (state == JobStates.Running)
-        {
-            JobId[] running = await scheduler.QueryAsync(dispatcher => dispatcher.ListRunning(), token) ?? [];
-            ids = ids is null ? running : [.. ids.Intersect(running)];
-        }
-
         if (isNewestFirst)
         {
             ids = ids?.Reverse().ToArray();
         }
 
-        return new JobReader(filter, ids, Client);
+        if (state != JobStates.Running)
+        {
+            return new JobReader(filter, ids, Client);
+        }
+
+        JobId[] running = await scheduler.QueryAsync(dispatcher => dispatcher.ListRunning(), token) ?? [];
+        JobId[] candidates = ids is null ? running : [.. ids.Intersect(running)];
+        Comparer<JobId> idOrder = OrderOfRunning(ids, isNewestFirst);
+        Array.Sort(candidates, idOrder);
+        return new JobReader(filter, candidates, Client, idOrder);
+    }
+
+    /// <summary>Jobs that a request names keep their order. Others are listed by ID, which is by age.</summary>
+    private static Comparer<JobId> OrderOfRunning(JobId[]? named, bool isNewestFirst)
+    {
+        if (named is not null)
+        {
+            return Comparer<JobId>.Create((left, right) => Array.IndexOf(named, left) - Array.IndexOf(named, right));
+        }
+
+        return isNewestFirst ? Comparer<JobId>.Create((left, right) => right.CompareTo(left)) : Comparer<JobId>.Default;
     }
 
     private static JobId ParseId(string text)
@@ -153,9 +167,27 @@ internal sealed record Selection
 /// <param name="Filter">Which jobs to read.</param>
 /// <param name="Ids">The only jobs to consider, or null.</param>
 /// <param name="Client">The selected client's name, or null.</param>
-internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client)
+/// <param name="IdOrder">How the IDs are sorted, if they can differ from one request to the next.</param>
+internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client, IComparer<JobId>? IdOrder = null)
 {
     public PageCursor Start => Ids is null ? Filter.Start : default;
+
+    /// <summary>
+    /// Returns where to continue from an earlier request's cursor. Every job that has started or stopped since then has shifted
+    /// the positions of the running jobs, so the cursor's job ID decides.
+    /// </summary>
+    public PageCursor Seek(PageCursor cursor)
+    {
+        // The cursors of leaders up to 0.22.3 have only a position.
+        if (Ids is null || IdOrder is null || cursor.Job == default)
+        {
+            return cursor;
+        }
+
+        int index = Array.BinarySearch(Ids, new JobId(cursor.Job), IdOrder);
+        int position = index >= 0 ? index : ~index;
+        return cursor with { Position = (ulong)position };
+    }
 
     /// <summary>A batch's list leaves out superseded jobs, unless they are asked for. Changes and pulls include them.</summary>
     public JobReader OfList()

@@ -7,7 +7,7 @@ namespace JobNode.Jobs.Queries;
 /// <summary>Paginated job listings. The work per page is bounded, so that a listing cannot starve other requests.</summary>
 /// <param name="tables">The state.</param>
 /// <param name="filter">Which jobs to list.</param>
-/// <param name="ids">The only jobs to consider, or null. The cursor is then an index into them.</param>
+/// <param name="ids">The only jobs to consider, or null. The cursor then has an index into them, and the ID there.</param>
 internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids = null)
 {
     /// <summary>The maximum number of jobs examined per page, about a millisecond of work.</summary>
@@ -186,7 +186,7 @@ internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids 
         {
             if (slots.Count == limit || position == first + MaxScanned)
             {
-                return new PageCursor(0, (ulong)position);
+                return new PageCursor(0, (ulong)position, candidates[position].Value);
             }
 
             if (!tables.Jobs.Records.TryFind(candidates[position].Value, out int slot))
@@ -310,7 +310,7 @@ internal sealed record JobFilter(
 /// <summary>A position in a job listing. Clients treat its text form as opaque.</summary>
 /// <param name="Queue">The index of the queue or batch key.</param>
 /// <param name="Position">The sequence number in that queue, or the enqueue time in a chronological listing.</param>
-/// <param name="Job">In a chronological listing, the job ID that breaks ties in enqueue time.</param>
+/// <param name="Job">In a chronological listing, the job ID that breaks ties in enqueue time; among IDs, the next.</param>
 internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Job = default)
 {
     public static bool TryParse(string text, out PageCursor cursor)
