@@ -17,7 +17,10 @@ namespace JobNode.Tests.Support;
 public sealed class TestOrder : ITestCollectionOrderer, ITestMethodOrderer, ITestCaseOrderer
 {
     private static readonly string[] Slow =
-        [".Api.Dashboard", ".Cluster.", ".Deploy.", ".Histories.", ".Membership.", ".Processes.", ".Scheduler.", ".Storage."];
+    [
+        ".Api.Dashboard", ".Cli.FolderRun", ".Clients.", ".Cluster.", ".Deploy.", ".Health.", ".Histories.", ".Membership.",
+        ".Processes.", ".Scheduler.", ".Storage.",
+    ];
 
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(
         IReadOnlyCollection<TTestCollection> testCollections)
