@@ -1,4 +1,5 @@
 using JobNode.Tests.Api;
+using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
@@ -29,5 +30,5 @@ public sealed class JavaScriptNetworkTests(OneNode node) : NetworkScenarios(node
         """;
 
     private protected override ClientDriver Driver =>
-        (setup, operation) => DriverProgram.RunAsync("node --input-type=module -e", Program, setup, operation);
+        (setup, operation) => DriverProgram.RunAsync(ClientProgram.RunJavaScript, Program, setup, operation);
 }

@@ -145,7 +145,7 @@ public sealed class ClientConnectionTests : IAsyncLifetime
         string module = Repository.PathOf("clients/javascript/jobnode.mjs");
         (string command, string imports) = language == "py"
             ? ("python3 -c", "import jobnode, pathlib")
-            : ("node --input-type=module -e", $"import fs from 'fs'; import {{ Cluster }} from '{module}';");
+            : (ClientProgram.RunJavaScript, $"import fs from 'fs'; import {{ Cluster }} from '{module}';");
         return (await Shell.TryAsync(
             $"cd {_files.PathOf("")}; PYTHONPATH={Repository.PathOf("clients/python")} {variables} {command} \"$CODE\"",
             ("CODE", $"{imports}\n{code}"))).Output;

@@ -5,6 +5,9 @@ namespace JobNode.Tests.Processes;
 /// <summary>Runs Python or JavaScript code in which <c>cluster</c> is a connected client.</summary>
 internal static class ClientProgram
 {
+    /// <summary>Node.js would spend a third of a short program's CPU time on optimizing the WebAssembly of fetch().</summary>
+    public const string RunJavaScript = "node --liftoff-only --input-type=module -e";
+
     /// <summary>{0} is the node, and {1} the program.</summary>
     public const string Python = """
         PYTHONPATH=clients/python python3 -c '
@@ -13,8 +16,8 @@ internal static class ClientProgram
         {1}'
         """;
 
-    public const string JavaScript = """
-        node --input-type=module -e '
+    public const string JavaScript = $$"""
+        {{RunJavaScript}} '
         import fs from "node:fs";
         import { Readable } from "node:stream";
         import { pathToFileURL } from "node:url";

@@ -16,8 +16,8 @@ public sealed class ClientPullTests
         for batch in ("other", "", ""): print(cluster.pull(1, batch=batch)[0].id)'
         """;
 
-    private const string JavaScript = """
-        node --input-type=module -e '
+    private const string JavaScript = $$"""
+        {{ClientProgram.RunJavaScript}} '
         import { Cluster } from "./clients/javascript/jobnode.mjs";
         const cluster = new Cluster("NODE");
         await cluster.pull(1).catch(error => console.log(error.key));

@@ -22,8 +22,8 @@ public sealed class ConsumerTests
             {2}'
         """;
 
-    private const string JavaScript = """
-        node --input-type=module -e '
+    private const string JavaScript = $$"""
+        {{ClientProgram.RunJavaScript}} '
         import { existsSync } from "node:fs";
         import { Cluster } from "./clients/javascript/jobnode.mjs";
         for await (const result of new Cluster("{0}").results({1})) {

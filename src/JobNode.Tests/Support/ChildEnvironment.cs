@@ -11,6 +11,7 @@ internal static class ChildEnvironment
         // The settings in tests.runsettings are for this process. The binary under test would obey them too.
         Environment.SetEnvironmentVariable("DOTNET_GCgen0size", null);
         Environment.SetEnvironmentVariable("DOTNET_EnableWriteXorExecute", null);
+        Environment.SetEnvironmentVariable("DOTNET_TC_CallCountThreshold", null);
 
         // The tests install only local packages, so npm need not call its registry. Node.js then needs no extra CAs, which take
         // longer to load than all the rest of its start.
