@@ -310,7 +310,10 @@ internal sealed record JobFilter(
 /// <summary>A position in a job listing. Clients treat its text form as opaque.</summary>
 /// <param name="Queue">The index of the queue or batch key.</param>
 /// <param name="Position">The sequence number in that queue, or the enqueue time in a chronological listing.</param>
-/// <param name="Job">In a chronological listing, the job ID that breaks ties in enqueue time; among IDs, the next.</param>
+/// <param name="Job">
+/// In a chronological listing, the job ID that breaks ties in enqueue time. In a listing of given IDs, the one at which the next
+/// page begins.
+/// </param>
 internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Job = default)
 {
     public static bool TryParse(string text, out PageCursor cursor)
