@@ -232,6 +232,22 @@ public sealed class DispatcherTests
     }
 
     [Fact]
+    public void A_job_is_listed_as_running_while_it_moves_to_another_node()
+    {
+        RunnerState first = Join("a", threads: 1, lanes: 16, isOneCore: true);
+        Enqueue(24, Long);
+        Assign();
+        Join("b", threads: 1, lanes: 16, isOneCore: true);
+        Assign();
+        first.Outbox.Take();
+
+        Rebalance();
+
+        Assert.NotEmpty(first.Revoked);
+        Assert.Equal(Enumerable.Range(1, 24), _dispatcher.ListRunning().Select(id => (int)id.Value).Order());
+    }
+
+    [Fact]
     public void The_highest_priority_goes_first_and_then_short_jobs_before_long_ones()
     {
         Enqueue(1, Long);

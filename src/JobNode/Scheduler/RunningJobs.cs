@@ -12,9 +12,11 @@ internal static class RunningJobs
         .ToDictionary(job => job.Id, job => new JobProgress(
             job.Done, (job.FinishedBy ?? job.Runner ?? job.RevokedFrom)?.Member.ApiAddress));
 
-    /// <summary>Returns the assigned jobs in any order, because sorting them would delay the dispatch loop.</summary>
+    /// <summary>
+    /// Returns the jobs that are assigned or being revoked. They are in any order, because sorting would delay the dispatch loop.
+    /// </summary>
     public static JobId[] ListRunning(this Dispatcher dispatcher) =>
-        [.. dispatcher.Runners.SelectMany(runner => runner.Jobs).Select(job => job.Id)];
+        [.. dispatcher.Runners.SelectMany(runner => runner.Jobs.Concat(runner.Revoked)).Select(job => job.Id)];
 
     /// <summary>Returns the job if it is assigned, being revoked or finished; null if it is still queued.</summary>
     public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id)
