@@ -12,7 +12,13 @@ namespace JobNode.Scheduler;
 /// them, least of all the apply thread, blocks on scheduling.
 /// </summary>
 internal sealed partial class DispatchLoop(
-    Dispatcher dispatcher, ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger logger)
+    Dispatcher dispatcher,
+    ExpectedRunners expectedRunners,
+    ReplicatedJobs jobs,
+    Proposer proposer,
+    TimeProvider time,
+    TimeProvider failureClock,
+    ILogger logger)
 {
     private const int CommandsPerProposal = Proposer.BackgroundCommandsPerEntry / 4;
     private const int RefillsPerBatch = 32;
@@ -24,6 +30,7 @@ internal sealed partial class DispatchLoop(
         Channel.CreateUnbounded<(Action<Dispatcher>, bool)>();
 
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _reconnected = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Dictionary<NodeSession, RunnerState> _runners = [];
     private bool _isTick;
     private TimeSpan _tickedAt = time.GetElapsedTime(0);
@@ -62,9 +69,19 @@ internal sealed partial class DispatchLoop(
         return await result.Task;
     }
 
+    /// <summary>Returns the running jobs, once the <see cref="ExpectedRunners"/> have reconnected or timed out.</summary>
+    /// <exception cref="LeaderLostException">This node is no longer the leader.</exception>
+    public async Task<JobId[]> ListRunningAsync(CancellationToken token)
+    {
+        await Task.WhenAny(_reconnected.Task, _ended.Task).WaitAsync(token);
+        return await QueryAsync(RunningJobs.ListRunning, token);
+    }
+
     public async Task RunAsync(CancellationToken leading)
     {
         await using ITimer ticks = time.CreateTimer(_ => Post(_ => _isTick = true), null, TimeSpan.Zero, SchedulingPolicy.Tick);
+        await using ITimer gracePeriod = failureClock.CreateTimer(
+            _ => _reconnected.TrySetResult(), null, ExpectedRunners.GracePeriod, Timeout.InfiniteTimeSpan);
         try
         {
             while (await _actions.Reader.WaitToReadAsync(leading))
@@ -230,6 +247,15 @@ internal sealed partial class DispatchLoop(
         {
             dispatcher.Saturation.Sample(now - _tickedAt, dispatcher.Runners, dispatcher.Jobs.Runnable);
             _tickedAt = now;
+            CheckReconnected();
+        }
+    }
+
+    private void CheckReconnected()
+    {
+        if (!_reconnected.Task.IsCompleted && !expectedRunners.MayHaveOtherJobs(dispatcher.Runners, dispatcher.Jobs.Runnable))
+        {
+            _reconnected.TrySetResult();
         }
     }
 

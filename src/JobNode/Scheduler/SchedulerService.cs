@@ -46,7 +46,14 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         _drainTarget = options.DrainTarget;
         _time = time;
         _failureClock = failureClock;
-        _createLoop = () => new DispatchLoop(new Dispatcher(options.VerifyShare, Random.Shared), jobs, proposer, time, logger);
+        _createLoop = () => new DispatchLoop(
+            new Dispatcher(options.VerifyShare, Random.Shared),
+            new ExpectedRunners(monitor.Report, raft.IsUnavailable),
+            jobs,
+            proposer,
+            time,
+            failureClock,
+            logger);
         monitor.ReportOn(this);
         jobs.Changed += changes =>
         {
@@ -81,6 +88,13 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         {
             return default;
         }
+    }
+
+    /// <inheritdoc cref="DispatchLoop.ListRunningAsync"/>
+    public Task<JobId[]> ListRunningAsync(CancellationToken token)
+    {
+        DispatchLoop loop = _loop ?? throw new LeaderLostException(mayBeLogged: false);
+        return loop.ListRunningAsync(token);
     }
 
     public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(

@@ -133,7 +133,7 @@ internal sealed record Selection
             return new JobReader(filter, ids, Client);
         }
 
-        JobId[] running = await scheduler.QueryAsync(dispatcher => dispatcher.ListRunning(), token) ?? [];
+        JobId[] running = await scheduler.ListRunningAsync(token);
         JobId[] candidates = ids is null ? running : [.. ids.Intersect(running)];
         Comparer<JobId> idOrder = OrderOfRunning(ids, isNewestFirst);
         Array.Sort(candidates, idOrder);

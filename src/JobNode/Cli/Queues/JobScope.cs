@@ -27,11 +27,11 @@ internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection s
 
         try
         {
-            // This list is the cheapest, because only the running jobs are scanned.
+            // Only the response header matters, so the list ends at the first job in any state.
             bool hasJobs = false;
             await api.SendAsync(
                 HttpMethod.Get,
-                new JobSelection { State = JobStates.Running, Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
+                new JobSelection { Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
                 cancellation,
                 ownJobs: true,
                 onHeaders: headers => hasJobs = headers.Contains(ApiHeaders.PreferenceApplied));
