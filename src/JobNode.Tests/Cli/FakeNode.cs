@@ -53,7 +53,7 @@ internal sealed class FakeNode : IAsyncDisposable
             }
 
             // The question whose jobs a command is about. A refusal leaves the scripted requests as they were typed.
-            if (http.Request.Path == "/jobs" && http.Request.Query["state"] == "running" && http.Request.Query["limit"] == "1")
+            if (http.Request.Path == "/jobs" && !http.Request.Query.ContainsKey("state") && http.Request.Query["limit"] == "1")
             {
                 http.Response.StatusCode = 404;
                 return;
