@@ -188,7 +188,8 @@ internal sealed record BatchPage(IReadOnlyList<BatchView> Batches, string? NextC
 /// <param name="Address">Its cluster address.</param>
 /// <param name="ApiAddress">Its API address.</param>
 /// <param name="Role">leader, voter or worker.</param>
-/// <param name="State">ready, starting, noQuorum, disconnected, stalled, draining, diskLow or memoryLow.</param>
+/// <param name="State">ready, starting, noQuorum, disconnected, stalled, draining, diskLow, memoryLow, halted (it cannot use its
+/// data) or conflict (another cluster expects its own nodes here).</param>
 /// <param name="Version">Version of jobnode.</param>
 /// <param name="Isa">Hash kernel in use, such as avx2.</param>
 /// <param name="Warnings">This node's problems, each with a remedy.</param>
@@ -262,6 +263,7 @@ internal sealed record QueueStatus(
 /// agrees; voters if its list of voters has; otherwise null.</param>
 /// <param name="Stalled">True if its commands do not commit or its disk writes hang.</param>
 /// <param name="CannotVote">Why this worker cannot become a voter although it is meant to, or null.</param>
+/// <param name="SetAside">The folders with earlier data in its data directory, or null if there are none.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -286,7 +288,8 @@ internal sealed record MemberStatus(
     string? Refusal = null,
     string? Differs = null,
     bool Stalled = false,
-    string? CannotVote = null);
+    string? CannotVote = null,
+    IReadOnlyList<string>? SetAside = null);
 
 /// <summary>The response to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>

@@ -6,7 +6,7 @@ using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Storage;
+using JobNode.Raft;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 

@@ -16,13 +16,15 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     private const int Night = 7;
 
     private readonly FakeTimeProvider _time = new();
-    private readonly ReplicatedJobs _jobs = new("", error => Assert.Fail(error.Message), int.MaxValue, TimeProvider.System);
+    private readonly ReplicatedJobs _jobs;
     private readonly LeaderDiscovery _discovery;
     private readonly ResultWaiters _waiters;
     private int _entries;
 
     public ResultWaitersTests(OneNode node)
     {
+        var downgrades = node.Cluster.Get<DowngradeGuard>(0);
+        _jobs = new("", downgrades, error => Assert.Fail(error.Message), int.MaxValue, TimeProvider.System);
         _discovery = node.Cluster.Get<LeaderDiscovery>(0);
         var clock = new EntryClock(new DebouncedClock(_time));
         _waiters = new ResultWaiters(_jobs, node.Cluster.Get<LeaderClient>(0), clock, _time);

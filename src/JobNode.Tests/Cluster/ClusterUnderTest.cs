@@ -159,7 +159,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         var directory = new DataDirectory(_options[node].DataDirectory);
         var disk = new SimulatedDisk(directory.Root) { OnSync = sync => OnSync?.Invoke(node, sync) };
         Node started = _nodes[node] = new Node(CreateApp(node, directory), directory, disk);
-        await NodeApp.StartAsync(started.App);
+        await started.App.StartAsync();
     }
 
     public async Task StopAsync(int node)
@@ -358,7 +358,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Node next = failed with { App = CreateApp(node, failed.Data) };
         bool isRunning = ReferenceEquals(Interlocked.CompareExchange(ref _nodes[node], next, failed), failed);
         await (isRunning ? failed : next).App.DisposeAsync();
-        await (isRunning ? NodeApp.StartAsync(next.App) : Task.CompletedTask);
+        await (isRunning ? next.App.StartAsync() : Task.CompletedTask);
     }
 
     private Node NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");

@@ -1,5 +1,6 @@
 using System.Text;
 using DotNext.IO.Log;
+using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Raft;
 using JobNode.Tests.Storage;
@@ -224,15 +225,24 @@ public sealed class CorruptionTests : IDisposable
         string oldId = directory.NodeId;
         string blocker = Path.Combine(DataPath, "node-id.new");
         Directory.CreateDirectory(blocker);
-        Assert.ThrowsAny<Exception>(() => directory.Archive());
+        Assert.ThrowsAny<Exception>(() => directory.Archive("it is corrupt"));
         Directory.Delete(blocker);
 
-        directory.Archive();
+        directory.Archive("it is corrupt");
 
         Assert.NotEqual(oldId, directory.NodeId);
         string archive = Assert.Single(Directory.GetDirectories(DataPath, "set-aside-*"));
         Assert.Equal(oldId, File.ReadAllText(Path.Combine(archive, "node-id")));
         Assert.True(File.Exists(Path.Combine(archive, Path.GetFileName(directory.LogMarker))));
+    }
+
+    [Fact]
+    public void Archiving_a_log_keeps_the_earlier_archives()
+    {
+        using var directory = new DataDirectory(DataPath);
+        string?[] archives = [directory.Archive("first"), directory.Archive("second")];
+
+        Assert.Equal(["first", "second"], archives.Select(archive => SetAsideData.Read(archive!).Reason));
     }
 
     [Fact]

@@ -1,8 +1,8 @@
 using JobNode.Forwarding;
 using JobNode.Membership;
+using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
-using JobNode.Storage;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 

@@ -1,6 +1,5 @@
 using System.Net;
 using JobNode.Raft;
-using JobNode.Storage;
 
 namespace JobNode.Tests.Cluster;
 

@@ -1,7 +1,6 @@
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Raft;
-using JobNode.Storage;
 
 namespace JobNode.Tests.Cluster;
 

@@ -79,7 +79,7 @@ public sealed class HealthTests
     public async Task A_node_in_a_restart_loop_is_reported_by_the_other_nodes_too()
     {
         await using ClusterUnderTest cluster = await StartAsync();
-        cluster.Get<NodeLifetime>(1).Restart("the log failed: No space left on device", archiveLog: false);
+        cluster.Get<NodeLifetime>(1).Restart("the log failed: No space left on device");
         foreach (int node in cluster.Running)
         {
             await WaitForVerdictAsync(

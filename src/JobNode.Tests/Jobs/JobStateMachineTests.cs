@@ -183,8 +183,11 @@ public sealed class JobStateMachineTests
         Assert.Throws<InvariantException>(() => Enqueue(1, iterations: 0));
         Assert.Throws<InvariantException>(() => Pull(0));
         Assert.Throws<InvariantException>(() => _machine.Apply(new Command { Expire = new Expire() }, 1));
-        Assert.Throws<InvariantException>(() => _machine.Apply(new Command(), 1));
     }
+
+    [Fact]
+    public void An_unknown_command_is_one_of_a_newer_version() =>
+        Assert.Throws<NewerDataException>(() => _machine.Apply(new Command(), 1));
 
     [Fact]
     public void A_page_does_not_scan_empty_queues()

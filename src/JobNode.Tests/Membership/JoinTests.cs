@@ -52,6 +52,18 @@ public sealed class JoinTests
             log.Read(1, log.LastIndex)!.SelectMany(entry => entry.Commands.Commands).Take(2).Select(command => command.KindCase));
     }
 
+    [Fact]
+    public void An_empty_node_is_not_admitted_while_the_voter_at_its_address_still_looks_alive()
+    {
+        NodeInfo[] nodes = [Node("a", "1"), Node("b", "2"), Node("c", "2", awaitsAdmission: true)];
+
+        Assert.Null(new VoterPlanner(["node-a", "node-b"], nodes, "node-a", TimeSpan.FromMinutes(5)).Plan());
+
+        static NodeInfo Node(string id, string address, bool awaitsAdmission = false) => new(
+            new Member { Id = id, Address = address, VoterName = $"{VoterName.Of(id)}", AwaitsAdmission = awaitsAdmission },
+            TimeSpan.Zero);
+    }
+
     [Theory]
     [InlineData(0, 0, "b")]
     [InlineData(2, 0, "b")]

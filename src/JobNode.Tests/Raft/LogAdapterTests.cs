@@ -79,8 +79,7 @@ public sealed class LogAdapterTests : IDisposable
         LogFailedException error = await Assert.ThrowsAsync<LogFailedException>(() => log.AppendAsync(2, 2));
 
         Assert.StartsWith("a leader sent entry 2 of term 2, but the one of term 1 is committed here", error.Message);
-        Assert.Contains("move its data directory away", error.Message);
-        Assert.NotNull(log.Log.Failure);
+        Assert.IsType<ForkedLogException>(log.Log.Failure);
     }
 
     /// <summary>If a DotNext upgrade adds an interface member, the unused base log would silently implement it.</summary>

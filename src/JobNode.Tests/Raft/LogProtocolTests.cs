@@ -165,9 +165,7 @@ public sealed class LogProtocolTests
     {
         var machine = new JobStateMachine();
         machine.Apply(EntryOf(id: 1, LogProtocol.Current));
-        InvariantException error = Assert.Throws<InvariantException>(
-            () => machine.Apply(EntryOf(id: 2, LogProtocol.Current + 1)));
-        Assert.Contains("upgrade this node", error.Message, StringComparison.Ordinal);
+        Assert.Throws<NewerDataException>(() => machine.Apply(EntryOf(id: 2, LogProtocol.Current + 1)));
         Assert.Equal(1, machine.Tables.Jobs.Count);
 
         static Entry EntryOf(int id, uint protocol) => new()

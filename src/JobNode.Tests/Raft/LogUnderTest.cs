@@ -20,10 +20,12 @@ internal sealed class LogUnderTest : IAsyncDisposable
     private LogUnderTest(string directory, long bytesPerFile, int entriesPerSnapshot)
     {
         (Folder, EntriesPerSnapshot) = (new DataDirectory(directory), entriesPerSnapshot);
-        Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot, TimeProvider.System);
         Voters = new VoterSet(Folder);
-        Log = new RaftLog(Folder, Voters, new ClusterIdentity(), bytesPerFile, TimeProvider.System);
-        _applier = new LogApplier(Log, Jobs, new EntryClock(new DebouncedClock(TimeProvider.System)), TimeProvider.System);
+        var downgrades = new DowngradeGuard(Folder, Voters);
+        TimeProvider time = TimeProvider.System;
+        Jobs = new ReplicatedJobs(Folder.Snapshots, downgrades, error => SnapshotFailure = error, entriesPerSnapshot, time);
+        Log = new RaftLog(Folder, Voters, new ClusterIdentity(), bytesPerFile, time);
+        _applier = new LogApplier(Log, Jobs, downgrades, new EntryClock(new DebouncedClock(time)), time);
         _raft = new LogAdapter(Folder, Jobs, Log, _applier, Voters);
     }
 
@@ -50,6 +52,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
         var log = new LogUnderTest(directory, bytesPerFile, entriesPerSnapshot);
         try
         {
+            await log._raft.LoadAsync();
             await log._raft.InitializeAsync();
             return log;
         }

@@ -2,7 +2,6 @@ using System.Text;
 using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;

@@ -1,7 +1,12 @@
+using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
+using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+using JobNode.Transport;
 
 namespace JobNode.Tests.Storage;
 
@@ -63,6 +68,67 @@ public sealed class BackupDirectoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_backup_names_its_cluster_and_spares_the_last_one_of_another()
+    {
+        Write(Old, "other", index: 1, jobs: 4);
+        Write(Newer, "other", index: 2, jobs: 5);
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+
+        CliRun run = await CliRun.OfAsync($"backup {_directory} --keep 1 --node {cluster.OptionsOf(0).Listen}");
+
+        Assert.Contains($": 1 job of cluster {cluster.Get<ClusterIdentity>(0).Id}.", run.Output, StringComparison.Ordinal);
+        Assert.Contains($"kept {Newer} (5 jobs of cluster other)", run.Errors, StringComparison.Ordinal);
+        Assert.Equal([Newer], BackupDirectory.List(_directory).Skip(1));
+    }
+
+    [Fact]
+    public async Task A_backup_replaces_a_file_of_its_own_cluster_but_renames_one_of_another()
+    {
+        Write("jobs", "other", index: 1, jobs: 4);
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        string command = $"backup {PathOf("jobs")} --node {cluster.OptionsOf(0).Listen}";
+
+        Assert.Contains("(4 jobs of cluster other)", (await CliRun.OfAsync(command)).Errors, StringComparison.Ordinal);
+        Assert.Equal("", (await CliRun.OfAsync(command)).Errors);
+
+        Assert.Equal([1, 4], Directory.GetFiles(_directory).Order().Select(path => BackupSummary.Read(path)!.Jobs));
+    }
+
+    /// <summary>The older backup is at index 50 with 5 jobs. Versions up to 0.22 name no cluster.</summary>
+    [Theory]
+    [InlineData("a", "a", 60, 5, false, Newer)]
+    [InlineData("a", "a", 50, 5, false, Newer)]
+    [InlineData("a", "a", 40, 5, true, Old)]
+    [InlineData("a", "b", 60, 9, true, null)]
+    [InlineData("", "", 60, 9, false, Newer)]
+    [InlineData("", "", 60, 0, true, null)]
+    [InlineData("", "a", 60, 9, true, Newer)]
+    [InlineData("", "a", 60, 0, true, null)]
+    public void The_content_decides_which_backup_is_spared_and_which_is_restored(
+        string oldCluster, string cluster, long index, uint jobs, bool isOldSpared, string? restored)
+    {
+        Write(Old, oldCluster, index: 50, jobs: 5);
+        Write(Newer, cluster, index, jobs);
+
+        if (restored is null)
+        {
+            string message = Assert.Throws<IOException>(() => BackupDirectory.ChooseLatest(_directory)).Message;
+            Assert.All([Old, Newer, "Specify the file"], part => Assert.Contains(part, message, StringComparison.Ordinal));
+        }
+        else
+        {
+            Assert.Equal(restored, BackupDirectory.ChooseLatest(_directory));
+        }
+
+        BackupDirectory.Prune(_directory, saved: Newer, keep: 1);
+        Assert.Equal(isOldSpared, File.Exists(PathOf(Old)));
+    }
+
+    [Fact]
     public async Task Restoring_a_directory_takes_its_newest_backup_and_names_the_others()
     {
         await Assert.ThrowsAsync<IOException>(() => OfflineData.RestoreAsync(_directory, PathOf("data")));
@@ -83,4 +149,12 @@ public sealed class BackupDirectoryTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     private string PathOf(string name) => Path.Combine(_directory, name);
+
+    /// <summary>Writes the header of a backup, whose time follows its index.</summary>
+    private void Write(string name, string cluster, long index, uint jobs)
+    {
+        using FileStream file = File.Create(PathOf(name));
+        new SnapshotHeader { ClusterId = cluster, LogIndex = cluster.Length == 0 ? 0 : index, LastTimeMs = index, Jobs = jobs }
+            .WriteDelimitedTo(file);
+    }
 }

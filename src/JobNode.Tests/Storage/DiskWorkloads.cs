@@ -4,6 +4,7 @@ using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using Google.Protobuf;
 using JobNode.Api.Status;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
 using JobNode.Tests.Cli;
@@ -273,7 +274,7 @@ internal static class DiskWorkloads
         protected virtual Task ChangeAsync(string node)
         {
             using var directory = new DataDirectory(node);
-            return Task.FromResult(directory.Archive());
+            return Task.FromResult(directory.Archive("it is corrupt"));
         }
     }
 

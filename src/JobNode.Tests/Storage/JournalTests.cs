@@ -1,4 +1,5 @@
 using DotNext.IO.Log;
+using JobNode.Jobs;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using Microsoft.Extensions.Time.Testing;
@@ -172,7 +173,7 @@ public sealed class JournalTests : IDisposable
         Directory.Delete(_directory, recursive: true);
         Directory.CreateDirectory(_directory);
         File.WriteAllBytes(Path.Combine(_directory, "0000000001.journal"), BlockWith(RecordKind.Owner + 1));
-        Assert.Contains("newer jobnode", Assert.Throws<IntegrityException>(Open).Message, StringComparison.Ordinal);
+        Assert.Throws<NewerDataException>(Open);
     }
 
     [Fact]

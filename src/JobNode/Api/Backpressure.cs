@@ -13,6 +13,7 @@ internal sealed class Backpressure(
     NodeOptions options,
     NodeLifetime lifetime,
     ClusterJoiner joiner,
+    RivalClusters rivals,
     NodeHealth health,
     MemoryBudget memory,
     VoterSet voterSet,
@@ -50,7 +51,8 @@ internal sealed class Backpressure(
             return Problems.Stopping();
         }
 
-        if (joiner is { MustDrainToJoin: true, NotReadyReason: { } reason })
+        string? mustDrain = joiner.MustDrainToJoin ? joiner.NotReadyReason : null;
+        if ((lifetime.HaltReason ?? mustDrain ?? rivals.Conflict) is { } reason)
         {
             return Problems.NotReady(reason);
         }

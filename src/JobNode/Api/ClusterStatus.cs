@@ -20,6 +20,7 @@ namespace JobNode.Api;
 /// longer than that counts as one lane, because more nodes cannot speed it up.</param>
 /// <param name="Refusals">The limits that are reached, each with a remedy; null if none is.</param>
 /// <param name="FedShare">If the leader is the limit, the fraction of the lanes that it keeps busy; otherwise 0.</param>
+/// <param name="ClusterId">The ID of this node's cluster, which its backups name too; null until it has joined one.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -35,7 +36,8 @@ internal sealed record ClusterStatus(
     double? EtaSeconds,
     int NodesWanted,
     IReadOnlyList<string>? Refusals = null,
-    double FedShare = 0)
+    double FedShare = 0,
+    string? ClusterId = null)
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);

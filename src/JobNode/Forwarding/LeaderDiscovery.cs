@@ -16,7 +16,6 @@ internal sealed class LeaderDiscovery(
     RaftNode raft,
     RaftLog log,
     VoterSet voters,
-    ReplicatedJobs jobs,
     ClusterNetwork network,
     AddressBook addresses,
     DataDirectory directory,
@@ -35,7 +34,7 @@ internal sealed class LeaderDiscovery(
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(200);
 
-    private readonly GreetRequest _probe = new() { Address = self.Cluster, VoterName = directory.VoterName!.ToString() };
+    private readonly long _startedAt = time.GetTimestamp();
     private readonly ConcurrentDictionary<string, bool> _unreachable = new();
 
     /// <summary>Guards <see cref="_search"/>.</summary>
@@ -57,36 +56,21 @@ internal sealed class LeaderDiscovery(
         }
     }
 
+    /// <summary>See <see cref="GreetRequest.UptimeMs"/>.</summary>
+    public long UptimeMs => (long)time.GetElapsedTime(_startedAt).TotalMilliseconds;
+
     public bool IsSelf => Current == self.Cluster;
 
-    /// <summary>Whether another node can be this one's leader. A sole voter follows nobody, and neither does a restored or
-    /// recovered node, which is about to become one.</summary>
-    public bool MayFollow
-    {
-        get
-        {
-            if (!log.IsOpen)
-            {
-                // While the log is loading, only the address book can tell.
-                return addresses.IsVoter(voters.Self);
-            }
-
-            if (voters.IsEmpty)
-            {
-                bool isRestored = jobs.Snapshot is { Term: 0 };
-                return !isRestored;
-            }
-
-            return !voters.IsSoleVoter;
-        }
-    }
+    /// <summary>Whether another node can be this one's leader. A sole voter follows nobody. While the log is loading, only the
+    /// address book can tell.</summary>
+    public bool MayFollow => log.IsOpen ? !voters.IsSoleVoter : addresses.IsVoter(voters.Self);
 
     /// <summary>The voter that raft reports as the leader; null if there is none, or the report may be stale.</summary>
     private string? TrustedRaftLeader
     {
         get
         {
-            if (raft.Leader is not { } leader)
+            if (raft.Leader is not { } leader || lifetime.HaltReason is not null)
             {
                 return null;
             }
@@ -111,7 +95,11 @@ internal sealed class LeaderDiscovery(
         return addresses.IsVoter(VoterName.Of(peer.VoterName, peer.Address));
     }
 
-    /// <summary>Whether the last probe of this address failed, or found a node of another cluster.</summary>
+    /// <summary>Whether a node of this cluster has missed a change of the voters that this one knows.</summary>
+    public bool HasOlderVoters(GreetReply peer) =>
+        peer.HasConfigurationVersion && peer.ConfigurationVersion < voters.Configuration.Version;
+
+    /// <summary>Whether the last probe of this address failed, or found a node that is halted or of another cluster.</summary>
     public bool IsUnreachable(string address) => _unreachable.ContainsKey(address);
 
     /// <summary>Call this for each report received from the leader.</summary>
@@ -202,7 +190,7 @@ internal sealed class LeaderDiscovery(
                     return;
                 }
             }
-            else if (self.Peers.Contains(address))
+            else if (self.Peers.Contains(address) || !self.HasPeers)
             {
                 unverified.Add(reply);
             }
@@ -245,6 +233,12 @@ internal sealed class LeaderDiscovery(
             return false;
         }
 
+        if (witness.IsAlone && HasOlderVoters(witness))
+        {
+            // It runs on a copy from before the cluster grew.
+            return false;
+        }
+
         // Until the log is open, it may hold another cluster ID.
         if (log.IsOpen)
         {
@@ -265,21 +259,41 @@ internal sealed class LeaderDiscovery(
         OtherAddresses().Select(address => GreetAsync(address, token));
 
     /// <returns>Null if the node does not reply within a second.</returns>
-    public async Task<GreetReply?> GreetAsync(string address, CancellationToken token)
+    public Task<GreetReply?> GreetAsync(string address, CancellationToken token) => GreetAsync(address, isCallback: false, token);
+
+    /// <summary>Greets a node that has greeted this one, without making it do so again.</summary>
+    /// <inheritdoc cref="GreetAsync(string, CancellationToken)"/>
+    public Task<GreetReply?> CallBackAsync(string address, CancellationToken token) =>
+        GreetAsync(address, isCallback: true, token);
+
+    private async Task<GreetReply?> GreetAsync(string address, bool isCallback, CancellationToken token)
     {
+        var request = new GreetRequest
+        {
+            Address = self.Cluster,
+            VoterName = directory.VoterName!.ToString(),
+            ConfigurationVersion = voters.Configuration.Version,
+            IsCallback = isCallback,
+            UptimeMs = UptimeMs,
+        };
         using TimeoutTokenSource timeout = network.CreateCallTimeout(token);
         try
         {
-            GreetReply reply = await network.ClientOf(address).GreetAsync(_probe, cancellationToken: timeout.Token);
+            GreetReply reply = await network.ClientOf(address).GreetAsync(request, cancellationToken: timeout.Token);
             if (identity.IsForeign(reply))
             {
                 _unreachable[address] = true;
                 authFailures.Record(address, ClusterIdentity.ForeignReason);
             }
+            else if (reply.IsHalted)
+            {
+                _unreachable[address] = true;
+                authFailures.Record(address, $"it has halted. {reply.NotReadyReason}");
+            }
             else
             {
                 _unreachable.TryRemove(address, out _);
-                if (reply.Duplicate.Length > 0)
+                if (reply.Duplicate.Length > 0 && await MustYieldAsync(reply, token))
                 {
                     lifetime.FailAsDuplicate(reply.Duplicate);
                 }
@@ -295,10 +309,15 @@ internal sealed class LeaderDiscovery(
         }
     }
 
+    /// <summary>Whether this node must exit for the duplicate that a reply names. If they can reach each other, the duplicate
+    /// decides when it is greeted. Otherwise, a node exits unless it is already working in the cluster.</summary>
+    private async Task<bool> MustYieldAsync(GreetReply reply, CancellationToken token) =>
+        reply.Duplicate == reply.Address || (await GreetAsync(reply.Duplicate, token) is null && !_hasReport);
+
     private IEnumerable<string> OtherAddresses()
     {
-        string[] known = [.. addresses.VoterAddresses.Where(address => address != self.Cluster)];
-        bool isCutOff = Current is null && known.All(IsUnreachable);
-        return known.Union(self.Peers.Where(peer => peer != self.Cluster && (isCutOff || !addresses.IsRetired(peer))));
+        bool isCutOff = Current is null && addresses.VoterAddresses.Where(address => address != self.Cluster).All(IsUnreachable);
+        return addresses.LastVoterAddresses.Union(self.Peers.Where(peer => isCutOff || !addresses.IsRetired(peer)))
+            .Where(address => address != self.Cluster);
     }
 }

@@ -6,6 +6,7 @@ internal static class HealthServices
 {
     public static IServiceCollection AddHealth(this IServiceCollection services) => services
         .AddSingleton<MemoryBudget>()
+        .AddHostedSingleton<DataWatch>()
         .AddHostedSingleton<NodeHealth>()
         .AddHostedSingleton<CommitProber>()
         .AddHostedSingleton<Watchdog>();

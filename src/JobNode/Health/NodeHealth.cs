@@ -18,6 +18,9 @@ internal sealed partial class NodeHealth(
     RaftLog log,
     ReplicatedJobs jobs,
     ClusterJoiner joiner,
+    RivalClusters rivals,
+    DataWatch data,
+    ClusterIdentity identity,
     PeerAuthFailures authFailures,
     VoterSet voters,
     Certificates certificates,
@@ -69,6 +72,10 @@ internal sealed partial class NodeHealth(
     private double RoundedWriteLatencyMs =>
         Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds;
 
+    private string ForkConflict =>
+        $"The log of {self.Api} has forked from the leader's, and may hold jobs that the other voters lack. So the cluster "
+        + "accepts no jobs while that node runs. Keep its data, and see docs/operations.md#a-log-has-forked.";
+
     public Member Describe() => new()
     {
         Id = directory.NodeId,
@@ -87,14 +94,16 @@ internal sealed partial class NodeHealth(
         MemoryLow = memory.IsLow,
         MemoryLimit = memory.Limit,
         QueueRoom = memory.Room,
-        IsStalled = stalls.CannotCommit || stalls.IsDiskHung,
+        IsStalled = stalls.CannotCommit || stalls.IsDiskHung || lifetime.HaltReason is not null,
         LogIndex = log.LastIndex,
         WriteSeconds = stalls.WriteLatency.TotalSeconds,
         VoterName = directory.VoterName!.ToString(),
         Failure = lifetime.Failure ?? "",
         Warnings = { Warnings },
+        Conflict = log.Failure is ForkedLogException ? ForkConflict : rivals.OwnConflict ?? "",
+        SetAside = { data.SetAside.Select(folder => folder.Path) },
         AuthFailures = { authFailures.Current },
-        StateDigests = { voters.IsVoter ? jobs.RecentChecksums() : [] },
+        StateDigests = { voters.IsVoter && lifetime.HaltReason is null ? jobs.RecentChecksums() : [] },
 
         // The index is read first, so that a change in between cannot make the configuration look stale.
         AppliedIndex = voters.IsVoter ? log.AppliedIndex : 0,
@@ -143,18 +152,36 @@ internal sealed partial class NodeHealth(
                 LogWarning(logger, warning);
             }
 
-            if (log.Failure is { } error)
+            if (log.Failure is { } error && lifetime.HaltReason is null)
             {
-                lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}", archiveLog: false);
-                return;
+                OnLogFailed(error);
             }
 
             await Task.Delay(SampleInterval, time, stoppingToken);
         }
     }
 
+    private void OnLogFailed(Exception error)
+    {
+        if (error is ForkedLogException)
+        {
+            lifetime.Halt($"{ForkConflict} This voter found that {error.Message}.");
+        }
+        else
+        {
+            lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}");
+        }
+    }
+
     private IEnumerable<string> FindWarnings()
     {
+        if (lifetime.HaltReason is { } halt)
+        {
+            // The other warnings would be symptoms of this one.
+            yield return halt;
+            yield break;
+        }
+
         if (joiner.NotReadyReason is { } reason)
         {
             yield return reason;
@@ -203,11 +230,27 @@ internal sealed partial class NodeHealth(
         {
             yield return _legacyDataWarning;
         }
+
+        foreach (SetAsideData folder in data.SetAside.Where(folder => folder.MayBeOnlyCopy(identity.Id)))
+        {
+            yield return $"An older version set {folder.Path} aside. It may hold the only copy of another cluster's jobs: run "
+                + $"'jobnode recover --data-dir {Shell.Quote(folder.Path)}' to count them, and see "
+                + "docs/operations.md#data-was-set-aside.";
+        }
     }
 
     private void MeasureFreeSpace()
     {
-        FreeBytes = FileSystem.Current.GetFreeBytes(directory.Root);
+        try
+        {
+            FreeBytes = FileSystem.Current.GetFreeBytes(directory.Root);
+        }
+        catch (IOException) when (!Directory.Exists(directory.Root))
+        {
+            // DataWatch reports this.
+            return;
+        }
+
         IsDiskLow = !options.ComputeOnly && FreeBytes < options.MinFreeDiskBytes;
     }
 

@@ -83,7 +83,7 @@ internal static class NodeApp
             // Kestrel takes a second or two to close its connections, and raft must not wait for that.
             host.ServicesStopConcurrently = true;
         });
-        builder.AddRaft(options, directory, self);
+        builder.AddRaft(options, directory);
         builder.Services
             .AddSingleton(options)
             .AddSingleton<IHostLifetime, NoopLifetime>()
@@ -118,13 +118,6 @@ internal static class NodeApp
         app.MapGrpcService<NodesService>().AllowAnonymous();
         app.MapPrometheusScrapingEndpoint().Add(NodeMetrics.CreateOnFirstScrape);
         return app;
-    }
-
-    /// <summary>Reads the voters before any service starts: a voter without them would report that it has lost its log.</summary>
-    public static Task StartAsync(WebApplication app)
-    {
-        app.Services.GetRequiredService<VoterStorage>().Open();
-        return app.StartAsync(CancellationToken.None);
     }
 
     /// <summary>Restricts the cluster port to this cluster's nodes, and the node-to-node routes to that port.</summary>

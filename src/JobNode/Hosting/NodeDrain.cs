@@ -27,7 +27,7 @@ internal static class NodeDrain
         var runner = node.GetRequiredService<RunnerService>();
         var monitor = node.GetRequiredService<ClusterMonitor>();
         lifetime.IsDraining = true;
-        if (voters is { IsVoter: true, Count: > 1 })
+        if (voters is { IsVoter: true, Count: > 1 } && lifetime.HaltReason is null)
         {
             await node.GetRequiredService<LeadershipTransfer>().StandByAsync();
             await WaitAsync(() => discovery.Current is not null && !discovery.IsSelf, time, timeout.Token);

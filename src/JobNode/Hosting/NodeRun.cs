@@ -1,8 +1,10 @@
-using DotNext.IO.Log;
+using JobNode.Jobs;
 using JobNode.Platform;
+using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Hosting;
 
@@ -14,6 +16,8 @@ internal sealed class NodeRun(WebApplication app, NodeOptions options, DataDirec
     private readonly TimeProvider _time = app.Services.GetRequiredService<TimeProvider>();
 
     public NodeLifetime Lifetime { get; } = app.Services.GetRequiredService<NodeLifetime>();
+
+    private bool IsAlone => !app.Services.GetRequiredService<NodeAddress>().HasPeers && directory.Voters.Names.Count <= 1;
 
     /// <summary>Returns the exception of the background service that stopped the node, or null.</summary>
     public static Exception? FindFailure(IServiceProvider node) => node.GetServices<IHostedService>()
@@ -28,12 +32,15 @@ internal sealed class NodeRun(WebApplication app, NodeOptions options, DataDirec
     /// <summary>Starts the services. If the data or the disk prevents that, <see cref="Lifetime"/> says what follows.</summary>
     public async Task StartAsync()
     {
-        bool isAlone = options.Peers.All(peer => peer == (options.Advertise ?? options.ClusterListen));
         try
         {
-            await NodeApp.StartAsync(app);
+            await app.StartAsync(CancellationToken.None);
         }
-        catch (LogFailedException error) when (isAlone && error.InnerException is SyncFailedException)
+        catch (Exception error) when (error.GetBaseException() is NewerDataException newer)
+        {
+            Lifetime.Fail(DataDirectory.Explain(directory.Root, newer).Message);
+        }
+        catch (LogFailedException error) when (IsAlone && error.InnerException is SyncFailedException)
         {
             Lifetime.Fail(
                 $"{error.Message} This node has no peers, so it has stopped. No accepted job is lost. Repair the disk (see "
@@ -41,29 +48,13 @@ internal sealed class NodeRun(WebApplication app, NodeOptions options, DataDirec
         }
         catch (LogFailedException error)
         {
-            Lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}", archiveLog: false);
+            Lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}");
         }
         catch (OutOfMemoryException)
         {
             Lifetime.Fail(
                 $"The jobs in {directory.Root} do not fit into this node's memory. They are intact. Give its machine or "
                 + "container more memory, and start it again.");
-        }
-        catch (Exception corruption) when (corruption is InvalidDataException or IntegrityException)
-        {
-            LogMetrics.Corruptions++;
-            if (isAlone)
-            {
-                Lifetime.Fail(
-                    $"The data in {directory.Root} is corrupt: {corruption.Message.TrimEnd('.')}. There are no --peers "
-                    + "to copy it from. Start from a backup with 'jobnode restore', or see which jobs are left: "
-                    + $"jobnode recover --data-dir {Shell.Quote(directory.Root)}");
-            }
-            else
-            {
-                Lifetime.Restart(
-                    $"the data is corrupt ({corruption.Message}) and will be copied from the other nodes", archiveLog: true);
-            }
         }
     }
 
@@ -96,33 +87,40 @@ internal sealed class NodeRun(WebApplication app, NodeOptions options, DataDirec
     }
 
     /// <summary>Archives the log if the node is to return as a new one, and waits before the next run.</summary>
+    /// <exception cref="IOException">The data directory is gone, so the next run would start a new cluster.</exception>
     public async Task PrepareRestartAsync()
     {
-        if (Lifetime.WillArchiveLog)
+        // Only now is it certain that no job has arrived since the request.
+        bool hasJobs = app.Services.GetRequiredService<ReplicatedJobs>().Read(tables => tables.Jobs.Count > 0);
+        if (Lifetime.PendingRejoin is { } rejoin && !(rejoin.IsEmpty && hasJobs))
         {
             // Windows cannot move a directory with open files.
             await app.DisposeAsync();
-            await ArchiveAsync();
+            await ArchiveAsync(rejoin);
         }
 
         await PauseAsync();
+        if (!options.ComputeOnly && !signals.Stop.IsCancellationRequested && directory.FindLostFile() is { } lost)
+        {
+            throw new IOException($"{lost} was deleted or replaced while this node was restarting, so it has stopped.");
+        }
     }
 
     private void OnServiceStopped()
     {
         Exception? error = FindFailure(app.Services);
-        Lifetime.Restart(error?.Message ?? "a service stopped the node", archiveLog: false, error);
+        Lifetime.Restart(error?.Message ?? "a service stopped the node", error);
     }
 
     /// <summary>Archives the log. If the disk is full, retries until there is room for a new one.</summary>
-    private async Task ArchiveAsync()
+    private async Task ArchiveAsync(Rejoin rejoin)
     {
         bool hasLogged = false;
         while (!signals.Stop.IsCancellationRequested)
         {
             try
             {
-                directory.Archive();
+                directory.StartOver(rejoin.Reason, rejoin.KnownVoters, keepsLog: !rejoin.IsEmpty);
                 return;
             }
             catch (IOException error)

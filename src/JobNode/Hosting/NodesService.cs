@@ -19,6 +19,7 @@ internal sealed class NodesService(
     RaftNode raft,
     Proposer proposer,
     ClusterJoiner joiner,
+    RivalClusters rivals,
     ClusterMonitor monitor,
     SchedulerService scheduler,
     LeadershipTransfer transfer,
@@ -29,8 +30,12 @@ internal sealed class NodesService(
     IHostApplicationLifetime lifetime)
     : Nodes.NodesBase
 {
-    public override Task<GreetReply> Greet(GreetRequest request, ServerCallContext context) =>
-        joiner.HandleGreetAsync(request);
+    public override Task<GreetReply> Greet(GreetRequest request, ServerCallContext context)
+    {
+        string clusterId = context.GetHttpContext().Request.Headers[ClusterHeaders.ClusterId].ToString();
+        rivals.OnGreeted(request, clusterId, calledAddress: context.Host);
+        return joiner.HandleGreetAsync(request);
+    }
 
     public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context)
     {

@@ -13,9 +13,12 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 12;
+    public const uint Protocol = 13;
 
     private const int CommandsPerPrefetch = 128;
+
+    /// <summary>The version that introduced <see cref="Protocol"/>.</summary>
+    public static readonly Version ProtocolVersion = new(0, 23);
 
     private static readonly Outcome _success = new();
 
@@ -72,7 +75,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         // A job field that this version does not know would be ignored, and this voter would silently diverge.
         if (command.Protocol > Protocol)
         {
-            throw new InvariantException($"a job needs protocol {command.Protocol} of a newer jobnode; upgrade this node");
+            throw new NewerDataException();
         }
 
         Tables.LastTimeMs = Math.Max(Tables.LastTimeMs, timeMs);
@@ -113,7 +116,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.JumpMs => ApplyClockJump(command.JumpMs),
             Command.KindOneofCase.NameClients => Result(Tables.LegacyRules.NameClients(command.NameClients)),
             Command.KindOneofCase.UseFairLimits => Result(Tables.LegacyRules.UseFairLimits()),
-            _ => throw new InvariantException($"unknown command {command.KindCase} from a newer jobnode; upgrade this node"),
+            _ => throw new NewerDataException(),
         };
     }
 

@@ -23,6 +23,9 @@ internal static class QueueIndex
     public static UInt128 Hash(int index, SequenceQueue queue) =>
         new StateHash(StateHash.ItemKind.Queue).Add((ulong)ToNumber(index)).Add(queue.Next).Finish();
 
+    /// <summary>Whether a stored number is that of the completed or the cancelled jobs.</summary>
+    public static bool HoldsFinishedJobs(uint number) => number is FirstSharedNumber or FirstSharedNumber + 2;
+
     /// <summary>Converts an index to the number that is stored.</summary>
     public static int ToNumber(int index) => index switch
     {

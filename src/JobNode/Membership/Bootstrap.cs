@@ -9,7 +9,13 @@ namespace JobNode.Membership;
 
 /// <summary>Selects the members of a new cluster from <c>--peers</c>, and explains what is blocking its bootstrap.</summary>
 internal sealed class Bootstrap(
-    ClusterNetwork network, PeerAuthFailures authFailures, DataDirectory directory, NodeAddress self, NodeOptions options)
+    ClusterNetwork network,
+    PeerAuthFailures authFailures,
+    AddressBook addresses,
+    ClusterIdentity identity,
+    DataDirectory directory,
+    NodeAddress self,
+    NodeOptions options)
 {
     /// <summary>Cluster addresses of the bootstrap members; empty until they are known.</summary>
     public IReadOnlyList<string> Peers { get; private set; } = [];
@@ -17,6 +23,12 @@ internal sealed class Bootstrap(
     /// <summary>Returns the reason why this node cannot bootstrap a cluster yet, or null if it can.</summary>
     public async Task<string?> FindBlockerAsync(string[] others, GreetReply?[] replies, CancellationToken token)
     {
+        if (addresses.HasVoters || identity.Id.Length > 0)
+        {
+            Peers = [];
+            return DescribeExistingCluster(replies) ?? DescribeFormerCluster();
+        }
+
         Peers = SelectPeers(others, replies);
         if (DescribeExistingCluster(replies) is { } existing)
         {
@@ -92,6 +104,14 @@ internal sealed class Bootstrap(
         return member.NotReadyReason.Length > 0
             ? $"{member.Address} reports: {member.NotReadyReason}"
             : $"{member.Address} belongs to a cluster that has no leader. Start the other nodes of that cluster.";
+    }
+
+    /// <summary>Blocks the bootstrap if this node has belonged to a cluster, whose voters may merely be down.</summary>
+    private string DescribeFormerCluster()
+    {
+        string voters = string.Join(", ", addresses.LastVoterAddresses.Order().DefaultIfEmpty("unknown"));
+        return $"This node belongs to a cluster that has no leader. Start its voters ({voters}), or name their new addresses in "
+            + "--peers. Only if that cluster is gone for good, restore a backup, or restart this node with a new --data-dir.";
     }
 
     /// <summary>Returns the reason why this node cannot bootstrap with <see cref="Peers"/>, or null if they all agree.</summary>

@@ -1,5 +1,4 @@
 using JobNode.Forwarding;
-using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -13,7 +12,7 @@ namespace JobNode.Membership;
 /// <summary>
 /// Bootstraps or joins a cluster. The first nodes in <c>--peers</c> bootstrap a new one once all of them are reachable and empty.
 /// Any other node joins as a worker, and the leader promotes it if it needs a voter. A node that has data stays in its cluster,
-/// even if its own address or those of its peers change.
+/// even if its own address or those of its peers change. One that has belonged to a cluster never bootstraps another.
 /// </summary>
 internal sealed partial class ClusterJoiner(
     VoterSet voters,
@@ -24,6 +23,9 @@ internal sealed partial class ClusterJoiner(
     LeaderDiscovery discovery,
     AddressBook addresses,
     Bootstrap bootstrap,
+    QuorumWatch quorum,
+    RivalClusters rivals,
+    ClusterMonitor monitor,
     DataDirectory directory,
     NodeAddress self,
     NodeOptions options,
@@ -40,7 +42,7 @@ internal sealed partial class ClusterJoiner(
 
     /// <summary>Whether a former single node has probed its peers. Until then it may still abandon its own cluster, so it must
     /// not advertise itself as a leader to workers.</summary>
-    private volatile bool _hasProbedPeers = self.Peers.All(peer => peer == self.Cluster);
+    private volatile bool _hasProbedPeers = !self.HasPeers;
 
     /// <summary>The leader of another cluster, which this node cannot join while it holds jobs; otherwise null.</summary>
     private volatile string? _leaderToJoin;
@@ -60,9 +62,6 @@ internal sealed partial class ClusterJoiner(
     public bool IsReplaced(string voter) =>
         voters.Names.Any(name => addresses.AddressOf(name) == voter && addresses.Find(name) is null);
 
-    /// <summary>Whether this is the first start after <c>jobnode restore</c> or <c>jobnode recover</c>.</summary>
-    private bool IsRestored => voters.IsEmpty && jobs.Snapshot is { Term: 0 };
-
     /// <summary>
     /// Admits this node to raft ahead of its promotion, and seeds its voter set. Its log may not list the voters yet, and DotNext
     /// grants no votes to unknown candidates. If the leader steps down right after the promotion, the others may need this node's
@@ -74,11 +73,6 @@ internal sealed partial class ClusterJoiner(
         if (!log.IsOpen)
         {
             return "it is still reading its data";
-        }
-
-        if (IsRestored)
-        {
-            return "it is about to bootstrap its own cluster";
         }
 
         try
@@ -97,36 +91,10 @@ internal sealed partial class ClusterJoiner(
         return follower.Accepts(voters.Self, request.ClusterId) ? null : "it belongs to another cluster";
     }
 
-    /// <summary>Handles a leader's notice that this voter was removed: archives the log, and restarts as a new node. Up to
-    /// version 0.9, a leader of another cluster sends that notice, too, so its cluster is verified first.</summary>
-    public async Task RejoinAsync(string leader, CancellationToken token)
-    {
-        if (discovery.MayFollow && await discovery.GreetAsync(leader, token) is { } reply && await IsOwnAsync(reply))
-        {
-            lifetime.Restart("the cluster removed this voter while it was down, so it rejoins as a new node", archiveLog: true);
-        }
-
-        async Task<bool> IsOwnAsync(GreetReply node)
-        {
-            if (discovery.IsOwn(node))
-            {
-                return true;
-            }
-
-            if (identity.IsForeign(node))
-            {
-                return false;
-            }
-
-            GreetReply?[] others = await Task.WhenAll(discovery.GreetOthers(token));
-            return others.Any(other => other?.Leader == leader && discovery.IsOwn(other));
-        }
-    }
-
     public async Task<GreetReply> HandleGreetAsync(GreetRequest request)
     {
         string name = VoterName.Of(request.VoterName, request.Address);
-        string? duplicate = await FindDuplicateAsync(name, request.Address);
+        string? duplicate = name == voters.Self ? ResolveOwnDuplicate(request) : await FindDuplicateAsync(name, request.Address);
         if (duplicate is null)
         {
             // Its address may have changed.
@@ -135,7 +103,7 @@ internal sealed partial class ClusterJoiner(
 
         bool isAlone = voters.IsSoleVoter;
         string? leader = null;
-        if (!isAlone || _hasProbedPeers)
+        if (!isAlone || (_hasProbedPeers && rivals.OwnConflict is null))
         {
             leader = _leaderToJoin ?? discovery.Current;
         }
@@ -148,13 +116,18 @@ internal sealed partial class ClusterJoiner(
             Peers = { self.Peers },
             BootstrapPeers = { bootstrap.Peers },
             BootstrapIds = { directory.BootstrapIds },
-            IsMember = !voters.IsEmpty || !log.IsOpen || IsRestored,
+            IsMember = !voters.IsEmpty || !log.IsOpen,
             IsAlone = isAlone,
             ClusterId = identity.Id,
             Leader = leader is null || leader == request.Address ? "" : leader,
-            NotReadyReason = NotReadyReason ?? "",
+            NotReadyReason = lifetime.HaltReason ?? NotReadyReason ?? rivals.OwnConflict ?? "",
             Duplicate = duplicate ?? "",
             Protocol = LogProtocol.Current,
+            Voters = { addresses.KnownVoters },
+            ConfigurationVersion = voters.Configuration.Version,
+            CommitIndex = log.CommitIndex,
+            IsHalted = lifetime.HaltReason is not null,
+            HasNoJobs = monitor.Report is { Pending: 0, Running: 0, Completed: 0, Pulled: 0 },
         };
     }
 
@@ -163,40 +136,33 @@ internal sealed partial class ClusterJoiner(
         await Task.Delay(Timeout.InfiniteTimeSpan, time, host.ApplicationStarted).WaitAsync(stoppingToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         stoppingToken.ThrowIfCancellationRequested();
-        if (addresses.MovedFrom is { } previous
-            && await discovery.GreetAsync(previous, stoppingToken) is { } other
-            && other.Node == directory.NodeId
-            && other.Address != self.Cluster)
+        if (!log.IsOpen)
         {
-            lifetime.FailAsDuplicate(previous);
+            // The data is corrupt, so the Rejoiner takes over.
+            NotReadyReason = null;
             return;
+        }
+
+        if (addresses.MovedFrom is { } previous)
+        {
+            // If this is a copy of a node that still runs there, one of them exits now.
+            await discovery.GreetAsync(previous, stoppingToken);
         }
 
         NotReadyReason = null;
-        await JoinAsync([.. self.Peers.Where(peer => peer != self.Cluster)], stoppingToken);
+        await JoinAsync(stoppingToken);
         _hasProbedPeers = true;
-        await WatchForLostQuorumAsync(stoppingToken);
+        await quorum.WatchAsync(reason => NotReadyReason = reason, stoppingToken);
     }
 
-    private async Task JoinAsync(string[] others, CancellationToken token)
+    private async Task JoinAsync(CancellationToken token)
     {
-        if (others.Length == 0 || voters.Count > 1)
+        if (voters.Count > 1 || (voters.IsVoter && !self.HasPeers))
         {
             return;
         }
 
-        if (voters.IsEmpty && jobs.Snapshot is { Term: > 0 })
-        {
-            // The bootstrap members may long have been replaced, and the entries that say so are compacted.
-            lifetime.Restart("the list of voters is missing, so the data will be copied from the other nodes", archiveLog: true);
-            return;
-        }
-
-        if (IsRestored)
-        {
-            await BootstrapAsync([directory.NodeId]);
-        }
-
+        string[] others = [.. self.Peers.Where(peer => peer != self.Cluster)];
         if (voters.IsVoter)
         {
             await JoinFromSingleNodeAsync(others, token);
@@ -207,8 +173,26 @@ internal sealed partial class ClusterJoiner(
         }
         else
         {
-            await JoinOrBootstrapAsync(others, token);
+            await JoinOrBootstrapAsync([.. others.Union(addresses.LastVoterAddresses).Except([self.Cluster])], token);
         }
+    }
+
+    /// <summary>Handles a caller with this node's name. Whichever of the two has started later must exit.</summary>
+    /// <returns>This node's address if that is the caller; otherwise null.</returns>
+    private string? ResolveOwnDuplicate(GreetRequest request)
+    {
+        if (request.Address == self.Cluster)
+        {
+            return null;
+        }
+
+        if (request.UptimeMs <= discovery.UptimeMs)
+        {
+            return self.Cluster;
+        }
+
+        lifetime.FailAsDuplicate(request.Address);
+        return null;
     }
 
     /// <summary>Returns the address of another live node with this name, or null. That happens when a data directory is copied to
@@ -226,49 +210,19 @@ internal sealed partial class ClusterJoiner(
         return isStillThere ? known : null;
     }
 
-    /// <summary>Detects that too many voters have lost their data to ever form a quorum, and reports how to recover.</summary>
-    private async Task WatchForLostQuorumAsync(CancellationToken token)
-    {
-        while (true)
-        {
-            NotReadyReason = await DescribeLostQuorumAsync(token);
-            await Task.Delay(PollInterval, time, token);
-        }
-    }
-
-    private async Task<string?> DescribeLostQuorumAsync(CancellationToken token)
-    {
-        if (discovery.Current is not null || !voters.IsVoter || voters.Count == 1)
-        {
-            return null;
-        }
-
-        GreetReply?[] greetings = await Task.WhenAll(discovery.GreetOthers(token));
-        GreetReply[] replies = [.. greetings.OfType<GreetReply>().DistinctBy(reply => reply.Node)];
-        int quorum = (voters.Count / 2) + 1;
-        int empty = replies.Count(reply => !reply.IsMember && reply.Leader.Length == 0);
-        if (empty == 0 || voters.Count - empty >= quorum)
-        {
-            return null;
-        }
-
-        int answering = 1 + replies.Count(reply => voters.Contains(VoterName.Of(reply.VoterName, reply.Address)));
-        if (answering >= quorum)
-        {
-            return null;
-        }
-
-        return $"{empty} of {voters.Count} voters came back without their data, so the cluster has lost its quorum. This "
-            + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
-            + $"{Shell.Quote(directory.Root)}', and start it again. The others will then join it.";
-    }
-
     /// <summary>Handles a node that used to run alone but now has <c>--peers</c>.</summary>
     private async Task JoinFromSingleNodeAsync(string[] others, CancellationToken token)
     {
         if (!jobs.Read(tables => tables.UsedQueues.Any()))
         {
-            lifetime.Restart("this node has never had a job, so it can join the nodes in --peers", archiveLog: true);
+            if ((await GreetAsync(others, token)).All(reply => reply?.Address == self.Cluster))
+            {
+                // --peers has only other names of this node. A new cluster ID would only strand its workers.
+                return;
+            }
+
+            lifetime.Rejoin(
+                new Rejoin("this node has never had a job, so it can join the nodes in --peers", KnownVoters: [], IsEmpty: true));
             return;
         }
 
@@ -276,21 +230,10 @@ internal sealed partial class ClusterJoiner(
         while (voters.Count == 1)
         {
             GreetReply[] replies = [.. (await GreetAsync(others, token)).OfType<GreetReply>()];
-            _leaderToJoin = replies.Where(reply => !ShouldJoinThis(reply)).Select(reply => reply.Leader)
-                .FirstOrDefault(leader => leader.Length > 0);
+            GreetReply? other = replies.FirstOrDefault(reply => reply.Leader.Length > 0 && !ShouldJoinThis(reply));
+            _leaderToJoin = other?.Leader;
             _hasProbedPeers = true;
-            string[] alone = [.. replies.Where(ShouldJoinThis).Select(reply => reply.Address)];
-            NotReadyReason = (_leaderToJoin, alone) switch
-            {
-                ({ } leader, _) =>
-                    "This node ran alone and holds jobs, but the nodes in --peers already have another cluster, led by "
-                    + $"{leader}. To join it, pull this node's results and restart it with an empty --data-dir. To keep it "
-                    + "separate, restart it without --peers.",
-                (_, { Length: > 0 }) =>
-                    $"This node ran alone and holds jobs, and so did {string.Join(" and ", alone)}. To let them join this "
-                    + "node, pull their results and restart them with an empty --data-dir.",
-                _ => null,
-            };
+            NotReadyReason = DescribeOtherClusters(other, [.. replies.Where(ShouldJoinThis).Select(reply => reply.Address)]);
             await Task.Delay(PollInterval, time, token);
         }
 
@@ -303,6 +246,28 @@ internal sealed partial class ClusterJoiner(
             && string.CompareOrdinal(other.Address, self.Cluster) > 0;
     }
 
+    /// <param name="other">A node of a cluster that this one should join, or null.</param>
+    /// <param name="alone">The nodes that run alone, and should join this one.</param>
+    private static string? DescribeOtherClusters(GreetReply? other, string[] alone)
+    {
+        if (other is not null)
+        {
+            string remedy = other.HasNoJobs
+                ? "That one has no jobs: restart its nodes with a new --data-dir, and they join this one."
+                : "To join it, first pull this node's results, and then restart it with a new --data-dir.";
+            return "This node ran alone and holds jobs, but the nodes in --peers already have another cluster, led by "
+                + $"{other.Leader}. {remedy} To keep this node separate, restart it without --peers.";
+        }
+
+        if (alone.Length > 0)
+        {
+            return $"This node ran alone and holds jobs, and so did {string.Join(" and ", alone)}. To let them join this node, "
+                + "first pull their results, and then restart them with a new --data-dir.";
+        }
+
+        return null;
+    }
+
     /// <summary>Bootstraps a cluster with other empty nodes, or returns once an existing cluster has a leader, which takes care
     /// of promoting this node.</summary>
     private async Task JoinOrBootstrapAsync(string[] others, CancellationToken token)
@@ -310,7 +275,7 @@ internal sealed partial class ClusterJoiner(
         bool isInList = !options.ComputeOnly && self.Peers.Take(RaftSettings.BootstrapVoters).Contains(self.Cluster);
         while (!await TryJoinOrBootstrapAsync(others, token))
         {
-            bool isBootstrapMember = isInList || bootstrap.Peers.Contains(self.Cluster);
+            bool isBootstrapMember = !addresses.HasVoters && (isInList || bootstrap.Peers.Contains(self.Cluster));
             await Task.Delay(isBootstrapMember ? BootstrapPollInterval : PollInterval, time, token);
         }
     }

@@ -21,6 +21,7 @@ internal sealed partial class ClusterMonitor(
     VoterSet voters,
     VoterStorage voterStorage,
     ReplicatedJobs jobs,
+    DowngradeGuard downgrades,
     LeaderClient leader,
     LeaderDiscovery discovery,
     AddressBook addresses,
@@ -105,6 +106,12 @@ internal sealed partial class ClusterMonitor(
         }
 
         voters.SetProtocol(report.Totals?.Protocol ?? 0);
+        if (downgrades.IsMarkerDue)
+        {
+            // The last voter has been upgraded. The applier writes the marker, and must not wait for the next entry.
+            log.OnCommitted?.Invoke();
+        }
+
         _report = report;
         Volatile.Write(ref _reportAt, time.GetTimestamp());
         discovery.OnReport(address);

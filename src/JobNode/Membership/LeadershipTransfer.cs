@@ -72,7 +72,8 @@ internal sealed class LeadershipTransfer(
         return [.. others.Where(node => node.HasUnhealthyDisk).Select(node => node.Member.Address)];
     }
 
-    /// <summary>Enters standby until another node leads or the duration elapses. A draining node never leaves standby.</summary>
+    /// <summary>Enters standby until another node leads or the duration elapses. A draining or halted node never leaves
+    /// standby.</summary>
     private async Task StandByAsync(TimeSpan duration)
     {
         string? previousLeader = raft.Leader;
@@ -96,7 +97,7 @@ internal sealed class LeadershipTransfer(
             await Task.Delay(PollInterval, time, host.ApplicationStopping);
         }
 
-        if (!lifetime.IsDraining)
+        if (lifetime is { IsDraining: false, HaltReason: null })
         {
             await raft.LeaveStandbyAsync(host.ApplicationStopping);
         }

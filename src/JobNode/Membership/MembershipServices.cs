@@ -7,7 +7,10 @@ internal static class MembershipServices
 {
     public static IServiceCollection AddMembership(this IServiceCollection services) => services
         .AddSingleton<Bootstrap>()
+        .AddSingleton<QuorumWatch>()
         .AddHostedSingleton<ClusterJoiner>()
+        .AddHostedSingleton<Rejoiner>()
+        .AddHostedSingleton<RivalClusters>()
         .AddLeaderService<ClusterMonitor>()
         .AddLeaderService<VoterReconciler>()
         .AddSingleton<LeadershipTransfer>();

@@ -167,12 +167,18 @@ internal sealed class VoterPlanner(
         return
         [
             .. nodes.Where(node => node.IsWillingToVote && !voters.Contains(VoterName.Of(node.Member)))
+                .Where(node => !HasAddressOfLiveVoter(node))
                 .Where(node => Candidates.FindDisqualification(node.Member, known, QueueBytes) is null)
                 .OrderBy(node => (Failures?.GetValueOrDefault(node.Member.Id) ?? 0) / AttemptsPerTurn)
                 .ThenBy(node => known.Count(voter => voter.Zone == node.Member.Zone))
                 .ThenBy(node => node.Member.Address, StringComparer.Ordinal),
         ];
     }
+
+    /// <summary>A machine that has just lost its data must wait until its old self counts as wiped. Once it is admitted, nothing
+    /// shows that any more.</summary>
+    private bool HasAddressOfLiveVoter(NodeInfo spare) => spare.Member.AwaitsAdmission
+        && voters.Select(Find).Any(voter => voter is { IsUnreachable: false } && voter.Member.Address == spare.Member.Address);
 
     private VoterChange Remove(string voter)
     {

@@ -44,6 +44,9 @@ internal sealed partial class VoterReconciler(
     /// <summary>The names of the voters that callers of <see cref="RemoveAsync"/> are waiting for, once per caller.</summary>
     private ImmutableList<string> _unwanted = [];
 
+    /// <summary>The addresses of the voters that this node has removed although nobody asked for it. They may return.</summary>
+    public ImmutableHashSet<string> Replaced { get; private set; } = [];
+
     public async Task RunAsync(CancellationToken leading)
     {
         _failures.Clear();
@@ -130,6 +133,8 @@ internal sealed partial class VoterReconciler(
             if (change.RemovalReason is { } reason)
             {
                 LogRemoval(logger, address, reason);
+                bool isRequested = change.Node.IsLeaving || _unwanted.Contains(VoterName.Of(change.Node));
+                Replaced = isRequested ? Replaced.Remove(address) : Replaced.Add(address);
                 await raft.RemoveVoterAsync(VoterName.Of(change.Node), leading);
             }
             else

@@ -18,7 +18,7 @@ internal sealed class FollowerEndpoint(RaftLog log, VoterSet voters, ClusterIden
     /// <param name="receiver">The voter that the message is for.</param>
     /// <param name="clusterId">The sender's cluster ID; empty if unknown.</param>
     public bool Accepts(string receiver, string clusterId) =>
-        log.IsOpen && voters is { IsEmpty: false, IsSoleVoter: false } && receiver == voters.Self
+        log is { IsOpen: true, Failure: null } && voters is { IsEmpty: false, IsSoleVoter: false } && receiver == voters.Self
         && !identity.IsForeign(clusterId);
 
     /// <summary>One thread reads, syncs and replies, because every thread switch adds to the commit latency.</summary>

@@ -12,6 +12,7 @@ namespace JobNode.Raft;
 internal sealed class LogApplier(
     RaftLog log,
     ReplicatedJobs jobs,
+    DowngradeGuard downgrades,
     EntryClock clock,
     TimeProvider time,
     VoterStorage? voters = null)
@@ -48,6 +49,11 @@ internal sealed class LogApplier(
                 LogMetrics.ApplyMs.Record(time.GetElapsedTime(startedAt).TotalMilliseconds);
                 LogMetrics.Applied.Add(entries.Length);
                 OnApplied(entries[^1].Index);
+            }
+
+            if (downgrades.IsMarkerDue && log.Failure is null)
+            {
+                await DedicatedThread.RunAsync(downgrades.WriteMarker);
             }
 
             if (jobs.TakeNewSnapshot() is { } snapshot)

@@ -1,6 +1,7 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -15,8 +16,9 @@ namespace JobNode.Raft;
 /// Workers have no log, and are promoted only if they support as much as the voters.
 /// </summary>
 /// <remarks>
-/// To add a command or a job field, increment <see cref="Current"/>, name the feature here, and add it to each RequiredBy that it
-/// concerns. Informational fields such as Pull.client need no gate, because neither outcomes nor the checksum depend on them.
+/// To add a command or a job field, increment <see cref="Current"/>, name the feature here, and add it to <see cref="VersionOf"/>
+/// and to each RequiredBy that it concerns. Informational fields such as Pull.client need no gate, because neither outcomes nor
+/// the checksum depend on them.
 /// </remarks>
 internal static class LogProtocol
 {
@@ -58,8 +60,32 @@ internal static class LogProtocol
     /// <summary>Command.begin_sending, replace and finish_sending.</summary>
     public const uint Replacing = Run.CurrentProtocol;
 
+    /// <summary>The node knows the <see cref="VersionMarker"/>, and names its voters in a greeting.</summary>
+    public const uint VersionMarkers = 13;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
+
+    /// <summary>The oldest supported version that has a protocol.</summary>
+    public static Version VersionOf(uint protocol) => protocol switch
+    {
+        <= Oldest => new(0, 14),
+        Runs => new(0, 18),
+        FileRows => new(0, 19),
+        EarlyEviction => new(0, 20),
+        Replacing => new(0, 22),
+        _ => JobStateMachine.ProtocolVersion,
+    };
+
+    /// <summary>The version that the marker of data with this protocol names; null if every supported version can read it.
+    /// </summary>
+    public static Version? MarkerFor(uint protocol) => protocol > Oldest ? VersionOf(Math.Max(protocol, VersionMarkers)) : null;
+
+    /// <summary>Returns a frozen copy of a state, whose header names the version that it needs.</summary>
+    /// <param name="tables">The state.</param>
+    /// <param name="origin">Further fields of the header.</param>
+    public static JobSnapshot ToSnapshot(JobTables tables, SnapshotHeader? origin = null) =>
+        new(tables, new SnapshotHeader(origin ?? new()) { NeededVersion = VersionOf(RequiredBy(tables)).ToString() });
 
     /// <summary>Sets the protocol in the leader's report to max(required, the lowest protocol of the voters and the
     /// learner).</summary>

@@ -71,6 +71,16 @@ internal sealed class RaftLog : IDisposable
 
     public long CommitIndex => Locked(static log => log._commit.CommitIndex);
 
+    /// <summary>The highest commit index that a probe has found on another voter; null while a voter that has just started is
+    /// still asking.</summary>
+    public long? ProbedCommitIndex { get; set; } = 0;
+
+    /// <summary>
+    /// Whether this voter may campaign. One that lacks a committed entry cannot win, unless a majority has forgotten that entry.
+    /// That happens if old copies of their data directories are put back, and their leader would then overwrite the last copy.
+    /// </summary>
+    public bool HasProbedEntries => LastIndex >= ProbedCommitIndex;
+
     /// <summary>The index of the last entry applied to the state machine.</summary>
     public long AppliedIndex
     {
@@ -133,7 +143,27 @@ internal sealed class RaftLog : IDisposable
     {
         OpenJournal.SetClusterId(clusterId);
         _identity.SetPersisted(ClusterId);
+        CopyClusterId();
     }
+
+    /// <summary>Updates <see cref="DataDirectory.ClusterId"/>. This may sync, so it must not run on the thread pool.</summary>
+    public void CopyClusterId()
+    {
+        try
+        {
+            if (ClusterId.Length > 0 && ClusterId != _directory.ClusterId)
+            {
+                _directory.ClusterId = ClusterId;
+            }
+        }
+        catch (IOException error)
+        {
+            throw Fail(error);
+        }
+    }
+
+    /// <inheritdoc cref="Journal.FindLostFile"/>
+    public string? FindLostFile() => _journal?.FindLostFile();
 
     public bool MayVoteFor(byte[] candidate) => Locked(_ => _vote.Length == 0 || candidate.SequenceEqual(_vote));
 
@@ -205,10 +235,8 @@ internal sealed class RaftLog : IDisposable
             JournalEntry? known = _entries.Find(index);
             if (known is not null && known.Term != term && index <= _commit.CommitIndex)
             {
-                throw Fail(new IntegrityException(
-                    $"a leader sent entry {index} of term {term}, but the one of term {known.Term} is committed here. This "
-                    + "voter's log has forked from the cluster's. Stop jobnode there, move its data directory away, and start it "
-                    + "again: it will resync from the other voters."));
+                throw Fail(new ForkedLogException(
+                    $"a leader sent entry {index} of term {term}, but the one of term {known.Term} is committed here"));
             }
 
             return known?.Term == term || index <= _commit.CommitIndex;
@@ -500,3 +528,6 @@ internal sealed class RaftLog : IDisposable
         return function(this);
     }
 }
+
+/// <summary>The leader lacks an entry that is committed here, which raft rules out unless voters have forgotten it.</summary>
+internal sealed class ForkedLogException(string message) : IntegrityException(message);

@@ -10,9 +10,9 @@ namespace JobNode.Raft;
 
 internal static class RaftServices
 {
-    public static void AddRaft(this WebApplicationBuilder builder, NodeOptions options, DataDirectory directory, NodeAddress self)
+    public static void AddRaft(this WebApplicationBuilder builder, NodeOptions options, DataDirectory directory)
     {
-        builder.AddDotNext(directory, self);
+        builder.AddDotNext(directory);
         builder.Services
             .AddSingleton<VoterSet>()
             .AddSingleton(provider => new RaftLog(
@@ -21,10 +21,11 @@ internal static class RaftServices
                 provider.GetRequiredService<ClusterIdentity>(),
                 options.JournalSegmentBytes,
                 provider.GetRequiredService<TimeProvider>()))
+            .AddSingleton<DowngradeGuard>()
             .AddSingleton(provider => new ReplicatedJobs(
                 directory.Snapshots,
-                error => provider.GetRequiredService<NodeLifetime>().Restart(
-                    $"{NodeLifetime.SnapshotFailed}: {error.Message}", archiveLog: false),
+                provider.GetRequiredService<DowngradeGuard>(),
+                error => provider.GetRequiredService<NodeLifetime>().Restart($"{NodeLifetime.SnapshotFailed}: {error.Message}"),
                 options.EntriesPerSnapshot,
                 provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<EntryClock>()

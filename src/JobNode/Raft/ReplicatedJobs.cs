@@ -13,11 +13,12 @@ namespace JobNode.Raft;
 /// <summary>Hosts the job state machine: applies committed entries, serves reads, and writes snapshots of a frozen copy in the
 /// background.</summary>
 /// <param name="directory">The directory for snapshots.</param>
+/// <param name="downgrades">Marks the data before a snapshot is saved that older versions cannot read.</param>
 /// <param name="onSnapshotFailed">Called if a snapshot cannot be written, since the log would then grow without bound.</param>
 /// <param name="entriesPerSnapshot">A snapshot is due after this many entries, regardless of their size.</param>
 /// <param name="time">Measures how long the lock is held.</param>
 internal sealed class ReplicatedJobs(
-    string directory, Action<Exception> onSnapshotFailed, int entriesPerSnapshot, TimeProvider time)
+    string directory, DowngradeGuard downgrades, Action<Exception> onSnapshotFailed, int entriesPerSnapshot, TimeProvider time)
 {
     /// <summary>A snapshot is due after max(this, size of the last snapshot) bytes of entries.</summary>
     private const long MinSnapshotBytes = 64 << 20;
@@ -54,6 +55,9 @@ internal sealed class ReplicatedJobs(
     /// <summary>The newest snapshot on disk, or null.</summary>
     public SnapshotFile? Snapshot => _snapshot;
 
+    /// <summary>Whether the newest snapshot is the one that <c>jobnode restore</c> or <c>jobnode recover</c> wrote.</summary>
+    public bool IsRestored => _snapshot is { Term: 0 };
+
     /// <summary>Where a snapshot from the leader is staged until it is verified.</summary>
     private string IncomingPath => Path.Combine(directory, "received");
 
@@ -68,10 +72,20 @@ internal sealed class ReplicatedJobs(
         if (SnapshotFile.FindNewest(directory) is { } snapshot)
         {
             JobTables tables = SnapshotFile.Load(snapshot.File.FullName);
+            downgrades.OnLoaded(tables);
             Replace(tables, snapshot.Index);
             _snapshot = snapshot.RecordChecksum();
             _jobsInSnapshot = tables.Jobs.Count;
         }
+    }
+
+    /// <summary>Returns the path of the newest snapshot if somebody has deleted it; otherwise null.</summary>
+    public string? FindLostFile()
+    {
+        // A snapshot is replaced in memory before this node deletes it.
+        SnapshotFile? newest = _snapshot;
+        bool isLost = newest is not null && !File.Exists(newest.File.FullName) && newest == _snapshot;
+        return isLost ? newest!.File.FullName : null;
     }
 
     /// <summary>Runs a query under the lock. The result must not reference mutable state.</summary>
@@ -144,11 +158,13 @@ internal sealed class ReplicatedJobs(
     }
 
     /// <summary>Returns a frozen copy of the state, which the caller can serialize without the lock, and disposes.</summary>
-    public (JobSnapshot State, long Index) Freeze()
+    /// <param name="clusterId">For a backup, the cluster that its header names.</param>
+    public (JobSnapshot State, long Index) Freeze(string? clusterId = null)
     {
         using (_lock.Enter())
         {
-            return (new JobSnapshot(_machine.Tables), AppliedIndex);
+            SnapshotHeader? origin = clusterId is null ? null : new() { ClusterId = clusterId, LogIndex = AppliedIndex };
+            return (LogProtocol.ToSnapshot(_machine.Tables, origin), AppliedIndex);
         }
     }
 
@@ -174,6 +190,7 @@ internal sealed class ReplicatedJobs(
             }
         }
 
+        downgrades.OnApplied(commands);
         entry.Proposed?.TrySetResult(applied.Outcomes);
         entry.Proposed = null;
         if (applied.Events.Count > 0)
@@ -228,6 +245,7 @@ internal sealed class ReplicatedJobs(
         {
             try
             {
+                downgrades.WriteMarker();
                 _snapshot = SnapshotFile.Write(directory, index, term, state.Write);
                 _isSnapshotNew = true;
             }
@@ -290,6 +308,8 @@ internal sealed class ReplicatedJobs(
     private void Adopt(long index, long term, TransferProgress progress)
     {
         JobTables tables = SnapshotFile.Load(IncomingPath, progress);
+        downgrades.OnLoaded(tables);
+        downgrades.WriteMarker();
         SnapshotFile snapshot = SnapshotFile.Adopt(IncomingPath, directory, index, term);
         Replace(tables, index);
         _snapshot = snapshot;

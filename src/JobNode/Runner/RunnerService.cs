@@ -22,7 +22,7 @@ internal sealed partial class RunnerService(
     HashPool pool,
     KernelCatalog kernel,
     NodeHealth health,
-    ClusterJoiner joiner,
+    Rejoiner rejoiner,
     TimeProvider time,
     ILogger<RunnerService> logger) : BackgroundService
 {
@@ -106,7 +106,7 @@ internal sealed partial class RunnerService(
         await session.RunAsync(Connect, _leaving.Task, token);
         if (session.WasRemoved)
         {
-            await joiner.RejoinAsync(leader.Address, token);
+            await rejoiner.OnRemovedAsync(leader.Address, token);
         }
 
         AsyncDuplexStreamingCall<FromRunner, FromLeader> Connect(CancellationToken ended)

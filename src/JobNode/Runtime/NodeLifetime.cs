@@ -17,7 +17,16 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
     public bool WillRestart { get; private set; }
 
     /// <summary>Whether the restart archives the log, so that the node comes back as a new one.</summary>
-    public bool WillArchiveLog { get; private set; }
+    public bool WillArchiveLog => PendingRejoin is not null;
+
+    /// <summary>The request behind <see cref="WillArchiveLog"/>, or null.</summary>
+    public Rejoin? PendingRejoin { get; private set; }
+
+    /// <summary>Asked before each restart, which would drop the jobs in memory.</summary>
+    public Func<bool> MayRestart { get; set; } = () => true;
+
+    /// <summary>Why this node cannot use its data, and the remedy; null if it can. A halted node serves no jobs.</summary>
+    public string? HaltReason { get; private set; }
 
     /// <summary>The cause of a recent restart, or null. A persistent failure is logged only once.</summary>
     public string? Failure { get; set; }
@@ -54,18 +63,39 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
         _stopping.Cancel();
     }
 
-    public void Restart(string reason, bool archiveLog, Exception? error = null)
+    /// <summary>Keeps the process running, so that it can say what is wrong.</summary>
+    /// <param name="reason">See <see cref="HaltReason"/>.</param>
+    public void Halt(string reason)
     {
-        if (!Stopping.IsCancellationRequested)
+        HaltReason = reason;
+        LogHalted(logger, reason);
+    }
+
+    /// <summary>Restarts with the same data.</summary>
+    public void Restart(string reason, Exception? error = null)
+    {
+        if (!Stopping.IsCancellationRequested && MayRestart())
         {
             WillRestart = true;
-            WillArchiveLog = archiveLog;
-            if (archiveLog || Failure is null)
+            if (Failure is null)
             {
                 LogStartOver(logger, error, reason);
             }
 
-            Failure = archiveLog ? null : reason;
+            Failure = reason;
+            _stopping.Cancel();
+        }
+    }
+
+    /// <summary>Restarts as a new node.</summary>
+    public void Rejoin(Rejoin rejoin)
+    {
+        if (!Stopping.IsCancellationRequested && MayRestart())
+        {
+            WillRestart = true;
+            PendingRejoin = rejoin;
+            LogStartOver(logger, error: null, rejoin.Reason);
+            Failure = null;
             _stopping.Cancel();
         }
     }
@@ -80,6 +110,16 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
     [LoggerMessage(3, LogLevel.Warning, "{Obstacle}", EventName = "LogObstacle")]
     private static partial void LogObstacle(ILogger logger, string obstacle);
 
+    [LoggerMessage(5, LogLevel.Error, "Halted. {Reason}", EventName = "LogHalted")]
+    private static partial void LogHalted(ILogger logger, string reason);
+
     [LoggerMessage(1, LogLevel.Warning, "Starting over: {Reason}", EventName = "LogStartOver")]
     private static partial void LogStartOver(ILogger logger, Exception? error, string reason);
 }
+
+/// <summary>A request to set the data aside, and to restart as a new node.</summary>
+/// <param name="Reason">A clause that says why.</param>
+/// <param name="KnownVoters">The voters of the cluster to join, as the address book saves them. Without any, the new node may
+/// bootstrap a cluster.</param>
+/// <param name="IsEmpty">Whether the request depends on this node having no jobs. Nothing is kept then.</param>
+internal sealed record Rejoin(string Reason, IReadOnlyList<string> KnownVoters, bool IsEmpty = false);

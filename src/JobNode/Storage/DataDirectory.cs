@@ -1,6 +1,9 @@
 using System.IO.Hashing;
+using System.Text.RegularExpressions;
 using DotNext.IO.Log;
+using JobNode.Jobs;
 using JobNode.Platform;
+using JobNode.Runtime;
 using JobNode.Storage.Legacy;
 
 namespace JobNode.Storage;
@@ -8,10 +11,8 @@ namespace JobNode.Storage;
 /// <summary>
 /// A node's data directory: its identity, log, snapshots and voter list. A lock file keeps other processes out.
 /// </summary>
-internal sealed class DataDirectory : IDisposable
+internal sealed partial class DataDirectory : IDisposable
 {
-    private const string ArchivePrefix = "set-aside-";
-
     /// <summary>While this directory exists, the log is being moved into it.</summary>
     private const string PendingArchive = "set-aside.new";
 
@@ -20,9 +21,14 @@ internal sealed class DataDirectory : IDisposable
     private const int ChecksumBytes = 4 + sizeof(ulong);
 
     private readonly FileStream _lock;
+    private readonly OpenFile _lockFile;
+
+    /// <summary>Serializes the writes of <see cref="KnownVoters"/>, which depend on <see cref="NeededVersion"/>.</summary>
+    private readonly Lock _knownVotersLock = new();
     private volatile VoterConfiguration _voters = VoterConfiguration.None;
 
-    /// <exception cref="IOException">The directory is locked by another process, or is inaccessible.</exception>
+    /// <exception cref="IOException">The directory is locked by another process, is inaccessible, or needs a newer version.
+    /// </exception>
     public DataDirectory(string path, bool allowLegacy = false)
     {
         if (!allowLegacy)
@@ -58,10 +64,18 @@ internal sealed class DataDirectory : IDisposable
 
         try
         {
+            _lockFile = new OpenFile(PathOf("lock"));
             FileOwner.RequireUsable(path);
+            NeededVersion = VersionMarker.Read(Journal);
+            NewerDataException.ThrowIfNewer(NeededVersion);
             LegacyVoters.DeleteLeftovers(SavedVoters);
             FinishArchive();
             NodeId = ReadOrCreateId();
+        }
+        catch (NewerDataException error)
+        {
+            _lock.Dispose();
+            throw Explain(path, error);
         }
         catch
         {
@@ -81,7 +95,19 @@ internal sealed class DataDirectory : IDisposable
     public string LogMarker => PathOf("log");
 
     /// <summary>Whether a journal was ever created here. If so, a missing journal means corruption.</summary>
-    public bool HasLog => File.Exists(LogMarker);
+    public bool HasLog =>
+        new[] { LogMarker, SavedVoters, PathOf("founders"), PathOf("cluster-id") }.Any(File.Exists)
+        || KnownVoters.Any(line => line.StartsWith(Storage.VoterName.Of(NodeId).Authority, StringComparison.Ordinal));
+
+    /// <summary>The version that the <see cref="VersionMarker"/> names, or null.</summary>
+    public Version? NeededVersion { get; private set; }
+
+    /// <summary>A copy of the journal's cluster ID, for when the journal is corrupt. Empty if unknown.</summary>
+    public string ClusterId
+    {
+        get => ReadLines("cluster-id") is [var id] && ClusterIdPattern().IsMatch(id) ? id : "";
+        set => WriteLines("cluster-id", [value]);
+    }
 
     public string Snapshots => PathOf("snapshots");
 
@@ -101,11 +127,18 @@ internal sealed class DataDirectory : IDisposable
         set => WriteLines("founders", value);
     }
 
-    /// <summary>The names and last known addresses of the voters.</summary>
+    /// <summary>The names and last known addresses of the voters. They show that this directory has belonged to a cluster, and
+    /// so outlast an <see cref="Archive"/>.</summary>
     public IReadOnlyList<string> KnownVoters
     {
-        get => ReadLines("known-voters");
-        set => WriteLines("known-voters", value);
+        get => [.. ReadLines("known-voters").Where(line => !RollbackStop.IsLine(line))];
+        set
+        {
+            lock (_knownVotersLock)
+            {
+                WriteLines("known-voters", [.. value, .. RollbackStop.LinesFor(NeededVersion)]);
+            }
+        }
     }
 
     /// <summary>This node's permanent name as a voter. Null until <see cref="ResolveVoterName"/> is called.</summary>
@@ -124,22 +157,29 @@ internal sealed class DataDirectory : IDisposable
         }
     }
 
-    private IEnumerable<string> LogPaths =>
-        new[] { Journal, LogMarker, Snapshots, SavedVoters, PathOf("founders"), PathOf("node-id"), PathOf("voter-name") }
-            .Where(Path.Exists);
+    private IEnumerable<string> LogPaths => new[] { Journal, LogMarker, Snapshots, SavedVoters }
+        .Concat(((string[])["founders", "cluster-id", "node-id", "voter-name"]).Select(PathOf))
+        .Where(Path.Exists);
 
     /// <summary>Whether <paramref name="path"/> is a node's data directory.</summary>
     public static bool Exists(string path) =>
         new[] { "node-id", PendingArchive, NextSnapshots }.Any(name => Path.Exists(Path.Combine(path, name)))
         && !LegacyDirectory.HasLegacyId(path);
 
+    /// <summary>Returns the error for a data directory or a backup that needs a newer version.</summary>
+    public static IOException Explain(string path, NewerDataException error) => new(
+        $"{path} cannot be read by jobnode {BuildInfo.Version}, because {error.Message}. It is not corrupt, so keep it, and "
+        + "install that version.",
+        error);
+
     /// <summary>
-    /// Archives the log, so that this node starts as a new one. The latest archive is kept in case it holds the only copy of some
-    /// data. Crash-safe: after an interruption, the directory reopens as either the old node or the new one.
+    /// Sets the log aside (<see cref="SetAsideData"/>), so that this node starts as a new one. Crash-safe: after an interruption,
+    /// the directory reopens as either the old node or the new one.
     /// </summary>
+    /// <param name="reason">A clause that says why.</param>
     /// <param name="writeSnapshot">Writes the new node's state into the given directory.</param>
-    /// <returns>The archive directory.</returns>
-    public string Archive(Action<string>? writeSnapshot = null)
+    /// <returns>The archive directory, or null if an earlier attempt archived the log and then ran out of disk space.</returns>
+    public string? Archive(string reason, Action<string>? writeSnapshot = null)
     {
         if (writeSnapshot is not null)
         {
@@ -147,17 +187,56 @@ internal sealed class DataDirectory : IDisposable
             writeSnapshot(PathOf(NextSnapshots));
         }
 
-        // If there is nothing to move, the previous attempt archived the log and then ran out of disk space.
         if (LogPaths.Any())
         {
-            Array.ForEach(Directory.GetDirectories(Root, ArchivePrefix + "*"), old => Directory.Delete(old, recursive: true));
             DurableFile.CreateDirectory(PathOf(PendingArchive));
+            DurableFile.WriteText(Path.Combine(PathOf(PendingArchive), SetAsideData.ReasonFile), reason + "\n");
         }
 
         _voters = VoterConfiguration.None;
-        string archive = FinishArchive();
+        string? archive = FinishArchive();
         NodeId = ReadOrCreateId();
         return archive;
+    }
+
+    /// <summary>Makes this the directory of a new node without data. After a failure, it can be repeated.</summary>
+    /// <param name="reason">A clause that says why.</param>
+    /// <param name="knownVoters">The voters of the cluster that the new node is to join.</param>
+    /// <param name="keepsLog">False if the log holds no jobs.</param>
+    public void StartOver(string reason, IReadOnlyList<string> knownVoters, bool keepsLog)
+    {
+        // They are written first too, or a crash could leave a node that knows no cluster, and would bootstrap one.
+        KnownVoters = knownVoters;
+        if (Archive(reason) is { } archive && !keepsLog)
+        {
+            Directory.Delete(archive, recursive: true);
+        }
+
+        KnownVoters = knownVoters;
+    }
+
+    /// <summary>Makes older versions exit from now on. Does nothing for null, or if they already do.</summary>
+    public void RequireVersion(Version? version)
+    {
+        using Lock.Scope scope = _knownVotersLock.EnterScope();
+        if (version is not null && version > NeededVersion)
+        {
+            WriteLines("known-voters", [.. KnownVoters, .. RollbackStop.LinesFor(version)]);
+            VersionMarker.Write(Journal, version);
+            NeededVersion = version;
+        }
+    }
+
+    /// <summary>Returns the path of a file that was deleted or replaced since this directory was opened, or null.</summary>
+    public string? FindLostFile()
+    {
+        if (!_lockFile.IsInPlace())
+        {
+            return _lockFile.Path;
+        }
+
+        string[] needed = Voters.Names.Count > 0 ? [PathOf("node-id"), SavedVoters] : [PathOf("node-id")];
+        return needed.FirstOrDefault(path => !File.Exists(path));
     }
 
     /// <summary>Sets <see cref="VoterName"/>.</summary>
@@ -185,7 +264,7 @@ internal sealed class DataDirectory : IDisposable
     /// </summary>
     public void WriteLogMarker()
     {
-        if (!HasLog)
+        if (!File.Exists(LogMarker))
         {
             DurableFile.WriteText(LogMarker, "This data needs jobnode 0.3 or newer.\n");
         }
@@ -227,6 +306,9 @@ internal sealed class DataDirectory : IDisposable
 
     public void Dispose() => _lock.Dispose();
 
+    [GeneratedRegex("^[0-9a-z-]+$", RegexOptions.None, matchTimeoutMilliseconds: 1_000)]
+    private static partial Regex ClusterIdPattern();
+
     private static byte[] ReadBytes(string path) => File.Exists(path) ? File.ReadAllBytes(path) : [];
 
     private string PathOf(string name) => Path.Combine(Root, name);
@@ -235,10 +317,10 @@ internal sealed class DataDirectory : IDisposable
     /// Completes or rolls back a pending <see cref="Archive"/>, if any. With only some of its files, a node could vote with no
     /// record of its earlier votes.
     /// </summary>
-    /// <returns>The archive directory.</returns>
-    private string FinishArchive()
+    /// <returns>The archive directory, or null if none was pending.</returns>
+    private string? FinishArchive()
     {
-        string archive = PathOf(ArchivePrefix + DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss"));
+        string? archive = null;
         string unfinished = PathOf(PendingArchive);
         if (Directory.Exists(unfinished))
         {
@@ -248,7 +330,9 @@ internal sealed class DataDirectory : IDisposable
             }
 
             DurableFile.SyncDirectory(unfinished);
+            archive = ChooseArchivePath();
             Directory.Move(unfinished, archive);
+            NeededVersion = null;
             SyncBeforeNewNode();
         }
 
@@ -264,6 +348,18 @@ internal sealed class DataDirectory : IDisposable
         }
 
         return archive;
+    }
+
+    private string ChooseArchivePath()
+    {
+        string first = PathOf(SetAsideData.Prefix + DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss"));
+        string path = first;
+        for (int number = 2; Path.Exists(path); number++)
+        {
+            path = $"{first}-{number}";
+        }
+
+        return path;
     }
 
     /// <summary>Write barrier: the preceding rename must be durable before any file of the new node is.</summary>

@@ -146,6 +146,15 @@ internal sealed class Journal : IDisposable
     public static void Read(string directory, Action<JournalEntry> onEntry, bool mayBeNew) =>
         new JournalSegments(directory, FileAccess.Read).Read(onEntry, _ => { }, mayBeNew);
 
+    /// <inheritdoc cref="JournalSegments.FindLostFile"/>
+    public string? FindLostFile()
+    {
+        lock (_diskLock)
+        {
+            return _segments.FindLostFile();
+        }
+    }
+
     /// <summary>Adds a log entry to the pending block and assigns its offset.</summary>
     public void Add(JournalEntry entry)
     {

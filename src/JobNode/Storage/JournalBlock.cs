@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
-using DotNext.IO.Log;
+using JobNode.Jobs;
 
 namespace JobNode.Storage;
 
@@ -128,7 +128,7 @@ internal sealed class JournalBlock
     }
 
     /// <summary>Whether a block matches its checksum.</summary>
-    /// <exception cref="IntegrityException">The block has a newer format.</exception>
+    /// <exception cref="NewerDataException">The block has a newer format.</exception>
     public static bool IsIntact(ReadOnlySpan<byte> block)
     {
         if (BinaryPrimitives.ReadUInt64LittleEndian(block) != XxHash3.HashToUInt64(block[8..]))
@@ -141,7 +141,7 @@ internal sealed class JournalBlock
     }
 
     /// <summary>Decodes the records of a valid block.</summary>
-    /// <exception cref="IntegrityException">The block has a newer format.</exception>
+    /// <exception cref="NewerDataException">The block has a newer format.</exception>
     public static IEnumerable<JournalRecord> Read(ReadOnlyMemory<byte> block, long position)
     {
         for (int at = HeaderSize; at < block.Length;)
@@ -162,7 +162,7 @@ internal sealed class JournalBlock
     {
         if (!isKnown)
         {
-            throw new IntegrityException("it was written by a newer jobnode, so this node must be upgraded");
+            throw new NewerDataException();
         }
     }
 }

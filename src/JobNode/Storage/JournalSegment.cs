@@ -10,7 +10,7 @@ namespace JobNode.Storage;
 /// </summary>
 internal sealed class JournalSegment : IDisposable
 {
-    private const string Extension = ".journal";
+    public const string Extension = ".journal";
 
     /// <summary>
     /// How far ahead the file is filled with zeros. Overwriting is faster than appending, because a sync then need not persist a
@@ -26,6 +26,7 @@ internal sealed class JournalSegment : IDisposable
     private readonly string _path;
     private readonly long _number;
     private readonly SafeFileHandle _handle;
+    private readonly OpenFile _file;
     private long _length;
     private long _lastBlock;
 
@@ -34,6 +35,7 @@ internal sealed class JournalSegment : IDisposable
         _path = path;
         _number = long.Parse(Path.GetFileNameWithoutExtension(path), CultureInfo.InvariantCulture);
         _handle = File.OpenHandle(path, mode, access, FileShare.ReadWrite | FileShare.Delete);
+        _file = new OpenFile(path);
         _length = RandomAccess.GetLength(_handle);
     }
 
@@ -54,7 +56,9 @@ internal sealed class JournalSegment : IDisposable
             return [];
         }
 
-        IEnumerable<string> paths = Directory.GetFiles(directory, "*" + Extension).Order(StringComparer.Ordinal);
+        IEnumerable<string> paths = Directory.GetFiles(directory, "*" + Extension)
+            .Where(path => long.TryParse(Path.GetFileNameWithoutExtension(path), CultureInfo.InvariantCulture, out _))
+            .Order(StringComparer.Ordinal);
         return [.. paths.Select(path => new JournalSegment(path, FileMode.Open, access))];
     }
 
@@ -140,6 +144,9 @@ internal sealed class JournalSegment : IDisposable
 
     /// <summary>Writes a small, unsynced block after the last one. The next block overwrites it.</summary>
     public void WriteTrailer(JournalBlock block) => RandomAccess.Write(_handle, block.Seal(_number, Size), Size);
+
+    /// <summary>Returns the path if it no longer leads to this segment's data; otherwise null.</summary>
+    public string? FindLostFile() => _file.IsInPlace(minSize: Size) ? null : _path;
 
     /// <summary>Unlinks the file. The handle stays open, so entries can still read their content.</summary>
     public void Delete() => File.Delete(_path);

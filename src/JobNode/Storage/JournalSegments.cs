@@ -90,6 +90,9 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
         DurableFile.SyncDirectory(directory);
     }
 
+    /// <summary>Returns the path of a segment that was deleted or replaced, or null.</summary>
+    public string? FindLostFile() => _segments.Select(segment => segment.FindLostFile()).FirstOrDefault(path => path is not null);
+
     /// <summary>Closes the segments. Evicted entries can no longer be read.</summary>
     public void Dispose() => _segments.ForEach(segment => segment.Dispose());
 }

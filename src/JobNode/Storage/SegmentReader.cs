@@ -21,7 +21,7 @@ internal sealed class SegmentReader(SafeFileHandle file, long length, long segme
     private long _end;
 
     /// <summary>Reads the block at a position, unless there is no valid one. The next call overwrites it.</summary>
-    /// <exception cref="IntegrityException">The block has a newer format.</exception>
+    /// <exception cref="Jobs.NewerDataException">The block has a newer format.</exception>
     public bool TryReadBlock(long position, out ReadOnlyMemory<byte> block)
     {
         long size = JournalBlock.SizeOf(Read(position, JournalBlock.HeaderSize).Span, position, segment);

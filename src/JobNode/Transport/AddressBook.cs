@@ -40,7 +40,8 @@ internal sealed class AddressBook
         // Line format: "name [protocol] address". Up to version 0.3, a line held only the address, which was also the name.
         // Corrupt lines are skipped.
         string[][] lines = [.. _saved.Select(line => line.Split(' '))
-            .Where(fields => Uri.TryCreate($"http://{fields[^1]}/", UriKind.Absolute, out _))];
+            .Where(fields => Uri.TryCreate($"http://{fields[^1]}/", UriKind.Absolute, out _))
+            .DistinctBy(fields => fields[0])];
         _addresses = lines.ToImmutableDictionary(fields => fields[0], fields => fields[^1]);
         _names = ImmutableDictionary.CreateRange(
             lines.DistinctBy(fields => fields[^1]).Select(fields => KeyValuePair.Create(fields[^1], fields[0])));
@@ -57,7 +58,21 @@ internal sealed class AddressBook
     /// <summary>The addresses of the last known voters.</summary>
     public IEnumerable<string> VoterAddresses => _voters.Select(Find).OfType<string>();
 
+    /// <summary>The same, including addresses that other nodes have taken over.</summary>
+    public IEnumerable<string> LastVoterAddresses => KnownVoters.Select(voter => voter.Address);
+
+    /// <summary>The last known voters that have an address.</summary>
+    public IEnumerable<KnownVoter> KnownVoters =>
+        _voters.Where(_addresses.ContainsKey).Select(name => new KnownVoter { Name = name, Address = AddressOf(name) });
+
+    /// <summary>Whether this data directory has belonged to a cluster, if only as a worker.</summary>
     public bool HasVoters => _voters.Count > 0;
+
+    /// <summary>Returns the voters that another node knows, in the form of <see cref="DataDirectory.KnownVoters"/>. Up to version
+    /// 0.22, a node names none, and stands for them itself.</summary>
+    public static string[] LinesOf(GreetReply node) => node.Voters.Count > 0
+        ? [.. node.Voters.Select(voter => $"{voter.Name} {voter.Address}")]
+        : [$"{VoterName.Of(node.VoterName, node.Address)} {node.Address}"];
 
     public bool IsVoter(string name) => _voters.Contains(name);
 

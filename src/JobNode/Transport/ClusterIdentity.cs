@@ -10,8 +10,11 @@ namespace JobNode.Transport;
 internal sealed class ClusterIdentity
 {
     /// <summary>Describes a node of another cluster, for <see cref="PeerAuthFailures"/>.</summary>
-    public const string ForeignReason = "a node of another cluster runs there now. To join that cluster instead, restart this "
-        + "node with an empty --data-dir.";
+    public const string ForeignReason =
+        "a node of another cluster runs there now. Keep the data of both, and see docs/operations.md#two-clusters.";
+
+    /// <summary>Ends the ID of a cluster that <c>jobnode restore</c> or <c>jobnode recover</c> has created.</summary>
+    public const string RestoredSuffix = "-restored";
 
     private const string GreetPath = "/jobnode.Nodes/Greet";
 
@@ -19,6 +22,9 @@ internal sealed class ClusterIdentity
 
     /// <summary>The cluster ID; empty if it is unknown.</summary>
     public string Id => _id;
+
+    /// <summary>Whether an operator has created this cluster to replace another one.</summary>
+    public bool IsRestored => Id.EndsWith(RestoredSuffix, StringComparison.Ordinal);
 
     /// <summary>Until its log is open, only a bootstrap member knows its cluster ID: it is the first bootstrap ID.</summary>
     public static string IdOf(GreetReply node) =>

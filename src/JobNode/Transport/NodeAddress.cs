@@ -13,6 +13,9 @@ internal sealed record NodeAddress(string Cluster, string Listening, string Api,
     /// <summary>The URI scheme of all cluster ports.</summary>
     public string Scheme { get; init; } = Uri.UriSchemeHttp;
 
+    /// <summary>Whether <c>--peers</c> has an address other than this node's. It may still lead to this node.</summary>
+    public bool HasPeers => Peers.Any(peer => peer != Cluster);
+
     public static NodeAddress Of(NodeOptions options)
     {
         HostPort cluster = options.Advertise ?? options.ClusterListen;

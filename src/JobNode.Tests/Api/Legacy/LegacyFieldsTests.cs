@@ -7,7 +7,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Storage;
+using JobNode.Raft;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Storage.Legacy;

@@ -10,6 +10,7 @@ using JobNode.Jobs.Batches;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
 using JobNode.Tests.Cli;

@@ -1,6 +1,7 @@
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
+using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
 using JobNode.Tests.Cluster;

@@ -25,6 +25,7 @@ import { confirmRequest } from "./confirm.js";
  * @property {string | null} failure
  * @property {string | null} [refusal]
  * @property {string[]} warnings
+ * @property {string[] | null} [setAside]
  */
 
 const maxCards = 6;
@@ -169,6 +170,7 @@ const showDetails = () => {
     { label: "State", text: stateOf(node) || "alive" },
     { label: "Role", text: node.role },
     { label: "Log", text: isKnown && lagOf(node) },
+    { label: "Data set aside", text: node.setAside?.join(", ") ?? false },
     { label: "Load", text: isKnown && `${lanesOf(node)}, ${plural(node.jobsHeld, "job")} assigned` },
     {
       label: "Iterations",

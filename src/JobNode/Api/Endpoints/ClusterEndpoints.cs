@@ -1,6 +1,7 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Legacy;
 using JobNode.Api.Status;
+using JobNode.Forwarding;
 using JobNode.Health;
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
@@ -21,6 +22,7 @@ internal static class ClusterEndpoints
     public const string IndexHeader = "Jobnode-Index";
     public const string DigestHeader = "Jobnode-Digest";
     public const string JobsHeader = "Jobnode-Jobs";
+    public const string ClusterHeader = "Jobnode-Backup-Cluster";
 
     public static void MapCluster(this IEndpointRouteBuilder routes)
     {
@@ -71,7 +73,8 @@ internal static class ClusterEndpoints
             .WithSummary("Transfer leadership to another voter")
             .Produces<Done>();
         routes.MapGet("/backup", BackUp).RequireScope("admin")
-            .AddEndpointFilter(proxy.RunOnLeaderAsync)
+            .AddEndpointFilter((context, next) =>
+                HoldsLastCopy(context.HttpContext.RequestServices) ? next(context) : proxy.RunOnLeaderAsync(context, next))
             .WithName("BackUp")
             .WithSummary("Download a backup of the current state");
     }
@@ -249,15 +252,25 @@ internal static class ClusterEndpoints
         _ => null,
     };
 
-    private static IResult BackUp(HttpContext http, ReplicatedJobs jobs, NodeHealth health, NodeOptions options, EventLog log)
+    /// <summary>Whether this voter has lost its files, and knows no leader with a newer state than the one in its memory.
+    /// </summary>
+    private static bool HoldsLastCopy(IServiceProvider node) =>
+        node.GetRequiredService<NodeLifetime>().HaltReason is not null
+        && node.GetRequiredService<RaftLog>().IsOpen
+        && node.GetRequiredService<VoterSet>().IsVoter
+        && node.GetRequiredService<LeaderDiscovery>().Current is null;
+
+    private static IResult BackUp(
+        HttpContext http, ReplicatedJobs jobs, ClusterIdentity cluster, NodeHealth health, NodeOptions options, EventLog log)
     {
         log.Add(http, "started a backup");
-        (JobSnapshot state, long index) = jobs.Freeze();
+        (JobSnapshot state, long index) = jobs.Freeze(cluster.Id);
         http.Response.RegisterForDispose(state);
         (int count, UInt128 checksum) = state.Summary;
         http.Response.Headers[IndexHeader] = $"{index}";
         http.Response.Headers[DigestHeader] = $"{checksum:x32}";
         http.Response.Headers[JobsHeader] = $"{count}";
+        http.Response.Headers[ClusterHeader] = cluster.Id;
 
         // Snapshots are written synchronously, on a dedicated thread.
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;

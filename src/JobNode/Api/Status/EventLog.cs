@@ -1,5 +1,8 @@
+using JobNode.Health;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Storage;
 using JobNode.Transport;
 
 namespace JobNode.Api.Status;
@@ -28,6 +31,8 @@ internal enum EventKind
     Refusing,
     Accepting,
     Request,
+    Halted,
+    SetAside,
 }
 
 /// <summary>Detects cluster events on every node, logs each once, and records it in the <see cref="EventHistory"/>.</summary>
@@ -35,11 +40,16 @@ internal sealed partial class EventLog(
     StatusView view,
     VoterSet voters,
     EventHistory history,
+    DataWatch data,
+    NodeLifetime lifetime,
     NodeAddress self,
     TimeProvider time,
     ILogger<EventLog> logger) : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The texts of the events about this node's data that this run has recorded.</summary>
+    private readonly HashSet<string> _reported = [];
 
     /// <summary>Records an action by the caller, such as "removed 10.0.0.4:5000", with the ID of the affected node.</summary>
     public void Add(HttpContext http, string action, string node = "") =>
@@ -68,15 +78,40 @@ internal sealed partial class EventLog(
                 Add(change);
             }
 
+            ReportData(local.Id);
             await Task.Delay(PollInterval, time, stoppingToken);
+        }
+    }
+
+    /// <summary>The topics keep the history from repeating these events after each restart.</summary>
+    private void ReportData(string node)
+    {
+        foreach (SetAsideData folder in data.SetAside)
+        {
+            string reason = folder.Reason is null ? "" : $", because {folder.Reason}";
+            AddOnce(EventKind.SetAside, $"{self.Api} has set its data aside in {folder.Path}{reason}", $"{node} {folder.Path}");
+        }
+
+        if (lifetime.HaltReason is { } halt)
+        {
+            AddOnce(EventKind.Halted, $"{self.Api} has halted. {halt}", $"halt of {node}");
+        }
+
+        void AddOnce(EventKind kind, string text, string topic)
+        {
+            if (_reported.Add(text))
+            {
+                Add(new ClusterEvent(kind, time.GetUtcNow(), node, text, topic));
+            }
         }
     }
 
     private void Add(ClusterEvent clusterEvent)
     {
+        bool isProblem = clusterEvent.Kind is EventKind.Lost or EventKind.Refusing or EventKind.Halted;
         LogEvent(
             logger,
-            clusterEvent.Kind is EventKind.Lost or EventKind.Refusing ? LogLevel.Warning : LogLevel.Information,
+            isProblem ? LogLevel.Warning : LogLevel.Information,
             clusterEvent.Text,
             clusterEvent.Kind,
             clusterEvent.Node);

@@ -18,8 +18,8 @@ internal sealed class StatusChangeDetector
 
     public IReadOnlyList<ClusterEvent> Detect(ClusterStatus status, DateTimeOffset now)
     {
-        // A node that is starting or draining has no reliable view of the others.
-        if (status.Node.State is "starting" or "draining")
+        // A node that is starting, draining or halted has no reliable view of the others.
+        if (status.Node.State is "starting" or "draining" or "halted")
         {
             return [];
         }

@@ -7,6 +7,7 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runner;
+using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
 
@@ -21,13 +22,17 @@ internal sealed class StatusView(
     NodeHealth health,
     StallTracker stalls,
     ClusterJoiner joiner,
+    RivalClusters rivals,
+    ClusterIdentity identity,
+    NodeLifetime lifetime,
     ClusterMonitor monitor,
     Backpressure backpressure,
     RunnerService runner,
     KernelCatalog kernel,
     NodeOptions options)
 {
-    public string NotReadyReason => joiner.NotReadyReason ?? runner.NotReadyReason ?? DescribeClusterProblem();
+    public string NotReadyReason =>
+        lifetime.HaltReason ?? joiner.NotReadyReason ?? rivals.Conflict ?? runner.NotReadyReason ?? DescribeClusterProblem();
 
     /// <summary>
     /// Whether a load balancer should send requests here. A voter that is low on memory or disk stays ready: it usually shares
@@ -116,7 +121,8 @@ internal sealed class StatusView(
             etaSeconds,
             NodesWanted: ScaleTarget.Of(cluster, options.DrainTarget).Nodes,
             refusals,
-            FedShare: isCurrent ? cluster.FedShare : 0);
+            FedShare: isCurrent ? cluster.FedShare : 0,
+            ClusterId: NullIfEmpty(identity.Id));
     }
 
     private NodeStatus DescribeSelf(Member me, string? leader, IEnumerable<string> rejectedNodes)
@@ -174,10 +180,11 @@ internal sealed class StatusView(
 
     private MemberStatus AsUnreachable(MemberStatus node, ILookup<string, string> authFailures)
     {
-        bool hasLostData = joiner.IsReplaced(node.Address) && !authFailures[node.Address].Contains(ClusterIdentity.ForeignReason);
-        string? refusal = hasLostData
-            ? "a node without its data now runs there, and will be resynced once there is a leader."
-            : FindRejection(node.Address, authFailures);
+        string? refusal = FindRejection(node.Address, authFailures);
+        if (joiner.IsReplaced(node.Address) && !authFailures[node.Address].Any())
+        {
+            refusal = "a node without its data now runs there, and will be resynced once there is a leader.";
+        }
 
         // An unreachable node's last heartbeat says nothing about its load now.
         return node with { LanesBusy = 0, JobsHeld = 0, IterationsPerSecondNow = 0, Stalled = false, Refusal = refusal };
@@ -260,7 +267,9 @@ internal sealed class StatusView(
     private string StateOf(Member me, string? leader) => me switch
     {
         { Draining: true } => "draining",
+        _ when lifetime.HaltReason is not null => "halted",
         _ when joiner.NotReadyReason is not null => "starting",
+        _ when rivals.Conflict is not null => "conflict",
         _ when runner.NotReadyReason is not null => "disconnected",
         _ when leader is null && voters.IsEmpty && monitor.Report is null => "starting",
         _ when leader is null => "noQuorum",
@@ -305,7 +314,8 @@ internal sealed class StatusView(
         [.. member.Warnings],
         Differs: NullIfEmpty(member.Divergence),
         Stalled: member.IsStalled,
-        CannotVote: FindReasonNotToVote(member, voting, queueBytes));
+        CannotVote: FindReasonNotToVote(member, voting, queueBytes),
+        SetAside: member.SetAside.Count > 0 ? [.. member.SetAside] : null);
 
     private static string? FindReasonNotToVote(Member member, Member[] voting, long queueBytes)
     {

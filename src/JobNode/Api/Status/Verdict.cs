@@ -23,6 +23,11 @@ internal sealed record Verdict(
     /// <param name="maxNames">A finding names this many of the nodes that it concerns, and counts the rest.</param>
     public static Verdict Of(ClusterStatus status, int maxNames = int.MaxValue)
     {
+        if (status.Node is { State: "halted", Refusal: { } cause })
+        {
+            return Down("This node has halted", cause, []);
+        }
+
         bool awaitsFirstReport = status.Leader is not null && status.Nodes.Count == 0;
         if (status.Node.State == "starting" || awaitsFirstReport)
         {

@@ -4,6 +4,7 @@ using JobNode.Api.Endpoints;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Platform;
+using JobNode.Raft;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Operations;
@@ -23,8 +24,11 @@ internal static class DataVerbs
             Description = "An existing file is replaced once the new backup is complete; - writes to standard output.",
         });
         Option<int?> keep = verb.Define(Flags.Number(
-            "--keep", "Treat FILE as a directory: add a backup named by its time, and keep only the newest N.", 1, 10_000));
-        verb.DefineJson("Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}.");
+            "--keep",
+            "Treat FILE as a directory: add a backup named by its time, and keep the newest N and the last of each cluster.",
+            1,
+            10_000));
+        verb.DefineJson("Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\", \"cluster\"}.");
         return verb.WithApiAction((parsed, api, cancellation) =>
             BackUpAsync(parsed, api, parsed.GetPath(file), parsed.GetValue(keep), cancellation));
     }
@@ -99,7 +103,7 @@ internal static class DataVerbs
             }
 
             parsed.WarnIfShellCorrupts(StandardStream.Output);
-            await StreamAsync(StandardOutput.Open(), api, cancellation);
+            await StreamAsync(parsed, StandardOutput.Open(), api, cancellation);
             return;
         }
 
@@ -114,38 +118,62 @@ internal static class DataVerbs
         if (isSpecialFile)
         {
             await StreamAsync(
-                new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite), api, cancellation);
+                parsed, new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite), api, cancellation);
             return;
         }
 
         FileSystemInfo? linkTarget = File.Exists(path) ? File.ResolveLinkTarget(path, returnFinalTarget: true) : null;
-        SavedBackup saved = await SaveAsync(linkTarget?.FullName ?? path, api, cancellation);
+        SavedBackup saved = await SaveAsync(parsed, linkTarget?.FullName ?? path, api, cancellation);
+        string content = saved.Jobs is { } jobs ? $": {BackupSummary.Describe(jobs, saved.Cluster)}" : "";
         await parsed.WriteAsync(
-            $"Saved {saved.Bytes} bytes to {path}.", saved with { File = path }, CliJson.Default.SavedBackup);
-        if (keep is not null)
+            $"Saved {saved.Bytes} bytes to {path}{content}.", saved with { File = path }, CliJson.Default.SavedBackup);
+        if (keep is null)
         {
-            BackupDirectory.Prune(Path.GetDirectoryName(path)!, Path.GetFileName(path), keep.Value);
+            return;
+        }
+
+        foreach (BackupSummary spared in BackupDirectory.Prune(Path.GetDirectoryName(path)!, Path.GetFileName(path), keep.Value))
+        {
+            ReportSpared(parsed, spared);
         }
     }
 
-    /// <summary>Streams the backup to a pipe. Prints nothing, because standard output may be that pipe.</summary>
-    private static async Task StreamAsync(Stream pipe, ApiClient api, CancellationToken cancellation)
+    private static void ReportSpared(ParseResult parsed, BackupSummary backup) => parsed.WriteNotice(
+        $"kept {backup}, because no newer backup is known to be of the same cluster. Delete it if you no longer need its jobs.");
+
+    private static SavedBackup ToSavedBackup(HttpResponseHeaders headers, string path, long bytes)
     {
+        string? GetHeader(string name) => headers.TryGetValues(name, out IEnumerable<string>? values) ? values.First() : null;
+        long? lastIndex = long.TryParse(GetHeader(ClusterEndpoints.IndexHeader), out long index) ? index : null;
+        int? jobCount = int.TryParse(GetHeader(ClusterEndpoints.JobsHeader), out int jobs) ? jobs : null;
+        string? digest = GetHeader(ClusterEndpoints.DigestHeader);
+        return new SavedBackup(path, bytes, lastIndex, digest, jobCount, GetHeader(ClusterEndpoints.ClusterHeader));
+    }
+
+    /// <summary>Streams the backup to a pipe. Reports on standard error, because standard output may be that pipe.</summary>
+    private static async Task StreamAsync(ParseResult parsed, Stream pipe, ApiClient api, CancellationToken cancellation)
+    {
+        HttpResponseHeaders headers;
         try
         {
             await using (pipe)
             {
-                await api.DownloadAsync("/backup", pipe, cancellation);
+                headers = await api.DownloadAsync("/backup", pipe, cancellation);
             }
         }
         catch (IOException error)
         {
             throw new IOException($"what was written is not a complete backup: {error.Message}", error);
         }
+
+        if (ToSavedBackup(headers, path: "", bytes: 0) is { Jobs: { } jobs } backup)
+        {
+            parsed.WriteNotice($"the backup holds {BackupSummary.Describe(jobs, backup.Cluster)}.");
+        }
     }
 
     /// <summary>Downloads to a temporary file and renames it, so that no partial backup has the final name.</summary>
-    private static async Task<SavedBackup> SaveAsync(string path, ApiClient api, CancellationToken cancellation)
+    private static async Task<SavedBackup> SaveAsync(ParseResult parsed, string path, ApiClient api, CancellationToken token)
     {
         string tempPath = BackupDirectory.PartialPathOf(path);
         try
@@ -153,17 +181,18 @@ internal static class DataVerbs
             HttpResponseHeaders headers;
             await using (FileStream file = DurableFile.Create(tempPath))
             {
-                headers = await api.DownloadAsync("/backup", file, cancellation);
+                headers = await api.DownloadAsync("/backup", file, token);
                 DurableFile.Sync(file);
+            }
+
+            if (BackupDirectory.SpareOtherCluster(path, replacement: tempPath) is { } spared)
+            {
+                ReportSpared(parsed, spared);
             }
 
             FileSystem.Current.Replace(tempPath, path);
             DurableFile.SyncDirectory(Path.GetDirectoryName(path)!);
-            string? GetHeader(string name) => headers.TryGetValues(name, out IEnumerable<string>? values) ? values.First() : null;
-            long? lastIndex = long.TryParse(GetHeader(ClusterEndpoints.IndexHeader), out long index) ? index : null;
-            int? jobCount = int.TryParse(GetHeader(ClusterEndpoints.JobsHeader), out int jobs) ? jobs : null;
-            string? digest = GetHeader(ClusterEndpoints.DigestHeader);
-            return new SavedBackup(path, new FileInfo(path).Length, lastIndex, digest, jobCount);
+            return ToSavedBackup(headers, path, new FileInfo(path).Length);
         }
         catch (IOException error)
         {

@@ -43,6 +43,7 @@ internal static class StatusText
             new Message(verdict.Detail),
             .. verdict.Findings.Select(finding => new Message($"- {finding}")),
             .. SummarizeQueue(status).Select(line => new Message(line)),
+            .. SummarizeSetAside(status).Select(line => new Message(line)),
         ];
         if (status.Nodes.Count > 0)
         {
@@ -79,6 +80,12 @@ internal static class StatusText
             parts.AddRange([new Text(""), new Message($"memory  {DescribeMemory(status.Queue)}")]);
         }
 
+        if (status.ClusterId is not null)
+        {
+            parts.Add(new Message($"cluster {status.ClusterId}"));
+        }
+
+        parts.AddRange(ListSetAside(status).Select(folder => new Message($"set aside {folder}")));
         return new Rows(parts);
     }
 
@@ -124,6 +131,18 @@ internal static class StatusText
         if (queue.PausedWork is not null)
         {
             yield return $"New jobs {queue.PausedWork} will be paused.";
+        }
+    }
+
+    private static IEnumerable<string> ListSetAside(ClusterStatus status) =>
+        status.Nodes.SelectMany(node => (node.SetAside ?? []).Select(path => $"{path} on {Verdict.NameOf(node)}"));
+
+    private static IEnumerable<string> SummarizeSetAside(ClusterStatus status)
+    {
+        if (ListSetAside(status).ToArray() is [var first, .. var rest])
+        {
+            string more = rest.Length > 0 ? $", and {rest.Length} more that --verbose lists" : "";
+            yield return $"Data set aside: {first}{more}. See docs/operations.md#data-was-set-aside.";
         }
     }
 

@@ -31,7 +31,7 @@ internal sealed record VerifiedFile(
 /// <summary>
 /// Output of <c>backup --json</c>. <c>Index</c> is the last log entry included; equal states have equal digests.
 /// </summary>
-internal sealed record SavedBackup(string File, long Bytes, long? Index, string? Digest, int? Jobs);
+internal sealed record SavedBackup(string File, long Bytes, long? Index, string? Digest, int? Jobs, string? Cluster);
 
 /// <summary>Output of <c>burnin --json</c>.</summary>
 internal sealed record BurnInReport(double Seconds, IReadOnlyList<TestedCore> Cores);

@@ -67,6 +67,7 @@ internal sealed class NodeMetrics : IDisposable
                 Condition("disk_low", health.IsDiskLow),
                 Condition("disk_blocked", failure.StartsWith(NodeLifetime.LogFailed, StringComparison.Ordinal)),
                 Condition("snapshot_failed", failure.StartsWith(NodeLifetime.SnapshotFailed, StringComparison.Ordinal)),
+                Condition("halted", lifetime.HaltReason is not null),
                 Condition("damaged_at_rest", LogMetrics.Corruptions > 0),
             ];
         });

@@ -20,10 +20,12 @@ internal sealed class JobSnapshot : IDisposable
     /// <summary>The messages that follow the header, generated lazily during the write.</summary>
     private readonly IEnumerable<IMessage>[] _sections;
 
-    public JobSnapshot(JobTables tables)
+    /// <param name="tables">The state.</param>
+    /// <param name="origin">The fields of the header that the state does not determine, such as the cluster.</param>
+    public JobSnapshot(JobTables tables, SnapshotHeader? origin = null)
     {
         tables.Jobs.CheckCounts();
-        _header = new SnapshotHeader
+        _header = new SnapshotHeader(origin ?? new())
         {
             LastTimeMs = tables.LastTimeMs,
             DifferentResults = tables.DifferentResults,
@@ -115,11 +117,18 @@ internal sealed class JobSnapshot : IDisposable
 
     /// <summary>Deserializes and validates a snapshot.</summary>
     /// <exception cref="InvalidDataException">The data is corrupt or is not a snapshot.</exception>
-    public static JobTables Read(Stream source)
+    /// <exception cref="NewerDataException">The snapshot needs a newer version.</exception>
+    public static JobTables Read(Stream source) => Parse(source, Read);
+
+    /// <summary>Reads only the header, which every version can.</summary>
+    /// <exception cref="InvalidDataException">The header is corrupt, or the data is not a snapshot.</exception>
+    public static SnapshotHeader ReadHeader(Stream source) => Parse(source, input => input.ReadMessage(SnapshotHeader.Parser));
+
+    private static T Parse<T>(Stream source, Func<MessageReader, T> read)
     {
         try
         {
-            return Read(new MessageReader(source));
+            return read(new MessageReader(source));
         }
         catch (Exception error) when (error is InvalidProtocolBufferException or InvariantException or EndOfStreamException)
         {
@@ -167,6 +176,7 @@ internal sealed class JobSnapshot : IDisposable
     {
         var tables = new JobTables();
         SnapshotHeader header = input.ReadMessage(SnapshotHeader.Parser);
+        NewerDataException.ThrowIfNewer(Version.TryParse(header.NeededVersion, out Version? needed) ? needed : null);
         Require(header.Jobs <= Limits.MaxJobs, "too many jobs");
         tables.LastTimeMs = RequireTime(header.LastTimeMs);
         tables.DifferentResults = header.DifferentResults;

@@ -4,8 +4,8 @@ using DotNext.Net.Cluster.Consensus.Raft.Http;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using DotNext.Net.Http;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Storage;
-using JobNode.Transport;
 using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Raft.DotNext;
@@ -20,7 +20,7 @@ internal static class DotNextSetup
 {
     public const string Path = "/cluster-consensus";
 
-    public static void AddDotNext(this WebApplicationBuilder builder, DataDirectory directory, NodeAddress self)
+    public static void AddDotNext(this WebApplicationBuilder builder, DataDirectory directory)
     {
         builder.Services.AddSingleton<RaftHttpTransport>()
             .AddSingleton<IHttpMessageHandlerFactory>(provider => provider.GetRequiredService<RaftHttpTransport>());
@@ -35,11 +35,13 @@ internal static class DotNextSetup
             // This is about the most that HttpClient allows. RaftHttpTransport enforces the real timeouts.
             raft.RequestTimeout = TimeSpan.FromDays(24);
             raft.RpcTimeout = TimeSpan.FromDays(24);
-
-            // A node without peers becomes leader at once.
-            raft.ColdStart = self.Peers.All(peer => peer == self.Cluster);
+            raft.ColdStart = false;
         });
+
+        // RaftStartup takes the place of the hosted service that DotNext has just added.
+        builder.Services.Remove(builder.Services.Last(service => service.ServiceType == typeof(IHostedService)));
         builder.Services
+            .AddHostedSingleton<RaftStartup>()
             .AddSingleton<VoterStorage>()
             .AddSingleton<IClusterConfigurationStorage<UriEndPoint>>(provider => provider.GetRequiredService<VoterStorage>())
             .AddSingleton<IPersistentState, LogAdapter>()

@@ -6,6 +6,7 @@ using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
+using JobNode.Transport;
 
 namespace JobNode.Raft.DotNext;
 
@@ -35,11 +36,12 @@ internal sealed class LogAdapter(
 
     bool IAuditTrail.IsLogEntryLengthAlwaysPresented => true;
 
-    /// <summary>Loads the snapshot and the journal, and applies the committed entries.</summary>
+    /// <summary>Loads the snapshot and the journal. This precedes <see cref="InitializeAsync"/>.</summary>
     /// <exception cref="IntegrityException">The log is corrupt.</exception>
     /// <exception cref="InvalidDataException">The snapshot is corrupt.</exception>
+    /// <exception cref="Jobs.NewerDataException">The data needs a newer version.</exception>
     /// <exception cref="LogFailedException">The disk cannot be written.</exception>
-    public override async Task InitializeAsync(CancellationToken token = default)
+    public async Task LoadAsync(CancellationToken token = default)
     {
         try
         {
@@ -48,18 +50,25 @@ internal sealed class LogAdapter(
             await DedicatedThread.RunAsync(jobs.Load);
             await DedicatedThread.RunAsync(() => log.OpenAsync(jobs.Snapshot)).Unwrap();
             await DedicatedThread.RunAsync(directory.WriteLogMarker);
+            await DedicatedThread.RunAsync(log.CopyClusterId);
         }
         catch (IOException error) when (error is not (IntegrityException or LogFailedException))
         {
             throw new LogFailedException(error);
         }
+    }
 
+    /// <summary>Applies the committed entries.</summary>
+    /// <exception cref="LogFailedException">The disk cannot be written, or an entry cannot be applied.</exception>
+    public override async Task InitializeAsync(CancellationToken token = default)
+    {
         if (voters.IsSoleVoter)
         {
             // DotNext makes a sole voter leader without an election, in its old term. Entries that it lost in a crash may survive
             // on a learner, so a new term is needed to tell new entries from those.
             await log.VoteAsync(log.Term + 1, []);
-            log.SetClusterId(directory.NodeId);
+            string clusterId = directory.NodeId + (jobs.IsRestored ? ClusterIdentity.RestoredSuffix : "");
+            await DedicatedThread.RunAsync(() => log.SetClusterId(clusterId));
             log.AdvanceCommitIndex(log.LastIndex);
         }
 

@@ -11,9 +11,11 @@ namespace JobNode.Raft.DotNext;
 /// Works around: DotNext identifies a voter by a fixed URI, and does not check for a quorum while it sends a snapshot. It also
 /// has one timeout for all messages, although a snapshot may take hours and an election waits for every voter, even the dead
 /// leader. And a node that is told to resign just after it has lost leadership forwards that request to the next leader.
+/// It also keeps a voter from campaigning while it lacks committed entries (<see cref="RaftLog.HasProbedEntries"/>).
 /// </remarks>
 internal sealed class RaftHttpTransport(
     ClusterNetwork network,
+    RaftLog log,
     VoterSet voters,
     VoterStorage storage,
     MessageProgressTimeout progressTimeout,
@@ -47,11 +49,12 @@ internal sealed class RaftHttpTransport(
     }
 
     public HttpMessageHandler CreateHandler(string name) =>
-        new VoterHandler(network, voters, storage, progressTimeout, electionTimeout, _repliedAt, time);
+        new VoterHandler(network, log, voters, storage, progressTimeout, electionTimeout, _repliedAt, time);
 
     /// <summary>DotNext creates one for each voter.</summary>
     private sealed class VoterHandler(
         ClusterNetwork network,
+        RaftLog log,
         VoterSet voters,
         VoterStorage storage,
         MessageProgressTimeout progressTimeout,
@@ -76,6 +79,11 @@ internal sealed class RaftHttpTransport(
             if (type == RaftHeaders.Resign)
             {
                 return new HttpResponseMessage { Content = new StringContent(bool.FalseString) };
+            }
+
+            if (type == RaftHeaders.PreVote && !log.HasProbedEntries)
+            {
+                throw new HttpRequestException("another voter may have committed entries that this one lacks");
             }
 
             string voter = request.RequestUri!.Authority;

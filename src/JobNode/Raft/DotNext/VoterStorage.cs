@@ -78,7 +78,9 @@ internal sealed partial class VoterStorage(
     public async ValueTask<bool> RepairAsync(ReadOnlyMemory<byte> encoded)
     {
         VoterConfiguration own = voters.Configuration;
-        if (encoded.IsEmpty || encoded.Span.SequenceEqual(own.Bytes.Span))
+
+        // A sole voter cannot miss a change. If others know of one, it runs on an old copy, and its log has forked from theirs.
+        if (encoded.IsEmpty || encoded.Span.SequenceEqual(own.Bytes.Span) || voters.IsSoleVoter)
         {
             return false;
         }
@@ -126,7 +128,7 @@ internal sealed partial class VoterStorage(
         _saving.Release();
     }
 
-    /// <summary>DotNext calls this for a cold start and for a snapshot. The token only cancels receiving the bytes.</summary>
+    /// <summary>DotNext calls this for a snapshot. The token only cancels receiving the bytes.</summary>
     async ValueTask<bool> IClusterConfigurationStorage.SaveConfigurationAsync<TConfiguration>(
         TConfiguration configuration, long configurationVersion, CancellationToken token) =>
         await SaveAsync(VoterConfiguration.FromEntry(configurationVersion, await configuration.ToByteArrayAsync(token: token)));

@@ -85,10 +85,10 @@ internal static partial class LegacyDirectory
                     node => $"echo {IdLine(node.Id)} >{Shell.Quote(file)}  # {node.Address}")));
         }
 
-        string archive;
+        string? archive;
         using (var data = new DataDirectory(path, allowLegacy: true))
         {
-            archive = data.Archive();
+            archive = data.Archive("the directory was reverted to jobnode 0.1");
             DurableFile.WriteText(file, IdLine(self.Id) + "\n");
             FileOwner.Of(path).ChownTree(path);
         }

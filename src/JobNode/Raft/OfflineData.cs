@@ -6,9 +6,10 @@ using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Platform;
 using JobNode.Settings;
+using JobNode.Storage;
 using JobNode.Storage.Legacy;
 
-namespace JobNode.Storage;
+namespace JobNode.Raft;
 
 /// <summary>Operations on the data directory of a stopped node. Each returns a message to print.</summary>
 internal static class OfflineData
@@ -32,10 +33,11 @@ internal static class OfflineData
         using DataDirectory data = Open(directory);
         (JobTables tables, long lastIndex, _) = await ReadAsync(data, salvage: false, token);
         return $"{directory} is intact: {Describe(tables)}, {HumanFormat.Count(lastIndex, "log entry", "log entries")}."
+            + (data.ClusterId is { Length: > 0 } cluster ? $" It belongs to cluster {cluster}." : "")
             + (warning is null ? "" : $"\n{warning}");
     }
 
-    /// <summary>Creates the data directory of a new single-node cluster from a backup, or a directory's newest.</summary>
+    /// <summary>Creates the data directory of a new single-node cluster from a backup, or a directory's latest.</summary>
     public static async Task<string> RestoreAsync(string backupFile, string directory)
     {
         if (Directory.Exists(directory) && !Directory.EnumerateFileSystemEntries(directory).All(HoldsNoData))
@@ -46,14 +48,10 @@ internal static class OfflineData
         string choice = "";
         if (Directory.Exists(backupFile))
         {
-            if (BackupDirectory.List(backupFile) is not [var newest, .. var older])
-            {
-                throw new IOException(
-                    $"{backupFile} is a directory, and holds no backup from 'jobnode backup --keep'. Specify a backup file.");
-            }
-
-            choice = $"The newest backup is {newest}; older ones: {string.Join(", ", older.DefaultIfEmpty("none"))}.";
-            backupFile = Path.Combine(backupFile, newest);
+            string latest = BackupDirectory.ChooseLatest(backupFile);
+            IEnumerable<string> older = BackupDirectory.List(backupFile).Where(name => name != latest).DefaultIfEmpty("none");
+            choice = $"The newest backup is {latest}; older ones: {string.Join(", ", older)}.";
+            backupFile = Path.Combine(backupFile, latest);
         }
 
         JobTables tables;
@@ -61,6 +59,10 @@ internal static class OfflineData
         {
             await using Stream backup = UserFile.OpenRead(backupFile);
             tables = await ReadBackupAsync(backup);
+        }
+        catch (NewerDataException error)
+        {
+            throw DataDirectory.Explain(backupFile, error);
         }
         catch (InvalidDataException error)
         {
@@ -72,7 +74,8 @@ internal static class OfflineData
 
         using var data = new DataDirectory(directory);
         DurableFile.CreateDirectory(data.Snapshots);
-        SnapshotFile.Write(data.Snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write);
+        WriteSnapshot(data.Snapshots, tables);
+        MarkVersion(data, tables);
         return (choice.Length > 0 ? choice + "\n" : "")
             + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. Its node bootstraps a new cluster, which "
             + "nodes with empty data directories can join. Start it with its usual flags: "
@@ -96,16 +99,33 @@ internal static class OfflineData
                 + "voters had will be missing, and if those voters come back, there will be two clusters.";
         }
 
-        string archive = data.Archive(
-            snapshots => SnapshotFile.Write(snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write));
+        string? archive = data.Archive(
+            $"'jobnode recover' made a new cluster of its {jobs}", snapshots => WriteSnapshot(snapshots, tables));
+        data.KnownVoters = [];
+        MarkVersion(data, tables);
         return $"{directory} is now a cluster of one, with {jobs}. Start this node as usual, and the others with empty data "
             + $"directories. The old log is in {archive}.";
     }
 
-    /// <summary>Recognizes what a freshly formatted file system contains, and what an interrupted restore leaves.</summary>
+    private static void WriteSnapshot(string directory, JobTables tables) =>
+        SnapshotFile.Write(directory, FirstIndex, term: 0, LogProtocol.ToSnapshot(tables).Write);
+
+    private static void MarkVersion(DataDirectory data, JobTables tables)
+    {
+        if (LogProtocol.MarkerFor(LogProtocol.RequiredBy(tables)) is { } version)
+        {
+            DurableFile.CreateDirectory(data.Journal);
+            data.RequireVersion(version);
+        }
+    }
+
+    /// <summary>
+    /// Recognizes what a freshly formatted file system contains, what an interrupted restore leaves, and what a running node
+    /// writes after its directory was emptied.
+    /// </summary>
     private static bool HoldsNoData(string path) => Path.GetFileName(path) switch
     {
-        "lost+found" or "lock" or "node-id" or "node-id.new" => true,
+        "lost+found" or "lock" or "node-id" or "node-id.new" or "logbook" => true,
         "snapshots" => Directory.Exists(path)
             && Directory.EnumerateFileSystemEntries(path).All(file => file.EndsWith(".new", StringComparison.Ordinal)),
         _ => false,
@@ -183,6 +203,10 @@ internal static class OfflineData
             }
 
             return (machine.Tables, index, corruption);
+        }
+        catch (NewerDataException error)
+        {
+            throw DataDirectory.Explain(data.Root, error);
         }
         catch (IntegrityException error)
         {

@@ -1,0 +1,314 @@
+using System.Net;
+using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Forwarding;
+using JobNode.Health;
+using JobNode.Jobs.Snapshots;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Tests.Api;
+using JobNode.Tests.Raft;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Cluster;
+
+/// <summary>A node gives up its data only to a live leader of the same cluster, and never bootstraps a second one.</summary>
+public sealed class UnreadableDataTests
+{
+    [Theory]
+    [InlineData("journal", true)]
+    [InlineData("journal", false)]
+    [InlineData("voters", false)]
+    [InlineData("node-id", true)]
+    [InlineData("journal log snapshots voters founders cluster-id", true)]
+    [InlineData("journal known-voters voters founders", true)]
+    public async Task A_damaged_voter_keeps_its_data_until_a_leader_of_its_cluster_answers(string lost, bool hasPeers)
+    {
+        await using ClusterUnderTest cluster = await StoppedClusterAsync();
+        Delete(cluster, 0, lost);
+        cluster.Change(0, options => options with { Peers = hasPeers ? options.Peers : [] });
+
+        await cluster.StartAsync(0);
+
+        await AssertHaltedAsync(cluster, 0, "is corrupt");
+        await cluster.StartAsync(1);
+        await UntilSaysAsync(cluster, 1, "is unreachable: it has halted");
+        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+
+        await cluster.StartAsync(2);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(0).WillArchiveLog, "it restarts as a new node");
+        Assert.Equal(3, cluster.Get<NodeLifetime>(0).PendingRejoin!.KnownVoters.Count);
+    }
+
+    [Fact]
+    public async Task The_only_intact_voter_says_how_to_recover_and_the_others_keep_their_data_afterwards()
+    {
+        await using ClusterUnderTest cluster = await StoppedClusterAsync();
+        Delete(cluster, 0, "journal");
+        Delete(cluster, 1, "journal");
+        await cluster.StartAsync();
+        await UntilSaysAsync(cluster, 2, "2 of 3 voters have lost their data or cannot use it");
+
+        await cluster.StopAsync(2);
+        await OfflineData.RecoverAsync(cluster.OptionsOf(2).DataDirectory, apply: true, default);
+        await cluster.StartAsync(2);
+
+        await UntilSaysAsync(cluster, 2, "All is well");
+        await cluster.EnqueueAsync(2);
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<NodeHealth>(0).Describe().AuthFailures.Values.Any(reason => reason.Contains("another cluster")),
+            "a damaged voter has met the new cluster");
+        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+        Assert.Equal(2, cluster.JobsOf(2).Read(tables => tables.Jobs.Count));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_damaged_node_that_knows_no_other_exits(bool namesItself)
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        await cluster.StopAsync(0);
+        Delete(cluster, 0, "journal");
+        HostPort[] peers = namesItself ? [new("localhost", cluster.PortOf(0))] : [];
+        cluster.Change(0, options => options with { Peers = peers });
+
+        await cluster.StartAsync(0);
+
+        var lifetime = cluster.Get<NodeLifetime>(0);
+        await ClusterUnderTest.UntilAsync(() => lifetime.FatalError is not null, "it exits");
+        Assert.Contains("jobnode recover --data-dir", lifetime.FatalError, StringComparison.Ordinal);
+        Assert.False(lifetime.WillArchiveLog);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_directory_that_has_belonged_to_a_cluster_bootstraps_no_other(bool hasPeers)
+    {
+        await using ClusterUnderTest cluster = await StoppedClusterAsync();
+        using (var directory = new DataDirectory(cluster.OptionsOf(0).DataDirectory))
+        {
+            directory.StartOver("it was removed", directory.KnownVoters, keepsLog: true);
+        }
+
+        cluster.Wipe(1);
+        cluster.Wipe(2);
+        cluster.Change(0, options => options with { Peers = hasPeers ? options.Peers : [] });
+
+        await cluster.StartAsync();
+
+        await UntilSaysAsync(cluster, 0, "belongs to a cluster that has no leader");
+        await UntilSaysAsync(cluster, 0, "Starting");
+        Assert.All(cluster.Running, node => Assert.True(cluster.Get<VoterSet>(node).IsEmpty));
+    }
+
+    [Fact]
+    public async Task A_copy_of_a_running_voter_exits_and_the_original_stays()
+    {
+        await using ClusterUnderTest cluster = await StoppedClusterAsync();
+        cluster.Wipe(1);
+        ClusterUnderTest.CopyDirectory(cluster.OptionsOf(0).DataDirectory, cluster.OptionsOf(1).DataDirectory);
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(2));
+        await cluster.EnqueueAsync(0);
+        cluster.Clock.Skip(TimeSpan.FromMinutes(1));
+
+        await cluster.StartAsync(1);
+
+        await cluster.Get<LeaderDiscovery>(0).GreetAsync($"{cluster.OptionsOf(1).ClusterListen}", default);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(1).FatalError is not null, "the copy exits");
+        Assert.Null(cluster.Get<NodeLifetime>(0).FatalError);
+    }
+
+    [Fact]
+    public async Task Old_copies_of_a_majority_stop_accepting_jobs_once_a_voter_with_newer_ones_returns()
+    {
+        await using ClusterUnderTest cluster = await ClusterWithTwoOldCopiesAsync();
+        long term = cluster.Get<RaftLog>(2).Term;
+        await cluster.StopAsync(2);
+
+        // In the same term, their entries would pass for those of the third voter, and only the states would differ.
+        foreach (int node in (int[])[0, 1])
+        {
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(cluster.OptionsOf(node).DataDirectory);
+            await log.Log.VoteAsync(term + 1, []);
+        }
+
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        await cluster.EnqueueAsync(0);
+        await cluster.StartAsync(2);
+
+        await UntilSaysAsync(cluster, 0, "has forked from the leader's");
+        await UntilHaltedAsync(cluster, 2);
+        Assert.Equal("conflict", (await cluster.StatusAsync(0)).Node.State);
+        Assert.Equal(2, cluster.JobsOf(2).Read(tables => tables.Jobs.Count));
+    }
+
+    [Fact]
+    public async Task Old_copies_of_a_majority_do_not_outvote_the_voter_that_has_all_jobs()
+    {
+        await using ClusterUnderTest cluster = await ClusterWithTwoOldCopiesAsync();
+
+        // This voter would otherwise win some of the elections by chance.
+        await cluster.Get<RaftNode>(2).EnterStandbyAsync(default);
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        long committed = cluster.Get<RaftLog>(2).CommitIndex;
+        await ClusterUnderTest.UntilAsync(
+            () => Enumerable.Range(0, 2).All(node => cluster.Get<RaftLog>(node).ProbedCommitIndex == committed),
+            "they have probed the third");
+        Assert.Equal(-1, cluster.Leader());
+        await cluster.Get<RaftNode>(2).LeaveStandbyAsync(default);
+
+        Assert.Equal(2, await cluster.WaitForLeaderAsync());
+        await cluster.AssertConvergedAsync();
+        Assert.Equal(2, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
+    }
+
+    [Theory]
+    [InlineData("journal")]
+    [InlineData("lock")]
+    [InlineData("voters")]
+    [InlineData("journal lock log snapshots voters known-voters cluster-id node-id")]
+    public async Task A_node_whose_files_are_deleted_halts_and_offers_its_memory_as_a_backup(string lost)
+    {
+        Needs.Unix();
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+
+        Delete(cluster, 0, lost);
+
+        await UntilHaltedAsync(cluster, 0);
+        await AssertHaltedAsync(cluster, 0, "was deleted or replaced");
+        cluster.Get<NodeLifetime>(0).Restart("a write failed");
+        Assert.False(cluster.Get<NodeLifetime>(0).WillRestart);
+        await using Stream backup = await cluster.Http.GetStreamAsync(cluster.Api(0, "/backup"));
+        Assert.Equal(1, await Task.Run(() => JobSnapshot.Read(backup).Jobs.Count));
+    }
+
+    [Fact]
+    public async Task A_leader_whose_directory_is_moved_hands_over_and_restarts_once_it_is_back()
+    {
+        Needs.Unix();
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        int moved = await cluster.WaitForLeaderAsync();
+        int other = (moved + 1) % 3;
+        string directory = cluster.OptionsOf(moved).DataDirectory;
+
+        Directory.Move(directory, directory + "-moved");
+
+        await UntilHaltedAsync(cluster, moved);
+        await cluster.EnqueueAsync(other);
+        await UntilSaysAsync(cluster, other, "was deleted or replaced");
+        Directory.Move(directory + "-moved", directory);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(moved).WillRestart, "it restarts");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_status_and_the_events_name_data_that_was_set_aside(bool byOlderVersion)
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        await cluster.StopAsync(0);
+        string root = cluster.OptionsOf(0).DataDirectory;
+        using (var directory = new DataDirectory(root))
+        {
+            directory.StartOver("of a test", knownVoters: [], keepsLog: true);
+        }
+
+        string folder = Assert.Single(SetAsideData.List(root));
+        if (byOlderVersion)
+        {
+            File.Delete(Path.Combine(folder, SetAsideData.ReasonFile));
+        }
+
+        await cluster.StartAsync(0);
+
+        await ClusterUnderTest.UntilAsync(
+            async () => await cluster.StatusAsync(0) is { Nodes: [{ SetAside: [var path] }] } && path == folder,
+            () => "the status names the folder");
+        await UntilSaysAsync(cluster, 0, byOlderVersion ? "may hold the only copy" : "All is well");
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<EventHistory>(0).Read().Events.Any(entry => entry.Text.Contains(folder, StringComparison.Ordinal)),
+            "an event names the folder");
+    }
+
+    internal static Task UntilSaysAsync(ClusterUnderTest cluster, int node, string text)
+    {
+        string said = "";
+        return ClusterUnderTest.UntilAsync(
+            async () => (said = $"{(await cluster.StatusAsync(node)).Verdict}").Contains(text, StringComparison.Ordinal),
+            () => $"node {node} says '{text}', and not '{said}'");
+    }
+
+    private static Task UntilHaltedAsync(ClusterUnderTest cluster, int node) =>
+        ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(node).HaltReason is not null, "it halts");
+
+    /// <summary>Returns three stopped voters with one job.</summary>
+    private static async Task<ClusterUnderTest> StoppedClusterAsync()
+    {
+        var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        await cluster.EnqueueAsync(0);
+        await cluster.AssertConvergedAsync();
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        return cluster;
+    }
+
+    /// <summary>Returns three voters with two jobs. The first two are stopped, on copies that have only one.</summary>
+    private static async Task<ClusterUnderTest> ClusterWithTwoOldCopiesAsync()
+    {
+        ClusterUnderTest cluster = await StoppedClusterAsync();
+        string[] copies = [.. Enumerable.Range(0, 2).Select(node => cluster.OptionsOf(node).DataDirectory + "-copy")];
+        ClusterUnderTest.CopyDirectory(cluster.OptionsOf(0).DataDirectory, copies[0]);
+        ClusterUnderTest.CopyDirectory(cluster.OptionsOf(1).DataDirectory, copies[1]);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(2);
+        await cluster.AssertConvergedAsync();
+        await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1));
+        cluster.Change(0, options => options with { DataDirectory = copies[0] });
+        cluster.Change(1, options => options with { DataDirectory = copies[1] });
+        return cluster;
+    }
+
+    private static void Delete(ClusterUnderTest cluster, int node, string names)
+    {
+        foreach (string path in names.Split(' ').Select(name => Path.Combine(cluster.OptionsOf(node).DataDirectory, name)))
+        {
+            if (Directory.Exists(path))
+            {
+                Directory.Delete(path, recursive: true);
+            }
+            else
+            {
+                File.Delete(path);
+            }
+        }
+    }
+
+    private static async Task AssertHaltedAsync(ClusterUnderTest cluster, int node, string cause)
+    {
+        ClusterStatus status = await cluster.StatusAsync(node);
+        Assert.Equal(("halted", ClusterHealth.Down), (status.Node.State, status.Verdict.Health));
+        Assert.Contains(cause, status.Verdict.Detail, StringComparison.Ordinal);
+        foreach (string path in (string[])["/readyz", "/jobs"])
+        {
+            await OneNode.AssertProblemAsync(await cluster.Http.GetAsync(cluster.Api(node, path)), 503, "not-ready", cause);
+        }
+
+        using HttpResponseMessage refusal = await cluster.Http.PutAsync(
+            cluster.Api(node, "/enqueue?iterations=1"), new StringContent("x"));
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, refusal.StatusCode);
+    }
+}

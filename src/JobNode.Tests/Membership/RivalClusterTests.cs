@@ -1,0 +1,143 @@
+using JobNode.Membership;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Membership;
+
+/// <summary>A cluster that has taken the place of a running one accepts no jobs.</summary>
+public sealed class RivalClusterTests
+{
+    [Fact]
+    public async Task The_first_node_of_a_grown_cluster_rejoins_it_with_a_new_disk()
+    {
+        await using ClusterUnderTest cluster = await GrownClusterAsync();
+        await cluster.StopAsync(0);
+        cluster.Wipe(0);
+
+        await cluster.StartAsync(0);
+
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(0).WillArchiveLog, "it restarts as a new node");
+        Rejoin rejoin = cluster.Get<NodeLifetime>(0).PendingRejoin!;
+        Assert.True(rejoin.IsEmpty);
+        Assert.Contains(rejoin.KnownVoters, line => line.EndsWith($":{cluster.PortOf(1)}", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task It_keeps_the_jobs_that_it_took_meanwhile_and_neither_side_advises_a_wipe()
+    {
+        await using ClusterUnderTest cluster = await GrownClusterAsync();
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        cluster.Wipe(0);
+        await cluster.StartAsync(0);
+        string id = await cluster.EnqueueAsync(0);
+
+        await Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
+
+        await AssertRefusesAsync(cluster, 0, "It holds 1 job, which that one lacks");
+        await UnreadableDataTests.UntilSaysAsync(cluster, 1, "another cluster runs there now. Keep the data of both");
+        await cluster.EnqueueAsync(1);
+        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+        Assert.Equal([id], (await cluster.PullAsync(0, 10)).Select(job => job.Id));
+    }
+
+    [Fact]
+    public async Task A_copy_from_before_the_cluster_grew_neither_accepts_jobs_nor_leads_the_others()
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners();
+        string copy = cluster.OptionsOf(0).DataDirectory + "-copy";
+        await cluster.StartAsync(0);
+        await cluster.EnqueueAsync(0);
+        await cluster.StopAsync(0);
+        ClusterUnderTest.CopyDirectory(cluster.OptionsOf(0).DataDirectory, copy);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        await cluster.StopAsync(0);
+        await cluster.StopAsync(2);
+        cluster.Change(0, options => options with { DataDirectory = copy });
+
+        await cluster.StartAsync(0);
+
+        await AssertRefusesAsync(cluster, 0, "old copy of its data");
+        await cluster.StartAsync(2);
+        await cluster.EnqueueAsync(1);
+        Assert.DoesNotContain(cluster.Running, node => cluster.Get<NodeLifetime>(node).WillArchiveLog);
+    }
+
+    [Fact]
+    public async Task Three_empty_nodes_stop_accepting_jobs_while_a_voter_of_their_predecessor_runs()
+    {
+        await using var cluster = new ClusterUnderTest(5);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2, 3, 4);
+        await cluster.EnqueueAsync(0);
+        await Task.WhenAll(Enumerable.Range(0, 5).Select(cluster.StopAsync));
+        int[] first = [.. Enumerable.Range(0, 5).OrderBy(node => $"{cluster.OptionsOf(node).ClusterListen}").Take(3)];
+        int survivor = Enumerable.Range(0, 5).Except(first).First();
+        Array.ForEach(first, cluster.Wipe);
+        await Task.WhenAll(first.Select(cluster.StartAsync));
+        await cluster.UntilHealthyAsync();
+
+        await cluster.StartAsync(survivor);
+
+        foreach (int node in first)
+        {
+            await AssertRefusesAsync(cluster, node, "belongs to another cluster");
+        }
+
+        await cluster.StopAsync(survivor);
+        await cluster.SkipUntilAsync(
+            () => Task.FromResult(first.All(node => cluster.Get<RivalClusters>(node).Conflict is null)), () => "it is forgotten");
+        await cluster.EnqueueAsync(first[0]);
+    }
+
+    [Fact]
+    public async Task A_lone_node_is_not_stopped_by_another_that_wants_to_join_it()
+    {
+        await using var cluster = new ClusterUnderTest(2, adapt: (options, _) => options with { Peers = [] });
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(1);
+        await cluster.StopAsync(1);
+        cluster.Change(1, options => options with { Peers = [cluster.OptionsOf(0).ClusterListen] });
+        await cluster.UntilHealthyAsync();
+
+        await cluster.StartAsync(1);
+
+        await UnreadableDataTests.UntilSaysAsync(cluster, 1, "That one has no jobs: restart its nodes");
+        await cluster.EnqueueAsync(0);
+        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+    }
+
+    private static ClusterUnderTest FirstAndJoiners()
+    {
+        HostPort? first = null;
+        return new ClusterUnderTest(3, adapt: (options, node) =>
+        {
+            first ??= options.ClusterListen;
+            return options with { Peers = node == 0 ? [] : [first.Value] };
+        });
+    }
+
+    private static async Task<ClusterUnderTest> GrownClusterAsync()
+    {
+        ClusterUnderTest cluster = FirstAndJoiners();
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        await cluster.EnqueueAsync(0);
+        await cluster.AssertConvergedAsync();
+        return cluster;
+    }
+
+    private static async Task AssertRefusesAsync(ClusterUnderTest cluster, int node, string cause)
+    {
+        await UnreadableDataTests.UntilSaysAsync(cluster, node, cause);
+        Assert.Equal("conflict", (await cluster.StatusAsync(node)).Node.State);
+        await OneNode.AssertProblemAsync(await cluster.Http.GetAsync(cluster.Api(node, "/readyz")), 503, "not-ready", cause);
+        await OneNode.AssertProblemAsync(
+            await cluster.Http.PutAsync(cluster.Api(node, "/enqueue?iterations=1"), new StringContent("x")),
+            503,
+            "not-ready",
+            cause);
+    }
+}

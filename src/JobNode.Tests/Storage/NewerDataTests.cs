@@ -1,0 +1,148 @@
+using Google.Protobuf;
+using JobNode.Jobs;
+using JobNode.Jobs.Snapshots;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Storage;
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Raft;
+
+namespace JobNode.Tests.Storage;
+
+/// <summary>Data names the version that it needs, and data of a newer version is never taken for corrupt.</summary>
+public sealed class NewerDataTests : IDisposable
+{
+    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    private string DataPath => Path.Combine(_root, "node");
+
+    [Theory]
+    [InlineData("marker", "needs jobnode 9.1 or newer")]
+    [InlineData("snapshot", "needs jobnode 9.1 or newer")]
+    [InlineData("command", "needs a newer jobnode")]
+    public async Task Check_and_recover_say_so_and_change_nothing(string newer, string message)
+    {
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(DataPath))
+        {
+            var command = new Command { Release = "x", Protocol = newer == "command" ? LogProtocol.Current + 1 : 0 };
+            log.Log.Add(index: 1, term: 1, isConfiguration: false, new Entry { Commands = { command } }.ToByteArray());
+            await log.Log.SyncAsync(1);
+        }
+
+        if (newer == "marker")
+        {
+            VersionMarker.Write(Path.Combine(DataPath, "journal"), new Version(9, 1));
+        }
+        else if (newer == "snapshot")
+        {
+            SnapshotFile.Write(Path.Combine(DataPath, "snapshots"), 1, 1, NewerSnapshot().Write);
+        }
+
+        string[] before = ListFiles();
+        foreach (string command in (string[])[$"check {DataPath}", $"recover --yes --data-dir {DataPath}"])
+        {
+            CliRun run = await CliRun.OfAsync(command);
+            Assert.Equal(1, run.Code);
+            Assert.Contains($"{message}. It is not corrupt", run.Errors, StringComparison.Ordinal);
+        }
+
+        Assert.Equal(before, ListFiles());
+    }
+
+    [Fact]
+    public async Task Restore_names_the_version_that_a_backup_needs()
+    {
+        string backup = Path.Combine(_root, "backup");
+        DurableFile.Write(backup, NewerSnapshot().Write);
+
+        CliRun run = await CliRun.OfAsync($"restore {backup} --data-dir {DataPath}");
+
+        Assert.Equal(1, run.Code);
+        Assert.Contains("needs jobnode 9.1 or newer", run.Errors, StringComparison.Ordinal);
+        Assert.False(Directory.Exists(DataPath));
+    }
+
+    [Fact]
+    public async Task A_voter_with_a_newer_snapshot_fails_to_start_even_beside_a_leader()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        await cluster.StopAsync(0);
+        SnapshotFile.Write(Path.Combine(cluster.OptionsOf(0).DataDirectory, "snapshots"), 1, 1, NewerSnapshot().Write);
+
+        await Assert.ThrowsAsync<NewerDataException>(() => cluster.StartAsync(0));
+
+        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+    }
+
+    [Theory]
+    [InlineData(LogProtocol.Oldest, LogProtocol.Current, false)]
+    [InlineData(LogProtocol.Runs, LogProtocol.Replacing, false)]
+    [InlineData(LogProtocol.Runs, LogProtocol.VersionMarkers, true)]
+    public void The_marker_waits_for_a_newer_feature_and_for_the_last_voter(uint used, uint ofVoters, bool isMarked)
+    {
+        using var directory = new DataDirectory(DataPath);
+        Directory.CreateDirectory(directory.Journal);
+        var voters = new VoterSet(directory);
+        var guard = new DowngradeGuard(directory, voters);
+        Command command = used == LogProtocol.Runs ? new() { BeginRun = new() } : new() { UseFairLimits = true };
+
+        guard.OnApplied(new Entry { Commands = { command } });
+        voters.SetProtocol(ofVoters);
+        guard.WriteMarker();
+
+        Assert.Equal(isMarked ? new Version(0, 23) : null, VersionMarker.Read(directory.Journal));
+    }
+
+    /// <summary><c>make upgrade</c> shows that the old versions do exit.</summary>
+    [Fact]
+    public void The_lines_that_stop_old_versions_stay_until_the_log_is_set_aside()
+    {
+        const string Voter = "node-0123456789abcdef 10.0.0.2:5001";
+        using var directory = new DataDirectory(DataPath);
+        Directory.CreateDirectory(directory.Journal);
+        int CountStops() => File.ReadLines(Path.Combine(DataPath, "known-voters"))
+            .Count(line => line.StartsWith("this-data-needs-jobnode-0.23-or-newer ", StringComparison.Ordinal));
+
+        directory.RequireVersion(new Version(0, 23));
+        directory.KnownVoters = [Voter];
+        Assert.Equal([Voter], directory.KnownVoters);
+        Assert.Equal(2, CountStops());
+
+        directory.StartOver("it was removed", [Voter], keepsLog: true);
+        Assert.Equal((0, null), (CountStops(), directory.NeededVersion));
+    }
+
+    [Fact]
+    public async Task A_running_cluster_marks_every_voter_once_a_newer_feature_is_used()
+    {
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        await cluster.EnqueueAsync(0, iterations: 1_000);
+        Assert.All(cluster.Running, node => Assert.Null(cluster.Get<DataDirectory>(node).NeededVersion));
+
+        await cluster.EnqueueAsync(0, iterations: 2);
+
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Running.All(node => VersionMarker.Read(cluster.Get<DataDirectory>(node).Journal) is not null),
+            "all are marked");
+    }
+
+    [Fact]
+    public void Every_protocol_has_its_own_version_and_this_build_can_read_the_newest()
+    {
+        Version[] versions = [.. Enumerable.Range(8, (int)LogProtocol.Current - 7).Select(p => LogProtocol.VersionOf((uint)p))];
+        Assert.Equal(versions.Distinct().Order(), versions);
+        Assert.True(versions[^1] <= Version.Parse(BuildInfo.Version));
+    }
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    private static JobSnapshot NewerSnapshot() => new(new JobTables(), new SnapshotHeader { NeededVersion = "9.1" });
+
+    private string[] ListFiles() => [.. Directory.GetFiles(DataPath, "*", SearchOption.AllDirectories).Order()];
+}

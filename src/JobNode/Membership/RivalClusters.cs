@@ -1,0 +1,238 @@
+using System.Collections.Concurrent;
+using JobNode.Forwarding;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Transport;
+
+namespace JobNode.Membership;
+
+/// <summary>
+/// Detects that this cluster has taken the place of another one that is still running, as a node does that starts without
+/// <c>--peers</c> on a new disk. Clients would lose track of their jobs between the two, so this one then accepts none.
+/// </summary>
+/// <remarks>
+/// A new cluster knows nothing of the old one, but the old one's nodes keep calling the addresses that they know. So a voter
+/// calls back every caller from another cluster, and asks whom that lists.
+/// </remarks>
+internal sealed class RivalClusters(
+    VoterSet voters,
+    RaftLog log,
+    ReplicatedJobs jobs,
+    LeaderDiscovery discovery,
+    ClusterMonitor monitor,
+    VoterReconciler reconciler,
+    AddressBook addresses,
+    ClusterIdentity identity,
+    NodeAddress self,
+    NodeLifetime lifetime,
+    TimeProvider time) : BackgroundService
+{
+    private const string Manual = "docs/operations.md#two-clusters";
+
+    /// <summary>Hundreds of workers may call at once, and each of them calls again.</summary>
+    private const int MaxCallers = 16;
+
+    private const int TicksPerPeerProbe = 4;
+
+    private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>A rival without a leader is forgotten after this much silence. One that had a leader is expected back.</summary>
+    private static readonly TimeSpan RivalTtl = TimeSpan.FromSeconds(5);
+
+    /// <summary>The callers that await a callback, each with the address under which it knows this node.</summary>
+    private readonly ConcurrentDictionary<string, string> _callers = new();
+
+    private volatile Rival? _rival;
+
+    /// <summary>The conflict that this node has found, with its remedy; null if none.</summary>
+    public string? OwnConflict => _rival?.Conflict;
+
+    /// <summary>The conflict that this node or another voter has found; null if none.</summary>
+    public string? Conflict => OwnConflict ?? FindReportedConflict();
+
+    /// <param name="request">A greeting that this node has received.</param>
+    /// <param name="clusterId">The caller's cluster; empty if it has none.</param>
+    /// <param name="calledAddress">The address that the caller used.</param>
+    public void OnGreeted(GreetRequest request, string clusterId, string calledAddress)
+    {
+        bool knowsNewerVoters = voters.IsSoleVoter && request.ConfigurationVersion > voters.Configuration.Version;
+        if (!request.IsCallback && (identity.IsForeign(clusterId) || knowsNewerVoters) && _callers.Count < MaxCallers)
+        {
+            _callers[request.Address] = calledAddress;
+        }
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        using var ticks = new PeriodicTimer(TickInterval, time);
+        Task probing = Task.CompletedTask;
+        for (long tick = 1; await ticks.WaitForNextTickAsync(stoppingToken); tick++)
+        {
+            if (!log.IsOpen || !voters.IsVoter || lifetime.HaltReason is not null)
+            {
+                continue;
+            }
+
+            if (tick % TicksPerPeerProbe == 0 && probing.IsCompleted)
+            {
+                await probing;
+                probing = ProbeAbsentPeerAsync(tick / TicksPerPeerProbe, stoppingToken);
+            }
+
+            await CallBackAsync(stoppingToken);
+        }
+    }
+
+    private string? FindReportedConflict()
+    {
+        Report? report = monitor.Report;
+        for (int i = 0; i < report?.Members.Count; i++)
+        {
+            if (report.Members[i] is { IsUnreachable: false, Conflict.Length: > 0 } voter)
+            {
+                return voter.Conflict;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Lets a node in the leader's <c>--peers</c> know of this cluster, unless an operator has removed it.</summary>
+    private async Task ProbeAbsentPeerAsync(long turn, CancellationToken token)
+    {
+        if (voters.IsSoleVoter || !discovery.IsSelf)
+        {
+            return;
+        }
+
+        IEnumerable<string> connected = monitor.Nodes.Where(node => node.IsConnected).Select(node => node.Member.Address);
+        string[] absent =
+        [
+            .. self.Peers.Except(connected.Append(self.Cluster))
+                .Where(peer => !addresses.IsRetired(peer) || reconciler.Replaced.Contains(peer)),
+        ];
+        if (absent.Length > 0)
+        {
+            await discovery.GreetAsync(absent[turn % absent.Length], token);
+        }
+    }
+
+    private async Task CallBackAsync(CancellationToken token)
+    {
+        Rival? known = _rival;
+        if (known is null && _callers.IsEmpty)
+        {
+            return;
+        }
+
+        if (known is not null)
+        {
+            _callers[known.Address] = known.CalledAddress;
+        }
+
+        KeyValuePair<string, string>[] callers = _callers.ToArray();
+        _callers.Clear();
+        GreetReply?[] replies = await Task.WhenAll(callers.Select(caller => discovery.CallBackAsync(caller.Key, token)));
+        var rivals = new List<Rival>();
+        foreach (((string address, string calledAddress), GreetReply? reply) in callers.Zip(replies))
+        {
+            if (reply is not null && IsRival(reply, calledAddress))
+            {
+                bool hadLeader = reply.Leader.Length > 0 || (address == known?.Address && known.HadLeader);
+                rivals.Add(new Rival(address, calledAddress, reply, hadLeader, Describe(reply), time.GetTimestamp()));
+            }
+            else if (reply is null && address == known?.Address
+                && (known.HadLeader || time.GetElapsedTime(known.SeenAt) < RivalTtl))
+            {
+                rivals.Add(known);
+            }
+        }
+
+        Rival? rival = rivals.MaxBy(found => (found.HadLeader, found.Greeting.IsMember, found.Address == known?.Address));
+        _rival = rival;
+        if (rival is not null && voters.IsSoleVoter && HoldsData(rival.Greeting) && CountJobs() == 0)
+        {
+            lifetime.Rejoin(new Rejoin(
+                $"this node has no jobs, and {rival.Address} belongs to a cluster that lists it",
+                AddressBook.LinesOf(rival.Greeting),
+                IsEmpty: true));
+        }
+    }
+
+    private bool IsRival(GreetReply other, string calledAddress)
+    {
+        if (!identity.IsForeign(other))
+        {
+            // A sole voter logs every change of the voters before any other node learns of it, unless it runs on an old copy.
+            return !log.IsChangingVoters && voters.IsSoleVoter && other.ConfigurationVersion > voters.Configuration.Version;
+        }
+
+        // A shared voter means that one of the two IDs is corrupt. And whoever restores a cluster has given up the old one.
+        bool hasLeader = other.Leader.Length > 0;
+        if (other.Voters.Any(voter => voters.Contains(voter.Name)) || (identity.IsRestored && !hasLeader))
+        {
+            return false;
+        }
+
+        HashSet<string> listed = [.. other.Voters.Select(voter => voter.Address)];
+        if (voters.IsSoleVoter && other is { IsMember: true, IsAlone: false })
+        {
+            // Up to version 0.22, a node does not name its voters, but it calls no others beside its peers.
+            bool isPeer = hasLeader && (other.Peers.Contains(self.Cluster) || other.Peers.Contains(calledAddress));
+            if (isPeer || other.Protocol < LogProtocol.VersionMarkers)
+            {
+                return true;
+            }
+        }
+
+        if (listed.Contains(calledAddress))
+        {
+            listed.Add(self.Cluster);
+        }
+
+        // One address in common can be chance, since networks reuse addresses.
+        return voters.Names.Count(name => listed.Contains(addresses.AddressOf(name))) > voters.Count / 2;
+    }
+
+    /// <summary>Whether the node's cluster is known to have its jobs. A worker without a leader has none.</summary>
+    private static bool HoldsData(GreetReply other) => other.IsMember || other.Leader.Length > 0;
+
+    private int CountJobs() => jobs.Read(tables => tables.Jobs.Count);
+
+    private string Describe(GreetReply other)
+    {
+        if (!identity.IsForeign(other))
+        {
+            return $"This node runs on an old copy of its data, from when it was alone: {other.Address} knows the voters that "
+                + $"joined later. So it accepts no jobs. Take a backup of it, and see {Manual}.";
+        }
+
+        string problem = $"{other.Address} belongs to another cluster, which expects its own nodes at this one's addresses. So "
+            + "this cluster accepts no jobs.";
+        if (!HoldsData(other))
+        {
+            return $"{problem} If a data directory here was lost or is not mounted, bring it back. If this cluster is meant to "
+                + "replace that one, restart the workers.";
+        }
+
+        int count = CountJobs();
+        if (count == 0)
+        {
+            return $"{problem} It holds none, so keep the data of that one, and see {Manual}.";
+        }
+
+        return $"{problem} It holds {HumanFormat.Count(count, "job")}, which that one lacks. Keep the data of both, and see "
+            + $"{Manual}.";
+    }
+
+    /// <param name="Address">The node of the other cluster.</param>
+    /// <param name="CalledAddress">The address under which it knows this node.</param>
+    /// <param name="Greeting">Its last reply.</param>
+    /// <param name="HadLeader">Whether its cluster was ever seen working.</param>
+    /// <param name="Conflict">The problem and its remedy.</param>
+    /// <param name="SeenAt">The timestamp of that reply.</param>
+    private sealed record Rival(
+        string Address, string CalledAddress, GreetReply Greeting, bool HadLeader, string Conflict, long SeenAt);
+}

@@ -1,0 +1,94 @@
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.Net.Cluster.Consensus.Raft.Http;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Raft.DotNext;
+
+/// <summary>
+/// Reads this node's data, and starts DotNext only if that succeeds. DotNext's own startup would make a node the sole voter of a
+/// new cluster before its log is read, and so without knowing whether it already belongs to one.
+/// </summary>
+internal sealed class RaftStartup(
+    IRaftHttpCluster cluster,
+    IPersistentState state,
+    RaftLog log,
+    ReplicatedJobs jobs,
+    VoterSet voters,
+    VoterStorage voterStorage,
+    DataDirectory directory,
+    AddressBook addresses,
+    NodeAddress self) : IHostedLifecycleService
+{
+    private bool _isStarted;
+
+    /// <summary>Why the data cannot be read, or null. Raft then stays stopped, and the log closed.</summary>
+    public string? Corruption { get; private set; }
+
+    /// <summary>Reads the voters before any service starts: a voter without them would report that it has lost its log.</summary>
+    public Task StartingAsync(CancellationToken cancellationToken) => RecordCorruptionAsync(() =>
+    {
+        voterStorage.Open();
+        log.ProbedCommitIndex = voters.Count > 1 ? null : 0;
+        return Task.CompletedTask;
+    });
+
+    public async Task StartAsync(CancellationToken cancellationToken)
+    {
+        if (Corruption is null)
+        {
+            await RecordCorruptionAsync(() => LoadAsync(cancellationToken));
+        }
+
+        if (Corruption is null)
+        {
+            _isStarted = true;
+            await ((IHostedService)cluster).StartAsync(cancellationToken);
+        }
+    }
+
+    public Task StopAsync(CancellationToken cancellationToken) =>
+        _isStarted ? ((IHostedService)cluster).StopAsync(cancellationToken) : Task.CompletedTask;
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    private async Task LoadAsync(CancellationToken token)
+    {
+        await ((LogAdapter)state).LoadAsync(token);
+        if (!voters.IsEmpty)
+        {
+            return;
+        }
+
+        // A node saves its voters before it takes any entry. Without them, it could take itself for the only one.
+        long startIndex = jobs.IsRestored ? jobs.AppliedIndex : 0;
+        if (log.LastIndex > startIndex)
+        {
+            throw new IntegrityException($"{directory.SavedVoters} is missing");
+        }
+
+        bool hasBelonged = addresses.HasVoters || log.ClusterId.Length > 0;
+        if (jobs.IsRestored || (!self.HasPeers && !hasBelonged))
+        {
+            await voterStorage.SaveAsync(new VoterConfiguration(version: 0, [directory.VoterName!]));
+        }
+    }
+
+    private async Task RecordCorruptionAsync(Func<Task> readAsync)
+    {
+        try
+        {
+            await readAsync();
+        }
+        catch (Exception error) when (error is InvalidDataException or IntegrityException)
+        {
+            LogMetrics.Corruptions++;
+            Corruption = error.Message.TrimEnd('.');
+        }
+    }
+}
