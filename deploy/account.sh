@@ -25,7 +25,8 @@ export AWS_REGION AWS_DEFAULT_REGION=$AWS_REGION AWS_PAGER=
 account=$(run aws sts get-caller-identity --query Account --output text) ||
     fail "no valid AWS credentials. Run 'aws configure', or 'aws sso login'."
 # Bucket names must be lowercase.
-bucket=${BUCKET:-$(tr '[:upper:]' '[:lower:]' <<<"$stack")-artifacts-$account-$AWS_REGION}
+default_bucket=$(tr '[:upper:]' '[:lower:]' <<<"$stack")-artifacts-$account-$AWS_REGION
+bucket=${BUCKET:-$default_bucket}
 [ ${#bucket} -le 63 ] || fail "$bucket is too long for a bucket name: use a shorter STACK, or set BUCKET."
 secrets=$(dirname "${AWS_CONFIG_FILE:-$HOME/.aws/config}")/$stack-$AWS_REGION
 

@@ -133,5 +133,6 @@ print_usage() {
     fi
     [ -z "$site" ] || printf '\nIn the DNS, make %s an alias (CNAME) of %s.\n' "$site" "$balancer"
     [ -z "$path" ] || printf '\nManage the cluster:\n    . %q\n    jobnode status\n' "$secrets/env"
+    printf '\nTo restore a backup, copy it where the nodes can read it: %s\n' "s3://$(parameter Bucket)/$(parameter KeyPrefix)"
     printf '\nGet a shell on a node:\n    aws ssm start-session %s --target %s\n' "$aws_options" "${nodes%%[[:space:]]*}"
 }

@@ -90,7 +90,17 @@ Parameters:
       Amazon publishes would replace all nodes.
   Bucket:
     Type: String
-    Description: Contains package-SHA256 and userdata-SHA256, uploaded by deploy.sh.
+    Description: Contains package-SHA256 and userdata-SHA256 under KeyPrefix, uploaded by deploy.sh.
+  KeyPrefix:
+    Type: String
+    Default: ""
+    AllowedPattern: "([A-Za-z0-9-]+/)*"
+    Description: Set by deploy.sh. The part of the bucket that belongs to this stack. If empty, the nodes may read all of it.
+  UnprefixedObjects:
+    Type: String
+    Default: ""
+    AllowedPattern: "([^,*?]+,[^,*?]+)?"
+    Description: Set by deploy.sh. The package and the user data that the stack had before it got a KeyPrefix, as BUCKET/KEY.
   PackageSha256:
     Type: String
     AllowedPattern: "[0-9a-f]{64}"
@@ -104,6 +114,7 @@ Conditions:
   HasSecrets: !Not [!Equals [!Ref SsmPath, ""]]
   HasBalancer: !Equals [!Ref LoadBalancer, "yes"]
   HasPinnedImage: !Not [!Equals [!Ref PinnedImageId, ""]]
+  HasUnprefixedObjects: !Not [!Equals [!Ref UnprefixedObjects, ""]]
   HasWorkers: !Not [!Equals [!Ref WorkersMax, 0]]
   HasWorkerTypes: !Not [!Equals [!Ref WorkerInstanceTypes, ""]]
   # Templates have no loops, and Select fails past the end of a list, hence the padding.
@@ -176,7 +187,17 @@ Resources:
                 Resource: !Ref AWS::StackId
               - Effect: Allow
                 Action: s3:GetObject
-                Resource: !Sub "arn:${AWS::Partition}:s3:::${Bucket}/*"
+                Resource: !Sub "arn:${AWS::Partition}:s3:::${Bucket}/${KeyPrefix}*"
+              # An update changes this policy first. Until it reaches a group, that group launches instances with the old keys.
+              - !If
+                - HasUnprefixedObjects
+                - Effect: Allow
+                  Action: s3:GetObject
+                  Resource:
+                    - !Sub ["arn:${AWS::Partition}:s3:::${Object}", {Object: !Select [0, !Split [",", !Ref UnprefixedObjects]]}]
+                    - !Sub ["arn:${AWS::Partition}:s3:::${Object}", {Object: !Select [1, !Split [",", !Ref UnprefixedObjects]]}]
+                    - !Sub "arn:${AWS::Partition}:s3:::${Bucket}/backup-${AWS::StackName}-????????T??????Z"
+                - !Ref AWS::NoValue
               - Effect: Allow
                 Action: cloudwatch:PutMetricData
                 Resource: "*"
@@ -253,9 +274,9 @@ Resources:
                   echo "jobnode: CloudFormation took no signal. It expects one only while it creates or updates the stack."
               }
               trap 'signal FAILURE' ERR
-              aws s3 cp --only-show-errors s3://${Bucket}/userdata-${UserDataSha256} /root/userdata
+              aws s3 cp --only-show-errors s3://${Bucket}/${KeyPrefix}userdata-${UserDataSha256} /root/userdata
               echo "${UserDataSha256}  /root/userdata" | sha256sum --check --status
-              export PACKAGE_URL=s3://${Bucket}/package-${PackageSha256} PACKAGE_SHA256=${PackageSha256}
+              export PACKAGE_URL=s3://${Bucket}/${KeyPrefix}package-${PackageSha256} PACKAGE_SHA256=${PackageSha256}
               export PEERS=aws:autoscaling:groupName=${AWS::StackName}-core EXPECT=${CoreNodes}
               export SSM_PATH=${SsmPath} LOG_GROUP=${Logs} CLUSTER_NAME=${AWS::StackName}
               export NODE_SETTINGS="JOBNODE_DRAIN_TARGET=${DrainTarget} JOBNODE_ALLOW_HOST=${BalancerName},${HostNames}"

@@ -19,6 +19,8 @@ template=$folder/cloudformation.yaml
 . "$folder/checks.sh"
 # shellcheck source=deploy/instances.sh
 . "$folder/instances.sh"
+# shellcheck source=deploy/bucket.sh
+. "$folder/bucket.sh"
 # shellcheck source=deploy/secrets.sh
 . "$folder/secrets.sh"
 # shellcheck source=deploy/nodes.sh
@@ -28,7 +30,8 @@ template=$folder/cloudformation.yaml
 
 sha256() { openssl dgst -sha256 -r "$1" | cut -d' ' -f1; }
 
-names=$(sed -n '/^Parameters:/,/^Conditions:/s/^  \([A-Za-z0-9]*\):$/\1/p' "$template")
+# teardown.sh deletes by the prefix and by UnprefixedObjects, so only this script sets them.
+names=$(sed -n '/^Parameters:/,/^Conditions:/s/^  \([A-Za-z0-9]*\):$/\1/p' "$template" | grep -vxE 'KeyPrefix|UnprefixedObjects')
 for parameter in "$@"; do
     [[ $parameter = *=* && $'\n'$names$'\n' = *$'\n'${parameter%%=*}$'\n'* ]] ||
         fail "'$parameter' is not a setting. Write Name=Value with one of these names: ${names//$'\n'/, }."
@@ -106,14 +109,8 @@ if [ -n "$(deployed SsmPath)" ] && is_public "$(parameter AllowedCidr)" && ! is_
     push_secrets
 fi
 
-# Object names include the checksum, so that a changed file triggers a rolling replacement of the instances.
 if [ -n "$package" ]; then
-    [ -n "${BUCKET:-}" ] || [ -z "$(deployed Bucket)" ] || bucket=$(deployed Bucket)
-    run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1 || run aws s3 mb "s3://$bucket"
-    userdata=$(sha256 "$folder/ec2-userdata.sh")
-    run aws s3 cp --only-show-errors "$package" "s3://$bucket/package-$checksum"
-    run aws s3 cp --only-show-errors "$folder/ec2-userdata.sh" "s3://$bucket/userdata-$userdata"
-    parameters+=("Bucket=$bucket" "PackageSha256=$checksum" "UserDataSha256=$userdata")
+    upload_package
     [ -z "$existing" ] || [ "$checksum" = "$(deployed PackageSha256)" ] ||
         echo "$package is not the cluster's package, so the nodes will be replaced one at a time."
 fi
@@ -180,7 +177,7 @@ prepare_update() {
 
 backup=''
 if [ -n "$existing" ] && [ "${BACKUP:-}" != no ]; then
-    backup=s3://$(deployed Bucket)/backup-$stack-$(date -u +%Y%m%dT%H%M%SZ)
+    backup=s3://$(deployed Bucket)/${prefix}backup-$stack-$(date -u +%Y%m%dT%H%M%SZ)
     save_backup "$backup" || fail "no backup could be saved, see above, so the stack is unchanged. To update it without one," \
         "set BACKUP=no."
     echo "Saved a backup as $backup."

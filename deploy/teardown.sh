@@ -9,6 +9,8 @@ folder=$(cd "$(dirname "$0")" && pwd)
 . "$folder/account.sh"
 # shellcheck source=deploy/parameters.sh
 . "$folder/parameters.sh"
+# shellcheck source=deploy/bucket.sh
+. "$folder/bucket.sh"
 # shellcheck source=deploy/secrets.sh
 . "$folder/secrets.sh"
 
@@ -38,12 +40,8 @@ fi
 
 delete_stack
 delete_log
-if [ -n "${BUCKET:-}" ]; then
-    # A user-supplied bucket may contain other files.
-    run aws s3 rm --recursive "s3://$bucket" --exclude '*' --include 'package-*' --include 'userdata-*'
-elif run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1; then
-    run aws s3 rb --force "s3://$bucket"
-fi
+is_clean=yes
+clean_buckets || is_clean=''
 
 delete_secrets=(aws ssm delete-parameters --names "${secret_names[@]/#/$path/}" "$path/ca-key.pem" --output text)
 if [ -n "$with_secrets" ] && [ -n "$path" ]; then
@@ -66,3 +64,5 @@ else
     echo "Warning: there is no stack $stack in $AWS_REGION, so no cluster was removed. If yours is still running, set" \
         "AWS_PROFILE, AWS_REGION and STACK as you did to deploy it, and run this again." >&2
 fi
+[ -n "$is_clean" ] || fail "not all of its files in S3 were deleted, see above. Fix the cause, then run:" \
+    "$(BUCKET=${BUCKET:-$(deployed Bucket | grep -vxF "$default_bucket" || true)} command_for teardown.sh)"

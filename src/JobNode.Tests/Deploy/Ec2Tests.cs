@@ -22,6 +22,15 @@ public sealed class Ec2Tests : IDisposable
         + "SubnetIds=subnet-1,subnet-2,subnet-3 CoreInstanceType=c7a.large Processor=x86_64 ResolvedImageId=ami-01d CoreNodes=3 "
         + "PackageSha256=$(sha256sum <$PACKAGE | cut -c-64)\" SECRETS=all";
 
+    private const string Prefix = "jobnode/123456789012/eu-central-1/jobnode/";
+    private const string OwnBucket = "jobnode-artifacts-123456789012-eu-central-1";
+
+    // In the tests of the bucket, $A, $B and $C are checksums, and $T is the time of a backup.
+    private const string Names = "A=$(printf %064d 1) B=$(printf %064d 2) C=$(printf %064d 3) T=20260101T000000Z";
+    private const string OldStack = "STACK_HAS=\"Bucket=mine PackageSha256=$A UserDataSha256=$B\"";
+    private const string NewStack = $"STACK_HAS=\"Bucket=mine PackageSha256=$A UserDataSha256=$B KeyPrefix={Prefix}\"";
+    private const string SameUserData = "STACK_HAS+=\" UserDataSha256=$(sha256sum <deploy/ec2-userdata.sh | cut -c-64)\"";
+
     private const string VerifyStrictly = "openssl verify -x509_strict -CAfile ~/.aws/jobnode-eu-central-1/ca.pem ~/node.pem";
 
     private readonly string _directory = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
@@ -31,7 +40,17 @@ public sealed class Ec2Tests : IDisposable
         Needs.Linux();
         CreateStub("aws", """
             echo "aws $*" >>"$CALLS"
+            [[ -z ${DENIED:-} || $* != *$DENIED* ]] || { echo AccessDenied >&2; exit 254; }
+            # ~/objects has a line of BUCKET/KEY and version for each object. $4 is the bucket, and $6 a key or a prefix.
             case $* in
+                *head-bucket*) grep -qs "^$4/" ~/objects || exit 254 ;;
+                *list-object-versions*) sed -n "s|^$4/\($6.*\) \(.*\)|\2\t\1|p" ~/objects ;;
+                *list-objects-v2*) sed -n "s|^$4/\($6.*\) .*|-\t\1|p" ~/objects ;;
+                *delete-object*) sed -i "\|^$4/$6 ${8:-null}$|d" ~/objects ;;
+                *delete-bucket*) ! grep -q "^$4/" ~/objects || { echo BucketNotEmpty >&2; exit 254; } ;;
+                *get-bucket-policy*) [ -n "${POLICY:-}" ] && echo "$POLICY" || { echo NoSuchBucketPolicy >&2; exit 254; } ;;
+                *describe-regions*) printf 'eu-central-1\tus-east-1\n' ;;
+                *"describe-stacks --region"*) [ "$4" != us-east-1 ] || tr ' ' '\t' <<<"${OTHER_STACK:-}" ;;
                 *Arn*) echo arn:aws:iam::123456789012:user/me ;;
                 "sts get-caller-identity"*) echo 123456789012 ;;
                 *iam:CreateServiceLinkedRole*) echo "${LACKS_LINKED:-}" ;;
@@ -63,7 +82,6 @@ public sealed class Ec2Tests : IDisposable
                 *describe-auto-scaling-groups*InstanceId) echo i-1 i-2 ;;
                 *describe-auto-scaling-groups*) echo True ;;
                 *describe-subnets*) printf '%s\n' "a subnet-1" "b subnet-2" "c subnet-3" ;;
-                *head-bucket*) exit 254 ;;
                 *describe-certificate*) printf 'jobs.example.com\tqueue.example.com\n' ;;
                 *OutputKey==*) echo "${ADDRESS:-http://balancer:5000}" ;;
                 *describe-stacks*)
@@ -399,6 +417,8 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/connect.sh", "there is no stack jobnode in eu-central-1")]
     [InlineData("VCPUS=2.0 deploy/deploy.sh", "your quota is 2 vCPUs, of which 0 are in use. This cluster needs 3.")]
     [InlineData("deploy/deploy.sh CoreInstanceType=c8a.large", "three zones that offer c8a.large")]
+    [InlineData("deploy/deploy.sh KeyPrefix=team/", "'KeyPrefix=team/' is not a setting")]
+    [InlineData($"{Deployed} deploy/deploy.sh UnprefixedObjects=", "'UnprefixedObjects=' is not a setting")]
     [InlineData("deploy/teardown.sh --all", "unexpected argument: --all")]
     [InlineData("PACKAGE_URL= deploy/ec2-userdata.sh", "Set PACKAGE_URL at the top of this script")]
     public async Task Invalid_input_changes_nothing_and_is_explained(string command, string reason)
@@ -484,6 +504,124 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains($"{Variables} deploy/{suggested}", run.Output);
     }
 
+    [Theory]
+    [InlineData("BUCKET=mine", Prefix)]
+    [InlineData("BUCKET=mine STACK=jobnode-2", "jobnode/123456789012/eu-central-1/jobnode-2/")]
+    [InlineData("BUCKET=mine AWS_REGION=us-east-1", "jobnode/123456789012/us-east-1/jobnode/")]
+    [InlineData($"export {Deployed}; {SameUserData}; STACK_HAS+=' KeyPrefix={Prefix}';", Prefix)]
+    [InlineData($"export {Deployed}; {SameUserData}; PACKAGE=README.md", Prefix)]
+    public async Task Packages_and_backups_go_under_a_prefix_that_no_other_stack_has(string stack, string prefix)
+    {
+        Shell run = await RunAsync($"{stack} deploy/deploy.sh");
+
+        Assert.True(run.Code == 0, run.Output);
+        string calls = File.ReadAllText(Calls);
+        Assert.Contains($" KeyPrefix={prefix}", calls);
+        Assert.Contains($"s3://mine/{prefix}package-", calls);
+        Assert.All(Regex.Matches(calls, @"(?<=s3(://|:::)mine/)\S*"), key => Assert.StartsWith(prefix, key.Value));
+    }
+
+    [Fact]
+    public void Nodes_download_from_their_prefix_and_may_not_read_the_whole_bucket()
+    {
+        Assert.Contains("s3:::${Bucket}/${KeyPrefix}*", s_template);
+        Assert.DoesNotMatch(@"\$\{Bucket\}/(\*|package|userdata)", s_template);
+    }
+
+    [Theory]
+    [InlineData("deploy/deploy.sh WorkersMax=2")]
+    [InlineData("PACKAGE=deployed deploy/deploy.sh WorkersMax=2")]
+    public async Task A_stack_without_a_prefix_does_not_replace_its_nodes_to_get_one(string command)
+    {
+        Shell run = await RunAsync($"export {Deployed}; {SameUserData}; {command}");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.DoesNotMatch(@"KeyPrefix=\S|UnprefixedObjects|/jobnode/package-", File.ReadAllText(Calls));
+    }
+
+    [Theory]
+    [InlineData("PACKAGE=README.md")]
+    [InlineData("BUCKET=another")]
+    public async Task A_stack_that_gets_its_prefix_keeps_the_objects_that_a_rollback_needs(string change)
+    {
+        Shell run = await RunAsync($"export {Deployed}; {SameUserData}; {change} deploy/deploy.sh CoreNodes=5");
+
+        Assert.True(run.Code == 0, run.Output);
+        string[] updates = [.. File.ReadAllLines(Calls).Where(call => call.Contains("cloudformation deploy"))];
+        Assert.DoesNotContain("KeyPrefix", updates[0]);
+        Assert.Matches("UnprefixedObjects=mine/package-[0-9a-f]{64},mine/userdata-[0-9a-f]{64}", updates[1]);
+        Assert.DoesNotMatch("delete-object|s3 (rm|mv)", File.ReadAllText(Calls));
+    }
+
+    [Theory]
+    [InlineData($"{NewStack} BUCKET=mine", $"{Prefix}package-$A {Prefix}package-$C {Prefix}userdata-$B", "package-$A")]
+    [InlineData(NewStack, $"{Prefix}package-$A", $"{Prefix}backup-jobnode-$T {Prefix}jobs.backup {Prefix}package-lock.json")]
+    [InlineData("BUCKET=mine", $"{Prefix}package-$A", "package-$A userdata-$B backup-jobnode-$T")]
+    [InlineData(OldStack, $"package-$A userdata-$B {Prefix}package-$C", "package-$C backup-jobnode-$T")]
+    [InlineData($"{NewStack}' UnprefixedObjects='mine/package-$C,mine/userdata-$B", "package-$C userdata-$B", "package-$A")]
+    [InlineData($"{OldStack} OTHER_STACK=\"jobnode CREATE_COMPLETE $A $B None\"", "", "package-$A userdata-$B")]
+    [InlineData($"{OldStack} OTHER_STACK=\"b UPDATE_COMPLETE $C $B \"", "package-$A", "package-$C userdata-$B")]
+    [InlineData($"{OldStack} OTHER_STACK=\"b UPDATE_COMPLETE $A $B b/\"", "package-$A userdata-$B", "b/package-$A")]
+    [InlineData($"{OldStack} OTHER_STACK=\"b UPDATE_IN_PROGRESS $C $C b/\"", "", "package-$A userdata-$B")]
+    [InlineData($"{OldStack} DENIED='--region us-east-1'", $"{Prefix}package-$C", "package-$A")]
+    [InlineData($"{OldStack} DENIED=describe-regions", "", "package-$A")]
+    [InlineData($"{OldStack} DENIED=get-bucket-policy", "", "package-$A")]
+    [InlineData($"{OldStack} POLICY='\"Effect\":\"Allow\"'", "", "package-$A")]
+    [InlineData($"{OldStack} POLICY='\"Effect\":\"Deny\"'", "package-$A", "")]
+    [InlineData($"{NewStack} DENIED=list-object-versions", $"{Prefix}package-$A", "")]
+    [InlineData($"{NewStack} DENIED=--version-id", $"{Prefix}package-$A", "")]
+    public async Task In_a_bucket_of_the_user_tearing_down_deletes_only_uploads_that_no_other_stack_needs(
+        string account, string deleted, string kept)
+    {
+        const string Foreign = "package-lock.json package-archive/app.zip userdata-export.csv package-$A.sig old/package-$A "
+            + "jobnode/123456789012/eu-central-1/jobnode-2/package-$A jobnode/123456789012/us-east-1/jobnode/package-$A";
+
+        await TearDownAsync(account, "mine", deleted, $"{kept} {Foreign}");
+        Assert.DoesNotContain("delete-bucket", File.ReadAllText(Calls));
+    }
+
+    [Theory]
+    [InlineData(NewStack, $"{Prefix}package-$A {Prefix}backup-jobnode-$T {Prefix}jobs.backup", "")]
+    [InlineData(OldStack, "package-$A package-$C userdata-$B backup-jobnode-$T", "")]
+    [InlineData("", $"package-$A backup-jobnode-$T {Prefix}backup-jobnode-$T", "")]
+    [InlineData("", "", "notes.txt package-lock.json backup-jobnode-2-$T")]
+    [InlineData(NewStack, $"{Prefix}package-$A", "jobnode/123456789012/eu-central-1/Jobnode/package-$A")]
+    [InlineData($"{OldStack} OTHER_STACK=\"b CREATE_COMPLETE $C $B None\"", "package-$A backup-jobnode-$T", "userdata-$B")]
+    [InlineData($"{OldStack} OTHER_STACK=\"jobnode CREATE_COMPLETE $C $C None\"", "package-$A", "package-$B backup-jobnode-$T")]
+    public async Task The_bucket_of_a_stack_is_removed_with_its_backups_unless_it_holds_other_files(
+        string account, string deleted, string kept)
+    {
+        Shell run = await TearDownAsync(account.Replace("mine", OwnBucket), OwnBucket, deleted, kept);
+
+        Assert.Contains($"delete-bucket --bucket {OwnBucket}", File.ReadAllText(Calls));
+        Assert.Equal(kept != "", run.Output.Contains($"Kept the bucket {OwnBucket}"));
+    }
+
+    [Fact]
+    public async Task Tearing_down_deletes_every_version_of_an_upload()
+    {
+        Shell run = await RunAsync($"{Names}; printf '%s\\n' mine/{Prefix}package-$A\\ v{{1,2}} >~/objects; "
+            + $"{NewStack} deploy/teardown.sh --yes");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Empty(File.ReadAllLines($"{_directory}/objects"));
+    }
+
+    [Theory]
+    [InlineData("head-bucket")]
+    [InlineData("list-object")]
+    [InlineData("delete-object")]
+    public async Task A_bucket_that_cannot_be_cleaned_fails_the_teardown_after_all_else_is_removed(string denied)
+    {
+        Shell run = await RunAsync(
+            $"{Names}; echo mine/{Prefix}package-$A null >~/objects; "
+            + $"BUCKET=mine DENIED={denied} deploy/teardown.sh --yes --secrets");
+
+        Assert.Equal(1, run.Code);
+        Assert.Contains("BUCKET=mine deploy/teardown.sh", run.Output);
+        Assert.Contains("delete-parameters", File.ReadAllText(Calls));
+    }
+
     /// <summary>Maps a CLI command to its IAM action: "ec2 describe-instances" to ec2:DescribeInstances.</summary>
     private static string IamActionOf(string call) => CultureInfo.InvariantCulture.TextInfo
         .ToTitleCase(call[call.IndexOf(' ')..].Replace('-', ' ')).Replace(" ", "")
@@ -492,6 +630,22 @@ public sealed class Ec2Tests : IDisposable
     private static string MakeCertificate(string encoding, string name) => "openssl req -x509 -nodes -newkey ec -pkeyopt "
         + $"ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:{encoding} -subj '/CN={name}' -keyout ~/key -out ~/node.pem; "
         + "cp ~/node.pem ~/ca.pem; cp ~/key ~/node-key.pem";
+
+    /// <summary>Fills a bucket with two lists of keys, and checks that a teardown leaves exactly the second.</summary>
+    private async Task<Shell> TearDownAsync(string account, string bucket, string deleted, string kept)
+    {
+        Shell run = await RunAsync($"""
+            {Names}
+            for key in {kept}; do echo {bucket}/$key null; done >~/kept
+            for key in {deleted}; do echo {bucket}/$key null; done | cat - ~/kept >~/objects
+            {account} deploy/teardown.sh --yes
+            """);
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Equal(File.ReadAllLines($"{_directory}/kept"), File.ReadAllLines($"{_directory}/objects"));
+        Assert.DoesNotMatch("--recursive|--force", File.ReadAllText(Calls));
+        return run;
+    }
 
     private string[] ReadChangesToSecrets() =>
     [
