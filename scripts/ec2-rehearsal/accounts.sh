@@ -1,4 +1,4 @@
-# Sourced by scripts/ec2-rehearsal.sh. The scenarios for restricted accounts and small regions.
+# Sourced by scripts/ec2-rehearsal.sh. The scenarios for restricted accounts, small regions and shared buckets.
 # shellcheck shell=bash disable=SC2154
 
 # A new account on the free plan, in a region without AMD instances, used from a Mac and opened to the internet.
@@ -104,6 +104,45 @@ play_regions() {
     says fetch_secrets
     step "opening it to half the internet removed anonymous access first"
 }
+
+# Three stacks in a versioned bucket of the user's, without hosts. The two named jobnode begin without a prefix.
+play_bucket() {
+    local elsewhere=AllowedCidr=203.0.113.0/24 checkout=$PWD old region before
+    account hosts none
+    account quota 32
+    export BUCKET=team-files
+    aws s3 mb s3://$BUCKET >/dev/null
+    aws s3api put-bucket-versioning --bucket $BUCKET --versioning-configuration Status=Enabled
+    aws s3 cp --quiet README.md s3://$BUCKET/package-lock.json
+    for region in eu-west-3 eu-central-1; do
+        use_region $region
+        succeeds deploy.sh $elsewhere
+        aws s3 mv --quiet --recursive "s3://$BUCKET/$(deployed KeyPrefix)" s3://$BUCKET/
+        aws cloudformation deploy --stack-name jobnode --template-file deploy/cloudformation.yaml --capabilities CAPABILITY_IAM \
+            --parameter-overrides KeyPrefix= >/dev/null
+    done
+    old=package-$(deployed PackageSha256) before=$(replacements)
+    BACKUP=no succeeds deploy.sh
+    [ "$(replacements)" = "$before" ] || fail "the same package replaced the nodes"
+    step "a stack without a prefix keeps its nodes while it keeps its package"
+
+    gzip -dc artifacts/jobnode-linux-x64.tar.gz | gzip -1 >"$work/new.tar.gz"
+    BACKUP=no CHECKS=no PACKAGE=$work/new.tar.gz succeeds deploy.sh
+    [ "$(deployed KeyPrefix)" = jobnode/123456789012/eu-central-1/jobnode/ ] || fail "a new package brought no prefix"
+    STACK=jobnode-2 succeeds deploy.sh $elsewhere
+    succeeds teardown.sh --yes
+    says "$old: another stack, jobnode, may need it"
+    [ "$(list_versions | grep -c /jobnode-2/)" = 2 ] || fail "teardown.sh deleted the files of jobnode-2"
+    step "a new package gave it a prefix, and teardown.sh kept the old one for the stack in Paris"
+
+    STACK=jobnode-2 succeeds teardown.sh --yes
+    use_region eu-west-3
+    succeeds teardown.sh --yes
+    [ "$(list_versions)" = package-lock.json ] || fail "the bucket should have only the user's file: $(list_versions)"
+    step "after the last teardown, the bucket has the user's file and no version of any other"
+}
+
+list_versions() { aws s3api list-object-versions --bucket "$BUCKET" --query '[Versions, DeleteMarkers][].[Key]' --output text; }
 
 succeeds() { "$checkout/deploy/$1" "${@:2}" >"$work/deploy.log" 2>&1 || fail "$* failed"; }
 fails() { ! "$checkout/deploy/$1" "${@:2}" >"$work/deploy.log" 2>&1 || fail "$* should have failed"; }
