@@ -60,6 +60,15 @@ internal sealed record FaultContext(Cluster Cluster, LoadGenerator Load, Report 
     /// <summary>Returns the leader, or any voter if there is none.</summary>
     public async Task<Host> GetLeaderAsync() => await Cluster.FindLeaderAsync() ?? (await ChooseAsync(1))[0];
 
+    /// <summary>Stops a node gracefully, and keeps it down until <see cref="Host.AllowStart"/>.</summary>
+    public async Task TerminateAsync(Host host)
+    {
+        if (!await host.StopAsync(Posix.Terminate))
+        {
+            Report.Fail(Anomaly.Other, $"{host.Name} ignored SIGTERM");
+        }
+    }
+
     /// <summary>Kills a node or stops it gracefully, and allows it to restart within a second.</summary>
     public Task RestartAsync(Host host, string role)
     {

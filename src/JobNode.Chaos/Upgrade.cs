@@ -4,7 +4,7 @@ namespace JobNode.Chaos;
 
 /// <summary>
 /// The rounds of <c>make upgrade</c>: a rolling upgrade in which, at every mixed-version stage, a node of each version takes a
-/// turn as leader. The earlier binary must be 0.14 or later.
+/// turn as leader. It is rolled back before and after the last voter. The earlier binary must be 0.14 or later.
 /// </summary>
 internal static class Upgrade
 {
@@ -25,13 +25,24 @@ internal static class Upgrade
 
     public static IEnumerable<Fault[]> Plan(ChaosOptions options, Random random)
     {
+        string earlier = options.UpgradeFrom!;
         var upgraded = new HashSet<Host>();
         Fault oldLeads = new("earlier-leads", FaultGroup.Exclusive, context => TakeTurnAsync(context, isNew: false));
         Fault newLeads = new("new-leads", FaultGroup.Exclusive, context => TakeTurnAsync(context, isNew: true));
         var data = new UpgradeData(options);
+        var rollback = new Rollback(options, data);
         yield return [oldLeads];
         for (int left = options.Nodes - 1; left >= 0; left--)
         {
+            // Voters are upgraded before workers, so the next node is the last old voter.
+            if (upgraded.Count == options.Voters - 1)
+            {
+                foreach (Fault step in PlanEarlyRollback())
+                {
+                    yield return [step];
+                }
+            }
+
             yield return [new("upgrade", FaultGroup.Exclusive, UpgradeAsync)];
             if (left == options.Nodes - 1)
             {
@@ -50,11 +61,42 @@ internal static class Upgrade
         }
 
         yield return [new("every-request", FaultGroup.Exclusive, AwaitRequestsAsync)];
+        yield return [new("new-nodes-write", FaultGroup.Exclusive, PrepareRollbackAsync)];
+        yield return [new("late-rollback-one", FaultGroup.Exclusive, context => RollBackLateAsync(context, 1))];
+        yield return [new("late-rollback-all", FaultGroup.Exclusive, context => RollBackLateAsync(context, options.Voters))];
         yield return [new("restore", FaultGroup.Exclusive, data.VerifyAsync)];
 
         bool IsUpgraded(Host host) => upgraded.Contains(host);
 
         Task TakeTurnAsync(FaultContext context, bool isNew) => LeadAsync(context, host => IsUpgraded(host) == isNew);
+
+        IEnumerable<Fault> PlanEarlyRollback()
+        {
+            yield return new("new-nodes-write", FaultGroup.Exclusive, PrepareRollbackAsync);
+            foreach (Host host in upgraded)
+            {
+                yield return new("rollback", FaultGroup.Exclusive, context => rollback.SwitchAsync(context, host, earlier));
+            }
+
+            foreach (Host host in upgraded)
+            {
+                yield return new("forward", FaultGroup.Exclusive, context => rollback.SwitchAsync(context, host, options.Binary));
+            }
+        }
+
+        // It is the leader that chooses the commands for a folder.
+        async Task PrepareRollbackAsync(FaultContext context)
+        {
+            if (!IsUpgraded(await context.GetLeaderAsync()))
+            {
+                await TakeTurnAsync(context, isNew: true);
+            }
+
+            await rollback.PrepareAsync(context, (await context.Cluster.FindVotersAsync()).Where(IsUpgraded));
+        }
+
+        async Task RollBackLateAsync(FaultContext context, int voters) =>
+            await rollback.TryTooLateAsync(context, await context.ChooseAsync(voters));
 
         // Only a leader writes backups, so an old node must take over to write one with the new leader's commands.
         async Task WriteDataAsync(FaultContext context)
@@ -73,11 +115,7 @@ internal static class Upgrade
             Host leader = await context.GetLeaderAsync();
             Host host = (await context.ChooseAsync(context.Hosts.Count)).Prepend(leader).First(host => !IsUpgraded(host));
             context.Report.Log($"  {host.Name}{(host == leader ? ", the leader," : "")} is restarted with {options.Binary}");
-            if (!await host.StopAsync(Posix.Terminate))
-            {
-                context.Report.Fail(Anomaly.Other, $"{host.Name} ignored SIGTERM");
-            }
-
+            await context.TerminateAsync(host);
             host.Binary = options.Binary;
             upgraded.Add(host);
             host.AllowStart();

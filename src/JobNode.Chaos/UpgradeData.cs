@@ -27,6 +27,15 @@ internal sealed class UpgradeData(ChaosOptions options)
         }
     }
 
+    /// <summary>Checks the paused jobs in the cluster that <paramref name="reader"/> reaches.</summary>
+    public async Task VerifyHeldJobsAsync(string occasion, RequestSender reader)
+    {
+        foreach (BulkClient holder in _holders)
+        {
+            await holder.VerifyAsync(occasion, reader);
+        }
+    }
+
     /// <summary>Pads the log until each of these voters has written a snapshot, and keeps a copy of it.</summary>
     public async Task SaveSnapshotsAsync(FaultContext context, IEnumerable<Host> voters)
     {
@@ -80,12 +89,7 @@ internal sealed class UpgradeData(ChaosOptions options)
             {
                 Posix.Run(options.Binary, "restore", file, "--data-dir", dataDir);
                 using ScratchNode node = await ScratchNode.StartAsync(options.Binary, dataDir);
-                RequestSender reader = context.Load.NewSender(node.Http, [node.Http.BaseAddress!]);
-                foreach (BulkClient holder in _holders)
-                {
-                    await holder.VerifyAsync($"after restoring {file}", reader);
-                }
-
+                await VerifyHeldJobsAsync($"after restoring {file}", context.Load.NewSender(node.Http, [node.Http.BaseAddress!]));
                 context.Report.Count("snapshots and backups restored");
             }
             catch (IOException error)

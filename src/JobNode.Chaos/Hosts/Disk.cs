@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
 
@@ -66,10 +67,21 @@ internal sealed class Disk
     /// <summary>Returns the logs that a node has archived in this data directory.</summary>
     public static string[] FindArchives(string directory) => Directory.GetDirectories(directory, "set-aside-*");
 
-    /// <summary>Returns the path of a complete snapshot that covers more than this log index, or null.</summary>
+    /// <summary>
+    /// Returns the path of a complete snapshot that covers more than this log index, or null. Its name is snapshot-INDEX-TERM,
+    /// followed by -PROTOCOL if older versions must not read it.
+    /// </summary>
     public string? FindSnapshotAfter(long index) => Directory.GetFiles(Path.Join(DataDir, "snapshots")).FirstOrDefault(
-        path => Path.GetFileName(path).Split('-') is ["snapshot", var last, var term]
-            && term.All(char.IsAsciiDigit) && long.Parse(last) > index);
+        path => Path.GetFileName(path).Split('-') is ["snapshot", var last, .. { Length: 1 or 2 } rest]
+            && rest[^1].All(char.IsAsciiDigit) && long.Parse(last) > index);
+
+    public string ReadNodeId() => File.ReadAllText(Path.Join(DataDir, "node-id")).Trim();
+
+    /// <summary>Returns the SHA-256 of the node ID and of each journal and snapshot file, by relative path.</summary>
+    public Dictionary<string, string> HashData() => Directory.GetFiles(DataDir, "*", SearchOption.AllDirectories)
+        .Select(path => Path.GetRelativePath(DataDir, path))
+        .Where(name => name.Split('/')[0] is "node-id" or "journal" or "snapshots")
+        .ToDictionary(name => name, name => Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(Path.Join(DataDir, name)))));
 
     /// <summary>Returns the version of the node's raft configuration, and the sorted IDs of its voters.</summary>
     public (long Version, string Names) ReadConfiguration()

@@ -26,7 +26,6 @@ internal sealed class Host
 
     private readonly string _shim;
     private readonly Func<string> _peers;
-    private readonly string _logPath;
     private readonly Lock _lock = new();
     private Process? _process;
     private Process? _stopping;
@@ -44,7 +43,7 @@ internal sealed class Host
         Name = $"n{number}";
         Api = new Uri($"http://{Network.Prefix}{number}:5000/");
         ClusterAddress = $"{Network.Prefix}{number}:5001";
-        _logPath = Path.Join(logDir, $"{Name}.log");
+        LogPath = Path.Join(logDir, $"{Name}.log");
         Disk = new Disk(Name);
         (Binary, _shim, _peers) = (binary, shim, peers);
     }
@@ -58,6 +57,8 @@ internal sealed class Host
     public string ClusterAddress { get; private set; }
 
     public Disk Disk { get; }
+
+    public string LogPath { get; }
 
     /// <summary>The jobnode binary to use from the next start on.</summary>
     public string Binary { get; set; }
@@ -74,11 +75,11 @@ internal sealed class Host
     public string ExecPrefix => $"exec setsid ip netns exec {Name}";
 
     private string CommandPrefix =>
-        $"{ExecPrefix} env LD_PRELOAD='{_shim}' {Disk.Environment} {(HasSmallLog ? "JOBNODE_TEST_SMALL_LOG=1" : "")} '{Binary}'";
+        $"{ExecPrefix} env LD_PRELOAD='{_shim}' {Disk.Environment} {(HasSmallLog ? "JOBNODE_TEST_SMALL_LOG=1" : "")}";
 
     /// <summary>Restores a backup. Call before the first start.</summary>
     public void Restore(string backup) =>
-        Posix.Run("sh", "-c", $"{CommandPrefix} restore {backup} --data-dir {Disk.DataDir}");
+        Posix.Run("sh", "-c", $"{CommandPrefix} '{Binary}' restore {backup} --data-dir {Disk.DataDir}");
 
     /// <summary>Describes an unexpected exit of the node, once per exit. Returns null if there was none.</summary>
     public string? TakeCrashReport()
@@ -104,13 +105,19 @@ internal sealed class Host
             {
                 TrimLog();
                 _startedAt = Stopwatch.GetTimestamp();
-                string command = $"{CommandPrefix} serve "
-                    + $"--data-dir {Disk.DataDir} --listen '*:5000' --cluster-listen {ClusterAddress} --peers {_peers()} "
-                    + $"--replace-after {ReplaceAfter.TotalSeconds}s --min-free-disk 64MiB --threads 1 --insecure "
-                    + $">>'{_logPath}' 2>&1";
-                _process = Process.Start("/bin/sh", ["-c", command]);
+                _process = Serve(Binary);
             }
         }
+    }
+
+    /// <summary>Starts a node with this host's flags and data. The caller owns the process.</summary>
+    public Process Serve(string binary)
+    {
+        string command = $"{CommandPrefix} '{binary}' serve "
+            + $"--data-dir {Disk.DataDir} --listen '*:5000' --cluster-listen {ClusterAddress} --peers {_peers()} "
+            + $"--replace-after {ReplaceAfter.TotalSeconds}s --min-free-disk 64MiB --threads 1 --insecure "
+            + $">>'{LogPath}' 2>&1";
+        return Process.Start("/bin/sh", ["-c", command]);
     }
 
     /// <summary>Changes the node's cluster address, effective at its next start.</summary>
@@ -239,7 +246,8 @@ internal sealed class Host
         }
     }
 
-    private static async Task<bool> EndAsync(Process? process, int signal)
+    /// <returns>False if the process did not exit in time and had to be killed.</returns>
+    public static async Task<bool> EndAsync(Process? process, int signal)
     {
         if (process is null)
         {
@@ -261,17 +269,17 @@ internal sealed class Host
 
     private string ReadLogTail()
     {
-        IEnumerable<string> lines = File.ReadLines(_logPath).TakeLast(200).Distinct();
+        IEnumerable<string> lines = File.ReadLines(LogPath).TakeLast(200).Distinct();
         return string.Join("\n    ", lines.TakeLast(4));
     }
 
     /// <summary>Drops the older half of a large log, so that long runs do not fill the disk.</summary>
     private void TrimLog()
     {
-        if (File.Exists(_logPath) && new FileInfo(_logPath).Length > MaxLogBytes)
+        if (File.Exists(LogPath) && new FileInfo(LogPath).Length > MaxLogBytes)
         {
-            string[] lines = File.ReadAllLines(_logPath);
-            File.WriteAllLines(_logPath, lines.Skip(lines.Length / 2));
+            string[] lines = File.ReadAllLines(LogPath);
+            File.WriteAllLines(LogPath, lines.Skip(lines.Length / 2));
         }
     }
 }

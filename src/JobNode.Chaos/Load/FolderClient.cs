@@ -10,7 +10,10 @@ internal sealed class FolderClient(string name, RequestSender sender, History hi
 {
     private int _folders;
 
-    public Task SendFolderAsync(bool mayUseRuns)
+    /// <summary>The batch of the last folder, and the files that its list must hold.</summary>
+    private (string Batch, SentJob[] Files) _last = ("", []);
+
+    public Task SendFolderAsync(bool asRun)
     {
         string batch = $"{name}.f{_folders++}";
 
@@ -25,8 +28,11 @@ internal sealed class FolderClient(string name, RequestSender sender, History hi
                 MayExist = true,
             })];
         Array.ForEach(files, history.RecordSend);
-        return mayUseRuns && random.Next(3) > 0 ? RunTwiceAsync(batch, files) : SendWithoutRunAsync(batch, files);
+        return asRun ? RunTwiceAsync(batch, files) : SendWithoutRunAsync(batch, files);
     }
+
+    /// <summary>Checks that the last folder's batch still lists its files.</summary>
+    public Task VerifyLastAsync() => VerifyAsync(_last.Batch, _last.Files, senders: null);
 
     private async Task SendWithoutRunAsync(string batch, SentJob[] files)
     {
@@ -87,6 +93,7 @@ internal sealed class FolderClient(string name, RequestSender sender, History hi
 
     private async Task VerifyAsync(string batch, SentJob[] files, int? senders)
     {
+        _last = (batch, files);
         double begin = history.Now;
         if (await sender.CallAsync($"results {batch}", HttpMethod.Get, $"results?batch={batch}") is not { } text)
         {

@@ -54,14 +54,13 @@ internal sealed class LoadGenerator
         Elections.Start();
         _bulkClients = [NewBulkClient(), NewBulkClient(LargeBatchInterval)];
         var random = new Random(_seed);
-        var sender = new RequestSender(Http, Nodes, _history, _report, random) { MayBeOutdated = true };
-        var folders = new FolderClient($"{_seed}.folders", sender, _history, _report, random);
+        FolderClient folders = NewFolderClient();
         _running =
         [
             .. Enumerable.Range(0, ClientCount).Select(_ => RunAsync(NewClient().StepAsync, MaxThinkTimeMs)),
             .. Enumerable.Range(0, LongJobClients).Select(_ => RunAsync(NewClient().RunLongJobAsync, MaxThinkTimeMs)),
             .. _bulkClients.Select(client => RunAsync(client.StepAsync, MaxThinkTimeMs)),
-            RunAsync(() => folders.SendFolderAsync(SendsRuns), FolderPauseMs),
+            RunAsync(() => folders.SendFolderAsync(asRun: SendsRuns && random.Next(3) > 0), FolderPauseMs),
             RunAsync(Poller.PollAsync, MaxThinkTimeMs / 4),
         ];
         Resume();
@@ -94,6 +93,16 @@ internal sealed class LoadGenerator
             LargeBatchInterval = largeBatchInterval,
         };
     }
+
+    public FolderClient NewFolderClient()
+    {
+        int number = Interlocked.Increment(ref _clients);
+        var random = new Random(HashCode.Combine(_seed, number));
+        var sender = new RequestSender(Http, Nodes, _history, _report, random) { MayBeOutdated = true };
+        return new FolderClient($"{_seed}.folders{number}", sender, _history, _report, random);
+    }
+
+    public RequestSender NewSender() => NewSender(Http, Nodes);
 
     public RequestSender NewSender(HttpClient http, Uri[] nodes) => new(http, nodes, _history, _report, new Random(_seed));
 
