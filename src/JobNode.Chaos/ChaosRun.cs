@@ -54,6 +54,12 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
                     nextCheck = history.Now + Math.Max(CheckIntervalSeconds, history.Now / 10);
                 }
 
+                // An upgrade must set nothing aside, which its last round checks.
+                if (options.UpgradeFrom is null)
+                {
+                    cluster.DeleteArchives();
+                }
+
                 load.Resume();
                 double quietSince = history.Now;
                 await Task.Delay(QuietPeriod, CancellationToken.None);

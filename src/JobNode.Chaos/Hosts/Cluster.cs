@@ -84,6 +84,25 @@ internal sealed class Cluster
         }
     }
 
+    /// <summary>
+    /// Deletes the data that nodes have set aside, as an operator does once the cluster is healthy. Nodes never delete it, so it
+    /// would fill their disks.
+    /// </summary>
+    public void DeleteArchives()
+    {
+        foreach (Host host in Hosts)
+        {
+            foreach (string archive in Disk.FindArchives(host.Disk.DataDir))
+            {
+                string reasonFile = Path.Join(archive, "reason");
+                string reason = File.Exists(reasonFile) ? File.ReadAllText(reasonFile).Trim() : "no reason is recorded";
+                _report.Log($"  deleting {Path.GetFileName(archive)} on {host.Name}: {reason.ReplaceLineEndings(" ")}");
+                _report.Count("logs set aside");
+                Directory.Delete(archive, recursive: true);
+            }
+        }
+    }
+
     /// <summary>Copies the nodes' data directories to the output directory for later inspection.</summary>
     public void SaveData()
     {
