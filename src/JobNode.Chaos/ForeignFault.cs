@@ -1,4 +1,5 @@
 using JobNode.Chaos.Hosts;
+using JobNode.Chaos.Load;
 
 namespace JobNode.Chaos;
 
@@ -8,6 +9,8 @@ namespace JobNode.Chaos;
 /// </summary>
 internal static class ForeignFault
 {
+    private static readonly TimeSpan EnqueueTimeout = TimeSpan.FromSeconds(30);
+
     public static async Task RunAsync(FaultContext context)
     {
         Host host = (await context.ChooseAsync(1))[0];
@@ -46,6 +49,14 @@ internal static class ForeignFault
         }
 
         await context.WaitAsync();
+
+        // The foreign cluster has at most one of our addresses among its voters, which is too few to stop ours.
+        LoadClient client = context.Load.NewClient(others);
+        if (!await Poll.UntilAsync(EnqueueTimeout, () => client.TryEnqueueAsync(others[0].Api)))
+        {
+            context.Report.Fail(Anomaly.Other, $"{others[0].Name} accepts no jobs while a foreign cluster is running");
+        }
+
         if (await foreign.FindProblemAsync() is { } problem)
         {
             context.Report.Fail(Anomaly.Lost, $"the foreign cluster {problem}");
