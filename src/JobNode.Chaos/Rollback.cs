@@ -61,14 +61,14 @@ internal sealed class Rollback(ChaosOptions options, UpgradeData data)
                 await Task.Delay(ServingTime);
             }
 
-            if (trials.Where((trial, i) => isServing[i] && trial.ExitCode is null).Any())
-            {
-                await VerifyJobsAsync(context, "with the earlier version back");
-            }
-
             foreach ((Trial trial, bool hasServed) in trials.Zip(isServing))
             {
                 Judge(context.Report, trial, hasServed);
+            }
+
+            if (trials.Where((trial, i) => isServing[i] && trial.ExitCode is null).Any())
+            {
+                await VerifyJobsAsync(context, "with the earlier version back");
             }
         }
         finally

@@ -7,7 +7,7 @@ namespace JobNode.Chaos.Hosts;
 /// </summary>
 internal sealed class Trial
 {
-    private const int MaxOutputLines = 8;
+    private const int MaxOutputLines = 16;
 
     private readonly Dictionary<string, string> _filesBefore;
     private readonly int _logLinesBefore;
@@ -34,7 +34,8 @@ internal sealed class Trial
         await Poll.UntilAsync(timeout, async () => _process.HasExited || await Host.IsReadyAsync()) && !_process.HasExited;
 
     /// <summary>Returns the first lines that it has printed. The host's log has all of them.</summary>
-    public string ReadOutput() => string.Join("\n    ", File.ReadLines(Host.LogPath).Skip(_logLinesBefore).Take(MaxOutputLines));
+    public string ReadOutput() => string.Join(
+        "\n    ", File.ReadLines(Host.LogPath).Skip(_logLinesBefore).Where(line => line.Length > 0).Take(MaxOutputLines));
 
     /// <summary>Returns the files of <see cref="Disk.HashData"/> that it has written, created or deleted.</summary>
     public string[] FindChangedFiles()
