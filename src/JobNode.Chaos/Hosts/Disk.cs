@@ -67,13 +67,10 @@ internal sealed class Disk
     /// <summary>Returns the logs that a node has archived in this data directory.</summary>
     public static string[] FindArchives(string directory) => Directory.GetDirectories(directory, "set-aside-*");
 
-    /// <summary>
-    /// Returns the path of a complete snapshot that covers more than this log index, or null. Its name is snapshot-INDEX-TERM,
-    /// followed by -PROTOCOL if older versions must not read it.
-    /// </summary>
+    /// <summary>Returns the path of a complete snapshot that covers more than this log index, or null.</summary>
     public string? FindSnapshotAfter(long index) => Directory.GetFiles(Path.Join(DataDir, "snapshots")).FirstOrDefault(
-        path => Path.GetFileName(path).Split('-') is ["snapshot", var last, .. { Length: 1 or 2 } rest]
-            && rest[^1].All(char.IsAsciiDigit) && long.Parse(last) > index);
+        path => Path.GetFileName(path).Split('-') is ["snapshot", var last, var term]
+            && term.All(char.IsAsciiDigit) && long.Parse(last) > index);
 
     public string ReadNodeId() => File.ReadAllText(Path.Join(DataDir, "node-id")).Trim();
 

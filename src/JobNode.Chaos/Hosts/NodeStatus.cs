@@ -4,7 +4,7 @@ namespace JobNode.Chaos.Hosts;
 
 /// <summary>The fields of a GET /status response that the harness uses.</summary>
 /// <param name="Role">leader, voter or worker.</param>
-/// <param name="State">ready, starting, noQuorum, draining, diskLow or halted.</param>
+/// <param name="State">ready, starting, noQuorum, draining, diskLow, halted or conflict.</param>
 /// <param name="Leader">The leader's address, or null.</param>
 /// <param name="AppliedIndex">Index of the last log entry applied.</param>
 /// <param name="Digest">Hash of the state; null on a worker.</param>
