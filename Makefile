@@ -26,7 +26,7 @@ SOURCES := $(shell find src/JobNode src/JobNode.Client src/JobNode.Kernel512 doc
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
-	soak kernels deb dist ec2 kubernetes alerts lint clean install uninstall windows linux native
+	mistakes soak kernels deb dist ec2 kubernetes alerts lint clean install uninstall windows linux native
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -68,9 +68,13 @@ chaos: linux publish ## inject node, disk and network faults into a loaded clust
 	@bash scripts/install-tools.sh ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" FAULTS="$(FAULTS)" bash scripts/chaos.sh "$(or $(TIME),10m)"
 	@[ -n "$(FAULTS)" ] || $(MAKE) --no-print-directory interruptions
+	@[ -n "$(FAULTS)" ] || $(MAKE) --no-print-directory mistakes SEED=
 
 interruptions: ## inject faults at every step of every membership change; 'make chaos' ends with this unless FAULTS is set
 	@HANG_AFTER=1h STEPS=all bash scripts/test.sh "$(or $(FILTER),InterruptionTests)" "console;verbosity=detailed"
+
+mistakes: publish ## play an operator's mistakes on real nodes, as 'make chaos' does last (SEEDS=200, SEED=, JOBNODE_BINARY=)
+	@HANG_AFTER=1h SEEDS="$(or $(SEEDS),200)" bash scripts/test.sh MistakeTests
 
 upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
 	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev

@@ -46,6 +46,9 @@ internal sealed partial class ServerProcess
 
     public string LogPath { get; }
 
+    /// <summary>Null while the process runs.</summary>
+    public int? ExitCode => _process.HasExited ? _process.ExitCode : null;
+
     /// <summary>Reads the CPU clock, because <see cref="Process.TotalProcessorTime"/> counts in steps of 10 ms.</summary>
     public TimeSpan CpuTime => GetCpuClock(_process.Id, out int clock) == 0 && GetTime(clock, out Timespec time) == 0
         ? TimeSpan.FromSeconds(time.Seconds + (time.Nanoseconds / 1e9))
@@ -71,10 +74,10 @@ internal sealed partial class ServerProcess
 
     public Task WaitForExitAsync() => _process.WaitForExitAsync().WaitAsync(RetryTimeout);
 
-    /// <summary>Kills the server's entire process tree.</summary>
-    public void Kill()
+    /// <summary>Finding the server's children reads all of /proc, which takes seconds on a busy machine.</summary>
+    public void Kill(bool entireProcessTree = true)
     {
-        _process.Kill(entireProcessTree: true);
+        _process.Kill(entireProcessTree);
         _process.WaitForExit();
     }
 

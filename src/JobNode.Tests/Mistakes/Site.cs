@@ -1,0 +1,64 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace JobNode.Tests.Mistakes;
+
+/// <summary>The machines of one story, the jobs that they have acknowledged, and what was done to them.</summary>
+internal sealed class Site : IDisposable
+{
+    private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("jobnode-mistakes-");
+
+    /// <summary>Bound but not listening, so that connections are refused and no other server gets the port.</summary>
+    private readonly Socket _dead = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+    private int _lastJob;
+
+    public Site(string binary, int size, bool hasSmallLog, int iterations)
+    {
+        _dead.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        Nodes = [.. Enumerable.Range(0, size).Select(i => new Node(binary, PathOf($"node{i}"), hasSmallLog, iterations))];
+        Note($"nodes: {size}, small log: {hasSmallLog}, iterations per job: {iterations}");
+    }
+
+    public Node[] Nodes { get; }
+
+    public string[] Addresses => [.. Nodes.Select(node => node.Address)];
+
+    public string DeadAddress => $"{_dead.LocalEndPoint}";
+
+    /// <summary>The IDs of the acknowledged jobs, by name.</summary>
+    public Dictionary<string, string> Jobs { get; } = [];
+
+    public List<string> Steps { get; } = [];
+
+    public string PathOf(string name) => Path.Combine(_root.FullName, name);
+
+    public bool IsMajority(Node[] nodes) => 2 * nodes.Length > Nodes.Length;
+
+    public Node[] Except(Node[] nodes) => [.. Nodes.Except(nodes)];
+
+    public void Note(string step) => Steps.Add($"  {TimeProvider.System.GetUtcNow():HH:mm:ss.f} {step}");
+
+    /// <summary>Returns a name that <see cref="DiskImage.JobsIn"/> finds in files.</summary>
+    public string NextJobName() => $"job-{++_lastJob}-end";
+
+    /// <summary>Sends jobs to the nodes in turn, each until it is acknowledged.</summary>
+    public async Task EnqueueAsync(Node[] nodes, int count)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            string name = NextJobName();
+            Node node = nodes[_lastJob % nodes.Length];
+            Jobs[name] = await Checker.RetryAsync($"{node} was ready, but accepts no job.", () => node.TryEnqueueAsync(name));
+        }
+    }
+
+    /// <summary>The names of the jobs in any data directory, including what was set aside.</summary>
+    public HashSet<string> FindJobsOnDisks() => [.. Nodes.SelectMany(node => DiskImage.Read(node.Data).FindJobs())];
+
+    public void Dispose()
+    {
+        Array.ForEach(Nodes, node => node.Kill());
+        _dead.Dispose();
+        _root.Delete(recursive: true);
+    }
+}
