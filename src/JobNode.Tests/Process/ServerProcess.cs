@@ -77,7 +77,7 @@ internal sealed partial class ServerProcess
     /// <summary>Finding the server's children reads all of /proc, which takes seconds on a busy machine.</summary>
     public void Kill(bool entireProcessTree = true)
     {
-        _process.Kill(entireProcessTree);
+        _process.Kill(entireProcessTree && !_process.HasExited);
         _process.WaitForExit();
     }
 
