@@ -70,7 +70,9 @@ internal sealed class Checker(Site site)
                 return "does not exit and call its data newer";
             }
 
-            if (DiskImage.Read(view.Node.Data).FindDifferences(image).ToArray() is [_, ..] changed)
+            // A node records its start in the event history before it reads the journal.
+            string[] changed = [.. DiskImage.Read(view.Node.Data).FindDifferences(image).Except(["logbook"])];
+            if (changed.Length > 0)
             {
                 return $"has changed newer data: {string.Join(", ", changed)}";
             }
@@ -115,7 +117,7 @@ internal sealed class Checker(Site site)
 
             if (isLate)
             {
-                throw new TimeoutException($"FAILURE: {violation}\n  {string.Join("\n  ", views.AsEnumerable())}");
+                throw new TimeoutException(violation);
             }
 
             previous = states;

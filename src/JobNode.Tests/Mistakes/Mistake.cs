@@ -124,7 +124,9 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
     {
         Node original = Others[random.Next(Others.Length)];
         site.Note($"MISTAKE: copies the directory of {original}, which keeps running, to {Names}");
-        return Restart(node => DiskImage.Read(original.Data).WriteTo(node.Data));
+
+        // The original may be the one that exits as a duplicate, which can cost the quorum.
+        return Restart(node => DiskImage.Read(original.Data).WriteTo(node.Data)) with { MustServe = [] };
     }
 
     private Expectation DeleteUnderRunningNodes()

@@ -39,7 +39,7 @@ public sealed class MistakeTests(ITestOutputHelper output)
             }
             catch (Exception error)
             {
-                failures.Enqueue(story.SaveFailure(error));
+                failures.Enqueue(await story.SaveFailureAsync(error));
             }
         });
         Assert.True(failures.IsEmpty, $"{failures.Count} of {count} seeds failed.\n\n{string.Join("\n\n", failures)}");

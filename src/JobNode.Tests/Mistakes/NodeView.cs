@@ -31,7 +31,7 @@ internal sealed record NodeView(Node Node, NodeState State, string Reason)
 
     public override string ToString() => State == NodeState.Exited
         ? $"{Node}: exit code {ExitCode}: {Reason.Split('\n')[^1]}"
-        : $"{Node}: {State}, {Status?["node"]?["role"]} among {VoterIds.Count()} voters, \"{Headline}\" {Reason}";
+        : $"{Node}: {State}, {Status?["node"]?["role"]} {Id}, voters [{string.Join(' ', VoterIds)}], \"{Headline}\" {Reason}";
 
     private static bool HasVote(JsonNode? node) => $"{node?["role"]}" is "leader" or "voter";
 }

@@ -17,6 +17,13 @@ internal sealed class Remedy(Site site, Checker checker, OldCopies copies, Rando
 
         Node[] serving = [.. views.Where(view => view.State == NodeState.Ready).Select(view => view.Node)];
         Node[] survivors = site.Except(mistake.Victims);
+        if (views.FirstOrDefault(view => view.State == NodeState.Exited && survivors.Contains(view.Node)) is { } displaced)
+        {
+            // A copy has taken its place in the cluster.
+            await RecoverAsync(displaced.Node);
+            return;
+        }
+
         bool hasQuorum = site.IsMajority(serving);
         if (hasQuorum)
         {

@@ -62,12 +62,14 @@ internal sealed class Story : IDisposable
     }
 
     /// <summary>Saves the steps and the nodes' logs, and returns the message for the test.</summary>
-    public string SaveFailure(Exception error)
+    public async Task<string> SaveFailureAsync(Exception error)
     {
-        string failure = $"SEED={_seed}\n{Steps}\n{(error is TimeoutException ? error.Message : error)}";
+        _site.Note($"FAILURE: {(error is TimeoutException ? error.Message : error)}");
+        NodeView[] views = await Task.WhenAll(_site.Nodes.Select(node => node.ObserveAsync()));
+        string failure = $"SEED={_seed}\n{Steps}\n  {string.Join("\n  ", views.AsEnumerable())}";
         string directory = Directory.CreateDirectory(Repository.PathOf("artifacts/test-results")).FullName;
         string path = Path.Combine(directory, $"mistakes-{_seed}.log");
-        File.WriteAllLines(path, [failure, .. _site.Nodes.Select(node => node.Describe())]);
+        await File.WriteAllLinesAsync(path, [failure, .. _site.Nodes.Select(node => node.Describe())]);
         return $"{failure}\nThe nodes' logs are in {path}. The seed repeats the mistakes, but not their timing.";
     }
 
