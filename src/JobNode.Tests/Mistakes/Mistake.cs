@@ -124,9 +124,7 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
     {
         Node original = Others[random.Next(Others.Length)];
         site.Note($"MISTAKE: copies the directory of {original}, which keeps running, to {Names}");
-
-        // The original may be the one that exits as a duplicate, which can cost the quorum.
-        return Restart(node => DiskImage.Read(original.Data).WriteTo(node.Data)) with { MustServe = [] };
+        return Restart(node => DiskImage.Read(original.Data).WriteTo(node.Data));
     }
 
     private Expectation DeleteUnderRunningNodes()
