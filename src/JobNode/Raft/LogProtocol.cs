@@ -10,7 +10,7 @@ using Kind = JobNode.Protocol.Command.KindOneofCase;
 namespace JobNode.Raft;
 
 /// <summary>
-/// Feature gates for the log during rolling upgrades. An older voter halts at an unknown command, and silently diverges on an
+/// Feature gates for the log during rolling upgrades. An older voter stops at an unknown command, and silently diverges on an
 /// unknown field. So a feature is used only once all voters support it, including unreachable ones, whose protocol versions the
 /// others persist (<see cref="AddressBook"/>). Recording the version in the log would be simpler, but would rule out downgrades.
 /// Workers have no log, and are promoted only if they support as much as the voters.
@@ -149,7 +149,7 @@ internal static class LogProtocol
 
     /// <summary>
     /// Returns the oldest command that carries all of a job. The last two read every field, so a new field needs a protocol, but
-    /// no command of its own. The command names that protocol, so a voter that was downgraded below it halts.
+    /// no command of its own. The command names that protocol, so a voter that was downgraded below it stops.
     /// </summary>
     public static Command ToEnqueue(Job job) => RequiredBy(job) switch
     {
