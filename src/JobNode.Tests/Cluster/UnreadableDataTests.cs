@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Health;
+using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -105,6 +106,7 @@ public sealed class UnreadableDataTests
 
         await UntilSaysAsync(cluster, 0, "belongs to a cluster that has no leader");
         await UntilSaysAsync(cluster, 0, "Starting");
+        await UntilSaysAsync(cluster, 1, "reports: This node belongs to a cluster that has no leader");
         Assert.All(cluster.Running, node => Assert.True(cluster.Get<VoterSet>(node).IsEmpty));
     }
 
@@ -189,6 +191,49 @@ public sealed class UnreadableDataTests
         Assert.False(cluster.Get<NodeLifetime>(0).WillRestart);
         await using Stream backup = await cluster.Http.GetStreamAsync(cluster.Api(0, "/backup"));
         Assert.Equal(1, await Task.Run(() => JobSnapshot.Read(backup).Jobs.Count));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_old_copy_that_is_written_over_the_journal_is_noticed(bool isAppendedTo)
+    {
+        Needs.Unix();
+        string root = Directory.CreateTempSubdirectory("jobnode").FullName;
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(root))
+        {
+            string segment = Assert.Single(Directory.GetFiles(log.Folder.Journal));
+            await using FileStream file = File.Open(segment, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
+            byte[] old = new byte[file.Length];
+            await file.ReadExactlyAsync(old);
+            await log.AppendAsync(1, 1);
+            await log.AppendAsync(2, 1);
+            Assert.Null(log.Log.FindLostFile());
+
+            await RandomAccess.WriteAsync(file.SafeFileHandle, old, fileOffset: 0);
+            if (isAppendedTo)
+            {
+                await log.AppendAsync(3, 1);
+            }
+
+            Assert.Equal([segment, segment], (string?[])[log.Log.FindLostFile(), log.Log.FindLostFile()]);
+        }
+
+        Directory.Delete(root, recursive: true);
+    }
+
+    [Fact]
+    public async Task A_truncated_snapshot_is_noticed()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        string backup = cluster.OptionsOf(0).DataDirectory + ".backup";
+        DurableFile.Write(backup, new JobSnapshot(new JobTables()).Write);
+        await OfflineData.RestoreAsync(backup, cluster.OptionsOf(0).DataDirectory);
+        await cluster.StartAsync();
+
+        await File.WriteAllTextAsync(cluster.JobsOf(0).Snapshot!.File.FullName, "");
+
+        await UntilHaltedAsync(cluster, 0);
     }
 
     [Fact]

@@ -40,6 +40,9 @@ public sealed class RivalClusterTests
         await cluster.EnqueueAsync(1);
         Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
         Assert.Equal([id], (await cluster.PullAsync(0, 10)).Select(job => job.Id));
+
+        await Task.WhenAll(cluster.StopAsync(1), cluster.StopAsync(2));
+        await UnreadableDataTests.UntilSaysAsync(cluster, 0, "If its cluster is gone for good or has moved, restart");
     }
 
     [Fact]
@@ -90,6 +93,25 @@ public sealed class RivalClusterTests
         await cluster.SkipUntilAsync(
             () => Task.FromResult(first.All(node => cluster.Get<RivalClusters>(node).Conflict is null)), () => "it is forgotten");
         await cluster.EnqueueAsync(first[0]);
+    }
+
+    [Fact]
+    public async Task A_node_that_is_only_in_the_peers_of_a_cluster_says_how_to_stay_separate()
+    {
+        await using var cluster = new ClusterUnderTest(4);
+        int last = Enumerable.Range(0, 4).MaxBy(node => $"{cluster.OptionsOf(node).ClusterListen}");
+        int[] voters = [.. Enumerable.Range(0, 4).Except([last])];
+        cluster.Change(last, options => options with { Peers = [] });
+        await Task.WhenAll(voters.Select(cluster.StartAsync));
+        await cluster.UntilVotersAsync(voters);
+        await Task.WhenAll(voters.Select(cluster.StopAsync));
+        await cluster.StartAsync(last);
+        await cluster.EnqueueAsync(last);
+
+        await Task.WhenAll(voters.Select(cluster.StartAsync));
+
+        await AssertRefusesAsync(cluster, last, "remove its address from --peers");
+        await cluster.EnqueueAsync(voters[0]);
     }
 
     [Fact]

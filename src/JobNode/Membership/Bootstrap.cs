@@ -140,6 +140,12 @@ internal sealed class Bootstrap(
                     + "cluster.";
             }
 
+            if (other.Voters.Count > 0 && other.NotReadyReason.Length > 0)
+            {
+                // It has belonged to a cluster, so it bootstraps none.
+                return $"{other.Address} reports: {other.NotReadyReason}";
+            }
+
             if (!other.BootstrapPeers.SequenceEqual(Peers))
             {
                 return $"{other.Address} was started with --peers {string.Join(',', other.Peers)}, but this node with "

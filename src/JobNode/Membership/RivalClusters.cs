@@ -47,7 +47,12 @@ internal sealed class RivalClusters(
     private volatile Rival? _rival;
 
     /// <summary>The conflict that this node has found, with its remedy; null if none.</summary>
-    public string? OwnConflict => _rival?.Conflict;
+    public string? OwnConflict => _rival switch
+    {
+        { IsSilent: true } rival =>
+            $"{rival.Conflict} That node no longer answers. If its cluster is gone for good or has moved, restart {self.Api}.",
+        var rival => rival?.Conflict,
+    };
 
     /// <summary>The conflict that this node or another voter has found; null if none.</summary>
     public string? Conflict => OwnConflict ?? FindReportedConflict();
@@ -141,12 +146,13 @@ internal sealed class RivalClusters(
             if (reply is not null && IsRival(reply, calledAddress))
             {
                 bool hadLeader = reply.Leader.Length > 0 || (address == known?.Address && known.HadLeader);
-                rivals.Add(new Rival(address, calledAddress, reply, hadLeader, Describe(reply), time.GetTimestamp()));
+                string conflict = Describe(reply, calledAddress);
+                rivals.Add(new Rival(address, calledAddress, reply, hadLeader, conflict, time.GetTimestamp()));
             }
             else if (reply is null && address == known?.Address
                 && (known.HadLeader || time.GetElapsedTime(known.SeenAt) < RivalTtl))
             {
-                rivals.Add(known);
+                rivals.Add(known with { IsSilent = true });
             }
         }
 
@@ -201,7 +207,7 @@ internal sealed class RivalClusters(
 
     private int CountJobs() => jobs.Read(tables => tables.Jobs.Count);
 
-    private string Describe(GreetReply other)
+    private string Describe(GreetReply other, string calledAddress)
     {
         if (!identity.IsForeign(other))
         {
@@ -215,6 +221,14 @@ internal sealed class RivalClusters(
         {
             return $"{problem} If a data directory here was lost or is not mounted, bring it back. If this cluster is meant to "
                 + "replace that one, restart the workers.";
+        }
+
+        bool isOnlyPeer = voters.IsSoleVoter && other.Voters.Count > 0
+            && !other.Voters.Any(voter => voter.Address == self.Cluster || voter.Address == calledAddress);
+        if (isOnlyPeer)
+        {
+            return $"{other.Address} belongs to another cluster, and has this node in its --peers. So this node accepts no jobs. "
+                + $"To keep it separate, remove its address from --peers on the nodes of that cluster. Otherwise, see {Manual}.";
         }
 
         int count = CountJobs();
@@ -234,5 +248,9 @@ internal sealed class RivalClusters(
     /// <param name="Conflict">The problem and its remedy.</param>
     /// <param name="SeenAt">The timestamp of that reply.</param>
     private sealed record Rival(
-        string Address, string CalledAddress, GreetReply Greeting, bool HadLeader, string Conflict, long SeenAt);
+        string Address, string CalledAddress, GreetReply Greeting, bool HadLeader, string Conflict, long SeenAt)
+    {
+        /// <summary>Whether it has not answered the last callback.</summary>
+        public bool IsSilent { get; init; }
+    }
 }

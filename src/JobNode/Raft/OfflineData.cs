@@ -125,7 +125,7 @@ internal static class OfflineData
     /// </summary>
     private static bool HoldsNoData(string path) => Path.GetFileName(path) switch
     {
-        "lost+found" or "lock" or "node-id" or "node-id.new" or "logbook" => true,
+        "lost+found" or "lock" or "node-id" or "node-id.new" or "logbook" or "known-voters" => true,
         "snapshots" => Directory.Exists(path)
             && Directory.EnumerateFileSystemEntries(path).All(file => file.EndsWith(".new", StringComparison.Ordinal)),
         _ => false,

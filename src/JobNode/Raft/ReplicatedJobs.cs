@@ -79,13 +79,12 @@ internal sealed class ReplicatedJobs(
         }
     }
 
-    /// <summary>Returns the path of the newest snapshot if somebody has deleted it; otherwise null.</summary>
+    /// <summary>Returns the path of the newest snapshot if somebody has deleted or truncated it; otherwise null.</summary>
     public string? FindLostFile()
     {
         // A snapshot is replaced in memory before this node deletes it.
         SnapshotFile? newest = _snapshot;
-        bool isLost = newest is not null && !File.Exists(newest.File.FullName) && newest == _snapshot;
-        return isLost ? newest!.File.FullName : null;
+        return newest is { IsInPlace: false } && newest == _snapshot ? newest.File.FullName : null;
     }
 
     /// <summary>Runs a query under the lock. The result must not reference mutable state.</summary>

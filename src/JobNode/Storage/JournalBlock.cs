@@ -127,11 +127,14 @@ internal sealed class JournalBlock
         return belongsHere ? HeaderSize + (long)BinaryPrimitives.ReadUInt32LittleEndian(header[8..]) : 0;
     }
 
+    /// <summary>Returns the checksum that a block's header states.</summary>
+    public static ulong ChecksumOf(ReadOnlySpan<byte> header) => BinaryPrimitives.ReadUInt64LittleEndian(header);
+
     /// <summary>Whether a block matches its checksum.</summary>
     /// <exception cref="NewerDataException">The block has a newer format.</exception>
     public static bool IsIntact(ReadOnlySpan<byte> block)
     {
-        if (BinaryPrimitives.ReadUInt64LittleEndian(block) != XxHash3.HashToUInt64(block[8..]))
+        if (ChecksumOf(block) != XxHash3.HashToUInt64(block[8..]))
         {
             return false;
         }

@@ -28,7 +28,10 @@ internal sealed class JournalSegment : IDisposable
     private readonly SafeFileHandle _handle;
     private readonly OpenFile _file;
     private long _length;
-    private long _lastBlock;
+    private BlockMark _lastBlock;
+
+    /// <summary>The block that was the last one at the previous <see cref="FindLostFile"/>.</summary>
+    private BlockMark _checkedBlock;
 
     private JournalSegment(string path, FileMode mode, FileAccess access)
     {
@@ -81,7 +84,7 @@ internal sealed class JournalSegment : IDisposable
                     Read(record, onEntry, onMetadata);
                 }
 
-                _lastBlock = end;
+                _lastBlock = new BlockMark(end, JournalBlock.ChecksumOf(block.Span));
                 end += block.Length;
             }
 
@@ -105,13 +108,13 @@ internal sealed class JournalSegment : IDisposable
     /// </summary>
     public void RewriteTail()
     {
-        byte[] last = new byte[Size - _lastBlock];
-        if (RandomAccess.Read(_handle, last, _lastBlock) != last.Length)
+        byte[] last = new byte[Size - _lastBlock.Position];
+        if (RandomAccess.Read(_handle, last, _lastBlock.Position) != last.Length)
         {
             throw new IntegrityException($"{_path} was truncated while it was being read");
         }
 
-        RandomAccess.Write(_handle, last, _lastBlock);
+        RandomAccess.Write(_handle, last, _lastBlock.Position);
         for (long at = Size; at < _length; at += PreallocationBytes)
         {
             RandomAccess.Write(_handle, s_zeros.AsSpan(0, (int)Math.Min(PreallocationBytes, _length - at)), at);
@@ -135,6 +138,7 @@ internal sealed class JournalSegment : IDisposable
 
         DurableFile.SyncData(_handle, _path);
         Size = end;
+        _lastBlock = new BlockMark(start, JournalBlock.ChecksumOf(bytes));
         foreach ((JournalEntry entry, int offset) in block.Entries)
         {
             entry.SetLocation(_handle, start + offset);
@@ -146,12 +150,43 @@ internal sealed class JournalSegment : IDisposable
     public void WriteTrailer(JournalBlock block) => RandomAccess.Write(_handle, block.Seal(_number, Size), Size);
 
     /// <summary>Returns the path if it no longer leads to this segment's data; otherwise null.</summary>
-    public string? FindLostFile() => _file.IsInPlace(minSize: Size) ? null : _path;
+    /// <remarks>An old copy that is written over the file keeps its identity, but lacks recent blocks. The last one may have been
+    /// appended since, so the one of the previous call is checked too.</remarks>
+    public string? FindLostFile()
+    {
+        if (!_file.IsInPlace(minSize: Size) || !Holds(_checkedBlock) || !Holds(_lastBlock))
+        {
+            return _path;
+        }
+
+        _checkedBlock = _lastBlock;
+        return null;
+    }
 
     /// <summary>Unlinks the file. The handle stays open, so entries can still read their content.</summary>
     public void Delete() => File.Delete(_path);
 
     public void Dispose() => _handle.Dispose();
+
+    private bool Holds(BlockMark block)
+    {
+        if (block == default)
+        {
+            return true;
+        }
+
+        Span<byte> header = stackalloc byte[JournalBlock.HeaderSize];
+        try
+        {
+            return RandomAccess.Read(_handle, header, block.Position) == header.Length
+                && JournalBlock.ChecksumOf(header) == block.Checksum;
+        }
+        catch (IOException)
+        {
+            // The disk is failing, which the next write reports. That says nothing about who owns the file.
+            return true;
+        }
+    }
 
     private void Read(JournalRecord record, Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata)
     {
@@ -168,4 +203,6 @@ internal sealed class JournalSegment : IDisposable
         FirstIndex = Math.Min(FirstIndex, record.Index);
         onEntry(entry);
     }
+
+    private readonly record struct BlockMark(long Position, ulong Checksum);
 }

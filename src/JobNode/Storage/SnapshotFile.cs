@@ -17,6 +17,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     private const string Prefix = "snapshot-";
 
     private ulong _checksum;
+    private long _length;
 
     public FileInfo File => file;
 
@@ -26,6 +27,9 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
 
     /// <summary>Whether the file no longer matches its recorded checksum. A receiver would reject it.</summary>
     public bool IsCorrupt { get; private set; }
+
+    /// <summary>Whether the file still exists, with the size that it had at <see cref="RecordChecksum"/>.</summary>
+    public bool IsInPlace => new FileInfo(file.FullName) is { Exists: true } now && now.Length == _length;
 
     long? IDataTransferObject.Length => file.Length;
 
@@ -113,6 +117,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         var checksum = new XxHash3();
         checksum.Append(stream);
         _checksum = checksum.GetCurrentHashAsUInt64();
+        _length = stream.Position;
         return this;
     }
 
