@@ -1,29 +1,40 @@
-using JobNode.Health;
-using JobNode.Jobs;
-using JobNode.Jobs.Batches;
-using JobNode.Jobs.Collections;
 using JobNode.Jobs.Sharing;
+using JobNode.Settings;
 
 namespace JobNode.Bench.Soak;
 
 /// <summary>A row of the sizing table in docs/operations.md: what a voter in a container of this size holds.</summary>
 internal sealed record Sizing(long ContainerBytes)
 {
-    /// <summary>A job stays for ten minutes after its pull. This leaves two more to compute and pull it.</summary>
-    private const int SecondsPerJob = 12 * 60;
+    /// <summary>The time that a job has to be computed and pulled.</summary>
+    private const int SecondsUnpulled = 2 * 60;
+
+    private const long SecondsPulled = Limits.MinPulledRetentionMs / 1_000;
+
+    private static readonly long PlainBytes = Footprint.BytesOf(proofPoints: 0, hasKey: false, hasBatch: false, name: "");
+
+    /// <summary>A job with a name, an idempotency key and a batch.</summary>
+    private static readonly long NamedBytes = Footprint.BytesOf(proofPoints: 0, hasKey: true, hasBatch: true, name: "file");
 
     /// <summary>What .NET allows the heap in a container.</summary>
     public long HeapBytes => ContainerBytes / 4 * 3;
 
-    public long PlainJobs => CountJobs(Table<JobRecord>.ItemBytes);
+    public long PlainJobs => CountJobs(PlainBytes);
 
-    /// <summary>Jobs with a name, an idempotency key and a batch.</summary>
-    public long NamedJobs => CountJobs(Table<JobRecord>.ItemBytes + Table<KeyRecord>.ItemBytes + Table<Label>.ItemBytes);
+    public long NamedJobs => CountJobs(NamedBytes);
 
-    public double PlainRate => (double)PlainJobs / SecondsPerJob;
+    public double PlainRate => RateOf(PlainBytes);
 
-    public double NamedRate => (double)NamedJobs / SecondsPerJob;
+    public double NamedRate => RateOf(NamedBytes);
 
-    private long CountJobs(long bytesPerJob) =>
-        Math.Min(Limits.MaxJobs, MemoryBudget.UsualRoomOf(MemoryBudget.DefaultLimitOf(HeapBytes)) / bytesPerJob);
+    private long Room => MemoryShares.DefaultFor(HeapBytes).UsualRoom;
+
+    private long CountJobs(long bytesPerJob) => Math.Min(Limits.MaxJobs, Room / bytesPerJob);
+
+    /// <summary>A pull that takes many results releases their reservations.</summary>
+    private double RateOf(long bytesPerJob)
+    {
+        double byteSeconds = (SecondsUnpulled * bytesPerJob) + (SecondsPulled * (bytesPerJob - Footprint.DeliveryBytes));
+        return Math.Min((double)Limits.MaxJobs / (SecondsUnpulled + SecondsPulled), Room / byteSeconds);
+    }
 }

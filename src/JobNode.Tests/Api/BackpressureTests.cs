@@ -22,14 +22,16 @@ public sealed class BackpressureTests
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
 
-        // Cluster-wide counts arrive with a short delay.
+        // The disk is measured with a short delay.
         HttpResponseMessage response = null!;
         await ClusterUnderTest.UntilAsync(
             async () => !(response = await SendAsync()).IsSuccessStatusCode, () => "a job is rejected");
 
         await OneNode.AssertProblemAsync(response, status, type, hint);
-        string headline = (await cluster.StatusAsync(0)).Verdict.Headline;
-        Assert.Equal(flag != "--max-jobs-per-client", headline.StartsWith("New jobs are refused", StringComparison.Ordinal));
+        string headline = flag == "--max-jobs-per-client" ? "Some work is refused" : "New jobs are refused";
+        await ClusterUnderTest.UntilAsync(
+            async () => (await cluster.StatusAsync(0)).Verdict.Headline.StartsWith(headline, StringComparison.Ordinal),
+            () => $"the status says '{headline}'");
         Assert.Equal(HttpStatusCode.OK, (await cluster.Http.PostAsync(cluster.Api(0, "/pullCompleted?top=1"), null)).StatusCode);
 
         // Otherwise, a load balancer would have no node to send that pull to.

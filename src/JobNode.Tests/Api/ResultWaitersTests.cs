@@ -24,7 +24,9 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     public ResultWaitersTests(OneNode node)
     {
         var downgrades = node.Cluster.Get<DowngradeGuard>(0);
-        _jobs = new("", downgrades, error => Assert.Fail(error.Message), int.MaxValue, TimeProvider.System);
+        var snapshots = new SnapshotSchedule(node.Cluster.Get<RaftLog>(0), int.MaxValue, _time);
+        var stateLock = new StateLock(_time);
+        _jobs = new("", downgrades, snapshots, new FrozenStates(stateLock, long.MaxValue, _time), stateLock, long.MaxValue);
         _discovery = node.Cluster.Get<LeaderDiscovery>(0);
         var clock = new EntryClock(new DebouncedClock(_time));
         _waiters = new ResultWaiters(_jobs, node.Cluster.Get<LeaderClient>(0), clock, _time);

@@ -1,4 +1,3 @@
-using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Raft;
 
@@ -65,7 +64,7 @@ public sealed class RestoreTests : IDisposable
         }
 
         await cluster.AssertConvergedAsync();
-        JobSnapshot state = cluster.JobsOf(0).Freeze().State;
+        using FrozenStates.State state = cluster.JobsOf(0).Freeze().State;
         await using FileStream stream = File.Create(_backup);
         state.Write(stream);
         return cluster;

@@ -1,8 +1,8 @@
 using System.Net;
 using JobNode.Bench.Soak;
-using JobNode.Health;
-using JobNode.Jobs;
-using JobNode.Jobs.Collections;
+using JobNode.Jobs.Sharing;
+using JobNode.Raft;
+using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -13,8 +13,8 @@ public sealed class FullQueueTests
 {
     private const long Limit = 1 << 20;
 
-    private static readonly long Room = MemoryBudget.UsualRoomOf(Limit);
-    private static readonly int JobsThatFit = (int)(Room / Table<JobRecord>.ItemBytes);
+    private static readonly long Room = new MemoryShares(Limit).UsualRoom;
+    private static readonly int JobsThatFit = (int)(Room / Footprint.BytesOf(0, hasKey: false, hasBatch: false, name: ""));
 
     [Fact]
     public async Task A_month_of_jobs_is_accepted_although_a_day_of_them_does_not_fit()
@@ -27,7 +27,8 @@ public sealed class FullQueueTests
             await FillAsync(cluster, jobs, iterations: 1);
             Assert.Equal(jobs, (await cluster.PullAsync(0, top: jobs + 1)).Count);
             cluster.Clock.Skip(TimeSpan.FromDays(1) / RoundsPerDay);
-            await ClusterUnderTest.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Bytes) <= 0.8 * Room, "it has room");
+            await ClusterUnderTest.UntilAsync(
+                () => cluster.JobsOf(0).Read(tables => tables.Footprint.Bytes) <= 0.8 * Room, "it has room");
         }
     }
 
@@ -35,11 +36,15 @@ public sealed class FullQueueTests
     public async Task A_refusal_names_the_node_and_what_fills_it_and_ends_ten_minutes_after_the_pull()
     {
         await using ClusterUnderTest cluster = await StartAsync();
-        await FillAsync(cluster, JobsThatFit + 1, iterations: 1);
-        string refusal = await UntilRefusedAsync(cluster, $"{JobsThatFit + 1} unpulled results: pulling makes room ten minutes");
+        await FillAsync(cluster, JobsThatFit, iterations: 1);
+        string refusal = await UntilRefusedAsync(cluster, $"{JobsThatFit} unpulled results: pulling makes room ten minutes");
         Assert.StartsWith($"{cluster.OptionsOf(0).Listen} has reached its memory limit", refusal);
+        Assert.Equal("memoryLow", (await cluster.StatusAsync(0)).Node.State);
 
-        await cluster.PullAsync(0, top: JobsThatFit + 1);
+        // The pull releases what each job has reserved for it.
+        await cluster.PullAsync(0, top: JobsThatFit);
+        await UntilAcceptedAsync(cluster);
+        await SendListAsync(cluster, JobsThatFit, iterations: 1_000);
         cluster.Clock.Skip(TimeSpan.FromMinutes(5));
         await cluster.PullAsync(0, top: 1);
         await UntilRefusedAsync(cluster, "pulled jobs: each is evicted ten minutes after its pull");
@@ -53,12 +58,62 @@ public sealed class FullQueueTests
     public async Task Cancelling_makes_room_at_once()
     {
         await using ClusterUnderTest cluster = await StartAsync();
-        await FillAsync(cluster, JobsThatFit + 1, iterations: 1_000);
+        await FillAsync(cluster, JobsThatFit, iterations: 1_000);
         await UntilRefusedAsync(cluster, "unfinished jobs: cancelling makes room at once");
 
         (await cluster.Http.PostAsync(cluster.Api(0, "/jobs/cancel?state=pending"), null)).EnsureSuccessStatusCode();
 
         await UntilAcceptedAsync(cluster);
+        await FillAsync(cluster, JobsThatFit - 1, iterations: 1_000);
+    }
+
+    [Fact]
+    public async Task A_long_list_ends_where_the_room_does_whichever_node_takes_it()
+    {
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, node) => options with
+        {
+            MaxMemoryBytes = node == 2 ? Limit : 100 * Limit,
+        });
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+
+        string[][] responses =
+            await Task.WhenAll(cluster.Running.Select(node => SendListAsync(cluster, 10 * JobsThatFit, iterations: 1, node)));
+
+        Assert.Equal(JobsThatFit, responses.Sum(lines => lines.Count(line => line.Contains("\"id\""))));
+        Assert.All(responses, lines => Assert.Contains($"{cluster.OptionsOf(2).Listen} has reached its memory limit", lines[^1]));
+        Assert.All(responses, lines => Assert.InRange(lines.Length, 1, 2 * JobsThatFit));
+    }
+
+    [Fact]
+    public async Task A_failed_snapshot_refuses_jobs_until_a_retry_succeeds_and_restarts_nothing()
+    {
+        bool isBroken = true;
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { EntriesPerSnapshot = 20 });
+        cluster.OnSync = (_, sync) =>
+        {
+            if (Volatile.Read(ref isBroken) && Path.GetFileName(sync.Path).StartsWith("snapshot-", StringComparison.Ordinal))
+            {
+                throw new IOException("No space left on device");
+            }
+        };
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        string id = await cluster.EnqueueAsync(0);
+        ReplicatedJobs jobs = cluster.JobsOf(0);
+        for (int i = 0; i < 20; i++)
+        {
+            await cluster.Get<Proposer>(0).ProposeAsync([], default);
+        }
+
+        await UntilRefusedAsync(cluster, "could not write a snapshot");
+        Assert.Contains((await cluster.StatusAsync(0)).Node.Warnings, warning => warning.EndsWith("No space left on device"));
+        Assert.Equal(id, Assert.Single(await cluster.PullAsync(0, top: 1)).Id);
+
+        Volatile.Write(ref isBroken, false);
+        await cluster.SkipUntilAsync(() => Task.FromResult(jobs.Snapshot is not null), () => "the snapshot is retried");
+        await UntilAcceptedAsync(cluster);
+        Assert.Same(jobs, cluster.JobsOf(0));
     }
 
     [Theory]
@@ -102,12 +157,16 @@ public sealed class FullQueueTests
         return cluster;
     }
 
-    private static async Task FillAsync(ClusterUnderTest cluster, int jobs, int iterations)
+    private static async Task FillAsync(ClusterUnderTest cluster, int jobs, int iterations) =>
+        Assert.Equal(jobs, (await SendListAsync(cluster, jobs, iterations)).Count(line => line.Contains("\"id\"")));
+
+    /// <returns>The lines of the response.</returns>
+    private static async Task<string[]> SendListAsync(ClusterUnderTest cluster, int jobs, int iterations, int node = 0)
     {
         using var lines = new StringContent(string.Concat(Enumerable.Repeat("{\"text\":\"x\"}\n", jobs)));
         using HttpResponseMessage response =
-            await cluster.Http.PostAsync(cluster.Api(0, $"/jobs?iterations={iterations}"), lines);
-        Assert.Equal(jobs, (await response.Content.ReadAsStringAsync()).AsSpan().Count("\"id\""));
+            await cluster.Http.PostAsync(cluster.Api(node, $"/jobs?iterations={iterations}"), lines);
+        return (await response.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries);
     }
 
     /// <returns>The reason.</returns>

@@ -310,7 +310,7 @@ public sealed class JobStateMachineTests
             UInt128 checksum = machine.Tables.Checksum;
             Assert.True(checksum == machine.Tables.RecomputeChecksum(), where);
             bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.EvictCancelled
-                or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
+                or Command.KindOneofCase.Bury or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
 
             // A run may count a retried file twice, and a job that is listed twice moves to the back twice.
             bool isOfRun = (command.EnqueueFiles?.Settings ?? command.NewJob)?.Run.IsEmpty == false;
@@ -325,9 +325,8 @@ public sealed class JobStateMachineTests
             {
                 AssertSame(model, machine.Tables, unfinished, random, where);
                 AssertSameLists(model, machine.Tables, where);
-                var frozen = new JobSnapshot(machine.Tables);
-                byte[] bytes = SnapshotTests.Write(frozen);
-                snapshots.Add((frozen, bytes));
+                byte[] bytes = SnapshotTests.Write(new JobSnapshot(machine.Tables));
+                snapshots.Add((new JobSnapshot(machine.Tables), bytes));
                 if (random.Next(2) == 0)
                 {
                     machine.Tables = JobSnapshot.Read(new MemoryStream(bytes));

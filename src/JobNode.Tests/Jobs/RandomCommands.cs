@@ -38,6 +38,7 @@ internal sealed class RandomCommands(int seed)
             0 => NameClients(),
             1 => new Command { UseFairLimits = true },
             2 => new Command { EvictCancelled = 2 },
+            3 or 4 => new Command { Bury = new Bury { Max = 3 } },
             < 20 => NextOfRun(),
             < 46 when IsMostlyRuns => NextOfRun(),
             < 50 when IsMostlyRuns => NextLoss(),

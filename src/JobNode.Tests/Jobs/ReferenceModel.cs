@@ -17,6 +17,9 @@ internal sealed class ReferenceModel(int maxJobs)
     private readonly List<Job> _completed = [];
     private readonly List<Job> _cancelled = [];
     private readonly List<(ByteString Key, long TimeMs, List<Job> Jobs)> _pulls = [];
+
+    /// <summary>The first request with each key whose job was buried, and when that was cancelled.</summary>
+    private readonly List<(Job First, long CancelledMs)> _tombstones = [];
     private readonly Dictionary<ByteString, ulong> _emptyPulls = [];
     private readonly Dictionary<ByteString, (long EndMs, List<Job> Jobs)> _leases = [];
     private readonly HashSet<ByteString> _endedLeases = [];
@@ -81,6 +84,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.UseFairLimits => UseFairLimits(),
             Command.KindOneofCase.Expire => Expire(command.Expire),
             Command.KindOneofCase.EvictCancelled => EvictCancelled((int)command.EvictCancelled),
+            Command.KindOneofCase.Bury => Bury((int)command.Bury.Max),
             Command.KindOneofCase.Quarantine => new Outcome { Code = Quarantine(command.Quarantine) },
             Command.KindOneofCase.Release => new Outcome
             {
@@ -246,10 +250,11 @@ internal sealed class ReferenceModel(int maxJobs)
     private Outcome Enqueue(Job command, bool hasProof, string owner, RunState? run)
     {
         RunState? holder = null;
+        bool IsRetryOf(Job first) => (first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash)
+            == (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash);
         if (_firstByKey.TryGetValue(command.Key, out Job? first))
         {
-            if ((first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash)
-                != (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash))
+            if (!IsRetryOf(first))
             {
                 return new Outcome { Code = Code.KeyReused };
             }
@@ -259,6 +264,10 @@ internal sealed class ReferenceModel(int maxJobs)
             {
                 return Repeat(_jobs[first.Id], command, owner, run);
             }
+        }
+        else if (command.SourceKey == 0 && _tombstones.Find(known => known.First.Key == command.Key).First is { } buried)
+        {
+            return IsRetryOf(buried) ? new() { Code = Code.Duplicate, Id = buried.Id } : new() { Code = Code.KeyReused };
         }
 
         if (command.ClientJobsMax > 0
@@ -606,6 +615,29 @@ internal sealed class ReferenceModel(int maxJobs)
         return new Outcome();
     }
 
+    private Outcome Bury(int max)
+    {
+        foreach (Job job in _cancelled.Take(max).ToList())
+        {
+            bool isLastOfPart = Runs.EntryOf(job.Id) is { } entry && !Runs.Entries.Any(other =>
+                other != entry && (other.Batch, other.Owner, other.Job.State) == (entry.Batch, entry.Owner, JobState.Cancelled));
+            if (isLastOfPart)
+            {
+                continue;
+            }
+
+            Job? first = _firstByKey.Values.FirstOrDefault(first => first.Id == job.Id);
+            if (first is not null && !_tombstones.Exists(known => known.First.Key == first.Key))
+            {
+                _tombstones.Add((first, job.FinishedMs));
+            }
+
+            Evict(_cancelled, job);
+        }
+
+        return new Outcome();
+    }
+
     private Outcome Expire(Expire expire)
     {
         for (uint left = expire.Max; left > 0; left--)
@@ -625,6 +657,10 @@ internal sealed class ReferenceModel(int maxJobs)
             else if (_cancelled.Count > 0 && _cancelled[0].FinishedMs < expire.FinishedBeforeMs)
             {
                 EvictFirst(_cancelled);
+            }
+            else if (_tombstones.Count > 0 && _tombstones[0].CancelledMs < expire.FinishedBeforeMs)
+            {
+                _tombstones.RemoveAt(0);
             }
             else if (_completed.Count > 0 && _completed[0].FinishedMs < expire.UnpulledBeforeMs)
             {
@@ -672,6 +708,11 @@ internal sealed class ReferenceModel(int maxJobs)
         for (int i = 0; i < _pulls.Count; i++)
         {
             _pulls[i] = _pulls[i] with { TimeMs = Math.Min(_pulls[i].TimeMs, timeMs) };
+        }
+
+        for (int i = 0; i < _tombstones.Count; i++)
+        {
+            _tombstones[i] = _tombstones[i] with { CancelledMs = Math.Min(_tombstones[i].CancelledMs, timeMs) };
         }
 
         Quarantined.ForEach(quarantine => quarantine.SinceMs = Math.Min(quarantine.SinceMs, timeMs));

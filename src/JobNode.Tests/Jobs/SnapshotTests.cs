@@ -45,21 +45,41 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public async Task A_snapshot_is_written_by_another_thread_while_the_state_changes()
+    public void A_snapshot_has_the_state_of_its_start_whatever_changes_between_its_pages()
     {
-        const int Jobs = 20_000;
-        var machine = new JobStateMachine();
-        JobStateMachineTests.Fill(machine, Jobs);
-        UInt128 checksum = machine.Tables.Checksum;
-        var frozen = new JobSnapshot(machine.Tables);
-        Task<byte[]> writing = Task.Run(() => Write(frozen));
-        for (int id = 1; id <= Jobs; id++)
+        for (int seed = 0; seed < 4; seed++)
         {
-            machine.Apply(new Command { Complete = new() { Id = Number(id), Digest = Digest(0) } }, 6);
-        }
+            var random = new Random(seed);
+            var machine = new JobStateMachine();
+            int jobs = 0;
+            int step = 0;
+            while (step < 20)
+            {
+                ApplyBurst();
+            }
 
-        Assert.Equal(checksum, JobSnapshot.Read(new MemoryStream(await writing)).Checksum);
-        Assert.Equal(Jobs, machine.Tables.Queues.Completed.Count);
+            byte[] expected = Write(new JobSnapshot(machine.Tables));
+            using var frozen = new JobSnapshot(machine.Tables);
+            using var written = new MemoryStream();
+            frozen.Write(written, read =>
+            {
+                ApplyBurst();
+                machine.Tables.Footprint.PackTo(0);
+                read();
+            });
+
+            Assert.True(expected.AsSpan().SequenceEqual(written.ToArray()), $"seed {seed}");
+            Assert.Equal(0, frozen.SavedBytes);
+
+            void ApplyBurst()
+            {
+                step++;
+                foreach (Command command in NextBurst(random, step, ref jobs))
+                {
+                    machine.Apply(command, step);
+                }
+            }
+        }
     }
 
     [Fact]

@@ -33,6 +33,7 @@ public sealed class TableTests
                     Assert.Equal(-1, table.Find(key));
                 }
 
+                table.Pack(random.Next(200_000));
                 Assert.Equal((model.Count, table.RecomputeChecksum()), (table.Count, table.Checksum));
                 Assert.DoesNotContain(model, item => item.Value != table.Find(item.Key));
             }
@@ -40,28 +41,48 @@ public sealed class TableTests
     }
 
     [Fact]
-    public void A_write_copies_a_chunk_only_while_a_frozen_view_may_read_it()
+    public void A_frozen_view_keeps_only_the_old_values_that_it_has_not_read()
     {
         var table = new Table<KeyRecord>();
-        int slot = table.Add(new KeyRecord { Key = 1 });
-        bool Copies(UInt128 job)
-        {
-            ref readonly KeyRecord before = ref table[slot];
-            table.Replace(slot, before with { Job = job });
-            return !Unsafe.AreSame(in before, in table[slot]);
-        }
+        int[] slots = [.. Enumerable.Range(1, 10_000).Select(key => table.Add(new KeyRecord { Key = (UInt128)key }))];
+        using FrozenTable<KeyRecord> view = table.Freeze();
+        Assert.Equal((UInt128)1, view.Take(slots[0]).Key);
 
-        using FrozenChunks<KeyRecord> backup = table.Freeze();
-        FrozenChunks<KeyRecord> snapshot = table.Freeze();
-        snapshot.Dispose();
-        snapshot.Dispose();
-        Assert.True(Copies(job: 7));
-        Assert.Equal(UInt128.Zero, backup[slot].Job);
-        Assert.Throws<ObjectDisposedException>(() => snapshot[slot].Job);
+        table.Remove(slots[0]);
+        table.Add(new KeyRecord { Key = 20_000 });
+        table.Add(new KeyRecord { Key = 20_001 });
+        Assert.Equal(0, view.SavedBytes);
 
-        table.Freeze().Dispose();
-        backup.Dispose();
-        Assert.False(Copies(job: 8));
+        table.Replace(slots[1], table[slots[1]] with { Job = 7 });
+        table.Replace(slots[1], table[slots[1]] with { Job = 8 });
+        table.Remove(slots[^1]);
+        table.Add(new KeyRecord { Key = 20_002 });
+        Assert.InRange(view.SavedBytes, 1, 6 * Unsafe.SizeOf<KeyRecord>());
+
+        Assert.Equal(
+            Enumerable.Range(2, 9_999).Select(key => new KeyRecord { Key = (UInt128)key }),
+            Enumerable.Range(0, view.SlotCount).Select(view.Take).Where(item => item.Key != UInt128.Zero));
+        Assert.Equal(0, view.SavedBytes);
+    }
+
+    [Theory]
+    [InlineData(2)]
+    [InlineData(10)]
+    [InlineData(500)]
+    public void Packing_releases_the_free_slots_between_the_items_that_remain(int oneIn)
+    {
+        var table = new Table<KeyRecord>();
+        int[] slots = [.. Enumerable.Range(1, 50_000).Select(key => table.Add(new KeyRecord { Key = (UInt128)key }))];
+        Array.ForEach([.. slots.Where(slot => slot % oneIn != 0)], table.Remove);
+        long free = table.FreeBytes;
+
+        table.Pack(free / 2);
+        Assert.InRange(table.FreeBytes, 0.45 * free, 0.5 * free);
+        table.Pack(free);
+        Assert.InRange(table.FreeBytes, 0, 0.01 * free);
+
+        Assert.All(slots, slot => Assert.Equal(slot % oneIn == 0 ? slot : -1, table.Find((UInt128)(slot + 1))));
+        Assert.Equal(default, table[1]);
     }
 
     [Fact]
@@ -76,16 +97,10 @@ public sealed class TableTests
             table.Remove(slot);
         }
 
-        // All empty chunks share one array.
-        FrozenChunks<KeyRecord> frozen = table.Freeze();
-        int chunks = Items / Table<KeyRecord>.ChunkSlots;
-        Assert.All(Enumerable.Range(1, chunks - 1), chunk => Assert.True(Unsafe.AreSame(
-            in frozen[Table<KeyRecord>.ChunkSlots], in frozen[chunk * Table<KeyRecord>.ChunkSlots])));
         Assert.InRange(table.IndexCapacity, 1, capacity / 8);
         Assert.InRange(table.FreeBytes, 1, Table<KeyRecord>.ChunkSlots * Unsafe.SizeOf<KeyRecord>());
 
         Assert.Equal(slots[0], table.Find(1));
         Assert.Equal(Items, Enumerable.Range(2, Items).Select(key => table.Add(new KeyRecord { Key = (UInt128)key })).Max());
-        Assert.Equal(default, frozen[slots[1]]);
     }
 }

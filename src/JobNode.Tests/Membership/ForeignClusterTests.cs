@@ -2,7 +2,6 @@ using System.Net;
 using Grpc.Core;
 using JobNode.Api.Endpoints;
 using JobNode.Forwarding;
-using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -50,7 +49,7 @@ public sealed class ForeignClusterTests
         await cluster.StartAsync(0);
         await cluster.EnqueueAsync(0);
         string backup = Path.Combine(cluster.OptionsOf(0).DataDirectory, "backup");
-        JobSnapshot state = cluster.JobsOf(0).Freeze().State;
+        using FrozenStates.State state = cluster.JobsOf(0).Freeze().State;
         await using (FileStream stream = File.Create(backup))
         {
             state.Write(stream);

@@ -23,9 +23,12 @@ internal sealed class LogUnderTest : IAsyncDisposable
         Voters = new VoterSet(Folder);
         var downgrades = new DowngradeGuard(Folder, Voters);
         TimeProvider time = TimeProvider.System;
-        Jobs = new ReplicatedJobs(Folder.Snapshots, downgrades, error => SnapshotFailure = error, entriesPerSnapshot, time);
         Log = new RaftLog(Folder, Voters, new ClusterIdentity(), bytesPerFile, time);
-        _applier = new LogApplier(Log, Jobs, downgrades, new EntryClock(new DebouncedClock(time)), time);
+        Snapshots = new SnapshotSchedule(Log, entriesPerSnapshot, time);
+        var stateLock = new StateLock(time);
+        var frozen = new FrozenStates(stateLock, allowanceBytes: 1 << 20, time);
+        Jobs = new ReplicatedJobs(Folder.Snapshots, downgrades, Snapshots, frozen, stateLock, room: long.MaxValue);
+        _applier = new LogApplier(Log, Jobs, frozen, Snapshots, downgrades, new EntryClock(new DebouncedClock(time)), time);
         _raft = new LogAdapter(Folder, Jobs, Log, _applier, Voters);
     }
 
@@ -39,8 +42,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
 
     public VoterSet Voters { get; }
 
-    /// <summary>Why a snapshot could not be written, or null.</summary>
-    public Exception? SnapshotFailure { get; private set; }
+    public SnapshotSchedule Snapshots { get; }
 
     public IPersistentState Raft => _raft;
 

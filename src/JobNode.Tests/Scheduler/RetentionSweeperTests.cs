@@ -1,5 +1,4 @@
 using JobNode.Jobs.Sharing;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;
@@ -75,24 +74,6 @@ public sealed class RetentionSweeperTests
         Assert.Equal([2], Expire(_leader));
     }
 
-    [Theory]
-    [InlineData(LogProtocol.EarlyEviction, false, new[] { 2, 3, 4 })]
-    [InlineData(LogProtocol.FileRows, false, new[] { 2, 3, 4, 5 })]
-    [InlineData(LogProtocol.EarlyEviction, true, new[] { 1, 2, 3, 4, 5 })]
-    public void A_full_voter_evicts_history_but_no_unpulled_result_or_recent_pull(uint protocol, bool isDown, int[] left)
-    {
-        Propose(Enqueue(1), Enqueue(2), Enqueue(3), Enqueue(4, iterations: 9), Enqueue(5, iterations: 9), Pull(1));
-        _real.Advance(2 * Second);
-        Propose(Pull(2));
-        _real.Advance(TimeSpan.FromMinutes(10) - Second);
-        Propose(new Command { Cancel = Number(5) });
-        Member large = new() { IsVoter = true, QueueRoom = 1 << 20 };
-        Member small = new() { IsVoter = true, QueueRoom = 1, IsUnreachable = isDown };
-        var report = new Report { Members = { large, small }, Totals = new() { Protocol = protocol } };
-
-        Assert.Equal(left, Expire(_leader, report: report));
-    }
-
     [Fact]
     public async Task An_idle_leader_expires_more_jobs_than_fit_into_one_command()
     {
@@ -106,7 +87,7 @@ public sealed class RetentionSweeperTests
         using var end = new CancellationTokenSource();
         NodeOptions options = cluster.OptionsOf(0) with { RetentionUnpulled = TimeSpan.FromMilliseconds(1) };
         var sweeper = new RetentionSweeper(
-            jobs, proposer, cluster.Get<ClusterMonitor>(0), options, cluster.Get<EntryClock>(0), _real);
+            jobs, cluster.Get<FrozenStates>(0), proposer, cluster.Get<Admission>(0), options, cluster.Get<EntryClock>(0), _real);
         _ = sweeper.RunAsync(end.Token);
         await ClusterUnderTest.UntilAsync(
             () =>
@@ -124,10 +105,10 @@ public sealed class RetentionSweeperTests
     private static Command Pull(int key) => new() { Pull = new Pull { Key = Number(key), Top = 1 } };
 
     /// <returns>The IDs of the remaining jobs.</returns>
-    private static int[] Expire(SimulatedVoter leader, TimeSpan unpulled = default, Report? report = null)
+    private static int[] Expire(SimulatedVoter leader, TimeSpan unpulled = default)
     {
         var options = new NodeOptions { DataDirectory = "", Retention = Day, RetentionUnpulled = unpulled };
-        while (RetentionSweeper.FindEviction(leader.Tables, options, leader.Clock, report) is { } eviction)
+        while (RetentionSweeper.FindExpiry(leader.Tables, options, leader.Clock) is { } eviction)
         {
             leader.Propose(eviction);
         }

@@ -155,7 +155,7 @@ internal static class DiskWorkloads
         {
             await log.CommitAsync(Entries);
             await ClusterUnderTest.UntilAsync(
-                () => log.Jobs.Snapshot is not null || log.SnapshotFailure is not null, "the snapshot is written");
+                () => log.Jobs.Snapshot is not null || log.Snapshots.Failure is not null, "the snapshot is written");
             await log.ApplyAsync();
         }
     }

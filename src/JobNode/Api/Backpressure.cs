@@ -8,13 +8,16 @@ using JobNode.Transport;
 
 namespace JobNode.Api;
 
-/// <summary>Rejects new jobs, before their bodies are read, while the cluster is out of capacity.</summary>
+/// <summary>
+/// Explains the leader's refusals (<see cref="Admission"/>). While its report shows that it would refuse a job, this node does so
+/// itself, before the job's body is read.
+/// </summary>
 internal sealed class Backpressure(
     NodeOptions options,
     NodeLifetime lifetime,
     ClusterJoiner joiner,
     RivalClusters rivals,
-    NodeHealth health,
+    DiskBudget disk,
     MemoryBudget memory,
     VoterSet voterSet,
     NodeAddress self,
@@ -57,55 +60,72 @@ internal sealed class Backpressure(
             return Problems.NotReady(reason);
         }
 
+        return Explain(FindShortage());
+    }
+
+    /// <summary>Returns the problem for a shortage, or null if there is none.</summary>
+    public Problem? Explain(Shortage shortage)
+    {
         Report? cluster = monitor.Report;
-        int voters = 0;
-        int withLowDisk = 0;
-        Member? fullVoter = null;
+        return shortage switch
+        {
+            Shortage.None => null,
+            Shortage.Memory => ExplainMemory(cluster),
+            Shortage.Disk => Problems.DiskLow(),
+            Shortage.Snapshot => Problems.SnapshotFailed(cluster?.Members.FirstOrDefault(QueueRoom.HasFailedSnapshot)),
+            Shortage.JobsMax => Problems.TooManyJobs(options.MaxJobs, isPerClient: false),
+            _ => Problems.QueueFull(),
+        };
+    }
+
+    private static Member? FindFullVoter(Report? cluster)
+    {
         for (int i = 0; i < cluster?.Members.Count; i++)
         {
-            Member node = cluster.Members[i];
-            if (node.IsVoter)
+            if (cluster.Members[i].MemoryLow && QueueRoom.IsLiveVoter(cluster.Members[i]))
             {
-                voters++;
-            }
-
-            if (!QueueMemory.IsLiveVoter(node))
-            {
-                continue;
-            }
-
-            if (node.DiskLow)
-            {
-                withLowDisk++;
-            }
-
-            if (node.MemoryLow)
-            {
-                fullVoter ??= node;
+                return cluster.Members[i];
             }
         }
 
-        bool isDiskLow = voters == 0 ? health.IsDiskLow : withLowDisk > (voters - 1) / 2;
-        if (isDiskLow)
+        return null;
+    }
+
+    private Shortage FindShortage()
+    {
+        Report? cluster = monitor.Report;
+        if (cluster is null && disk.IsLow)
         {
-            return Problems.DiskLow();
+            return Shortage.Disk;
         }
 
-        if (fullVoter is not null)
+        if (cluster is not null && QueueRoom.FindBlocker(cluster) is not Shortage.None and var blocker)
         {
-            return Problems.MemoryLow(fullVoter.ApiAddress, QueueMemory.Explain(cluster!, fullVoter.MemoryLimit));
+            return blocker;
         }
 
-        // This node knows of its own shortage a second or two before the report does.
-        if (memory.IsLow)
+        if (memory.IsLow || FindFullVoter(cluster) is not null)
         {
-            string advice = voterSet.IsVoter && cluster is not null
-                ? QueueMemory.Explain(cluster, memory.Limit)
-                : "Send them to another node, or give this one more memory.";
-            return Problems.MemoryLow(self.Api, advice);
+            return Shortage.Memory;
         }
 
         bool isFull = cluster is not null && cluster.Pending + cluster.Running + cluster.Completed >= (ulong)options.MaxJobs;
-        return isFull ? Problems.TooManyJobs(options.MaxJobs, isPerClient: false) : null;
+        return isFull ? Shortage.JobsMax : Shortage.None;
+    }
+
+    private Problem ExplainMemory(Report? cluster)
+    {
+        Member? voter = FindFullVoter(cluster);
+        if (voter is null && memory.IsLow && !voterSet.IsVoter)
+        {
+            return Problems.MemoryLow(self.Api, "Send them to another node, or give this one more memory.");
+        }
+
+        // The report names the voter only a second after the first refusal.
+        voter ??= cluster?.Members.Where(member => QueueRoom.IsLiveVoter(member) && member.HasQueueRoom)
+            .MinBy(member => member.QueueRoom);
+        return voter is null
+            ? Problems.MemoryLow(self.Api, "Pull results, cancel jobs, or give the voters more memory.")
+            : Problems.MemoryLow(voter.ApiAddress, QueueMemory.Explain(cluster!, voter.MemoryLimit));
     }
 }

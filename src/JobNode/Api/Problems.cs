@@ -255,6 +255,12 @@ internal static class Problems
         + "space on the nodes that GET /status warns about, or try again later.",
         retryAfterSeconds: 30);
 
+    /// <summary>This shares the type of <see cref="DiskLow"/>, which is its usual cause, so clients need no new case.</summary>
+    public static Problem SnapshotFailed(Member? voter) => new("disk-low", 507, "Disk space low",
+        $"{voter?.ApiAddress ?? "A voter"} could not write a snapshot, so new jobs are refused until a retry succeeds. "
+        + "Results can still be pulled. Repair what GET /status warns about, or stop that voter if it is one of several.",
+        retryAfterSeconds: 30);
+
     /// <summary>Writes a problem for an error status that the framework would send without a body.</summary>
     public static Task WriteForStatusAsync(HttpContext http)
     {

@@ -6,6 +6,7 @@ internal static class HealthServices
 {
     public static IServiceCollection AddHealth(this IServiceCollection services) => services
         .AddSingleton<MemoryBudget>()
+        .AddSingleton<DiskBudget>()
         .AddHostedSingleton<DataWatch>()
         .AddHostedSingleton<NodeHealth>()
         .AddHostedSingleton<CommitProber>()

@@ -30,6 +30,9 @@ internal sealed partial class NodeHealth(
     NodeLifetime lifetime,
     StallTracker stalls,
     MemoryBudget memory,
+    DiskBudget disk,
+    SnapshotSchedule snapshots,
+    ClusterMonitor monitor,
     LeaderDiscovery discovery,
     TimeProvider time,
     ILogger<NodeHealth> logger) : BackgroundService
@@ -51,11 +54,11 @@ internal sealed partial class NodeHealth(
 
     public int Threads { get; } = options.Threads ?? Environment.ProcessorCount;
 
-    /// <summary>Whether the disk has less free space than <c>--min-free-disk</c>.</summary>
-    public bool IsDiskLow { get; private set; }
+    /// <summary>Whether the disk is too full for new jobs, by this node's measurement or by the leader's.</summary>
+    public bool IsDiskLow => disk.IsLow || AsReported is { DiskLow: true };
 
-    /// <summary>The free space on the disk, as last measured.</summary>
-    public long FreeBytes { get; private set; }
+    /// <summary>Like <see cref="IsDiskLow"/>, for memory.</summary>
+    public bool IsMemoryLow => memory.IsLow || AsReported is { MemoryLow: true };
 
     /// <summary>Whether write latency has been high for several seconds.</summary>
     public bool IsDiskSlow { get; private set; }
@@ -68,6 +71,9 @@ internal sealed partial class NodeHealth(
 
     /// <summary>Current problems of this node, each with its remedy.</summary>
     public IReadOnlyList<string> Warnings => [.. FindWarnings(), .. certificates.Warnings];
+
+    /// <summary>Only the leader knows that the queue is full (<see cref="QueueRoom.MarkLimitingVoters"/>).</summary>
+    private Member? AsReported => monitor.Report?.Members.FirstOrDefault(member => member.Id == directory.NodeId);
 
     private double RoundedWriteLatencyMs =>
         Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds;
@@ -90,7 +96,9 @@ internal sealed partial class NodeHealth(
         AwaitsAdmission = voters.IsEmpty,
         Draining = lifetime.IsDraining,
         IsLeaving = lifetime.IsLeaving,
-        DiskLow = IsDiskLow,
+        DiskLow = disk.IsLow,
+        DiskRoom = disk.Space?.Room ?? long.MaxValue,
+        SnapshotFailure = snapshots.Failure ?? "",
         MemoryLow = memory.IsLow,
         MemoryLimit = memory.Limit,
         QueueRoom = memory.Room,
@@ -134,9 +142,8 @@ internal sealed partial class NodeHealth(
 
             if (measuring.IsCompleted)
             {
-                // Even this call can block on a hung network file system, so keep it off the thread pool.
                 await measuring;
-                measuring = DedicatedThread.RunAsync(MeasureFreeSpace);
+                measuring = DedicatedThread.RunAsync(disk.Sample);
             }
 
             bool isSlow = voters.IsVoter && stalls.WriteLatency > Journal.SlowWriteLatency;
@@ -203,8 +210,12 @@ internal sealed partial class NodeHealth(
             string effect = voters.IsVoter
                 ? "new jobs are refused while most voters are low on disk space."
                 : "this node cannot replace a voter until then.";
-            yield return $"The disk of {directory.Root} has less than {options.MinFreeDiskBytes >> 20} MiB left. "
-                + $"Free some space: {effect}";
+            yield return $"{disk.DescribeShortage()} Free some space: {effect}";
+        }
+
+        if (snapshots.Failure is { } failure)
+        {
+            yield return $"A snapshot could not be written, so new jobs are refused until a retry succeeds: {failure}";
         }
 
         if (IsDiskSlow)
@@ -214,7 +225,7 @@ internal sealed partial class NodeHealth(
                 + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.";
         }
 
-        if (memory.IsLow)
+        if (IsMemoryLow)
         {
             string effect = voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one.";
             yield return $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so {effect}";
@@ -237,21 +248,6 @@ internal sealed partial class NodeHealth(
                 + $"'jobnode recover --data-dir {Shell.Quote(folder.Path)}' to count them, and see "
                 + "docs/operations.md#data-was-set-aside.";
         }
-    }
-
-    private void MeasureFreeSpace()
-    {
-        try
-        {
-            FreeBytes = FileSystem.Current.GetFreeBytes(directory.Root);
-        }
-        catch (IOException) when (!Directory.Exists(directory.Root))
-        {
-            // DataWatch reports this.
-            return;
-        }
-
-        IsDiskLow = !options.ComputeOnly && FreeBytes < options.MinFreeDiskBytes;
     }
 
     [LoggerMessage(1, LogLevel.Warning, "{Warning}", EventName = "LogWarning")]

@@ -167,6 +167,12 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
                 return Duplicate(original, wantsResult: row.HasResult || !command.Run.IsEmpty);
             }
         }
+        else if (hasKey && label.Source == 0 && tables.Jobs.Tombstones.Find(key.Key) is { Request: var first })
+        {
+            return first.Fingerprint == key.Fingerprint
+                ? new Outcome { Code = Code.Duplicate, Id = first.Job.ToBytes() }
+                : new Outcome { Code = Code.KeyReused };
+        }
 
         if (FindRefusal(command, label.BatchKey) is { } refusal)
         {

@@ -20,6 +20,8 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
 
     public Proofs Proofs { get; } = new();
 
+    public Tombstones Tombstones { get; } = new();
+
     public EnqueueTimeIndex ByEnqueueTime { get; } = new(records);
 
     public int Count => records.Count;
@@ -30,16 +32,12 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     /// <summary>The functions of the jobs, which a node must support to hold this state.</summary>
     public IEnumerable<HashKind> Functions => Enum.GetValues<HashKind>().Where(function => _jobsByFunction[(int)function] > 0);
 
-    public UInt128 Checksum => records.Checksum + Keys.Checksum + Proofs.Points.Checksum;
-
-    public long Bytes => records.Bytes + Keys.Bytes + Proofs.Points.Bytes;
-
-    public long FreeBytes => records.FreeBytes + Keys.FreeBytes + Proofs.Points.FreeBytes;
+    public UInt128 Checksum => records.Checksum + Keys.Checksum + Proofs.Points.Checksum + Tombstones.Records.Checksum;
 
     public ref readonly JobRecord this[int slot] => ref records[slot];
 
-    public UInt128 RecomputeChecksum() =>
-        records.RecomputeChecksum() + Keys.RecomputeChecksum() + Proofs.Points.RecomputeChecksum();
+    public UInt128 RecomputeChecksum() => records.RecomputeChecksum() + Keys.RecomputeChecksum()
+        + Proofs.Points.RecomputeChecksum() + Tombstones.Records.RecomputeChecksum();
 
     /// <summary>Returns null if the job never existed or has been evicted.</summary>
     public JobRecord? Find(JobId id) => records.TryFind(id.Value, out int slot) ? records[slot] : null;
@@ -150,9 +148,22 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
         }
     }
 
+    /// <summary>Evicts a cancelled job, and leaves a tombstone if it has an idempotency key.</summary>
+    public void Bury(int slot)
+    {
+        JobRecord job = records[slot];
+        if (job.KeySlot != 0)
+        {
+            Tombstones.Add(Keys[job.KeySlot - 1], job.FinishedMs, clients.NameOf(job.ClientNumber));
+        }
+
+        Evict(slot);
+    }
+
     /// <summary>Clamps the times of all jobs.</summary>
     public void RewindClock(long timeMs)
     {
+        Tombstones.RewindClock(timeMs);
         for (int slot = 0; slot < records.SlotCount; slot++)
         {
             JobRecord job = records[slot];

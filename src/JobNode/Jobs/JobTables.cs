@@ -22,6 +22,7 @@ internal sealed class JobTables
         Deliveries = new Deliveries(Jobs, Queues, Batches, Labels);
         SenderRules = new SenderRules(this);
         Capacity = new Capacity(this);
+        Footprint = new Footprint(this);
         LegacyRules = new LegacyRules(this);
     }
 
@@ -49,6 +50,8 @@ internal sealed class JobTables
 
     public Capacity Capacity { get; }
 
+    public Footprint Footprint { get; }
+
     public LegacyRules LegacyRules { get; }
 
     /// <summary>The latest applied timestamp, in Unix ms. Monotonic except for <see cref="RewindClock"/>.</summary>
@@ -65,24 +68,16 @@ internal sealed class JobTables
         + Deliveries.Checksum + Clients.Checksum + Senders.Checksum
         + HashScalars() + Queues.Pending.UpdateChecksum() + HashQueues(UsedSharedQueues);
 
-    /// <summary>The memory that the state takes. It is computed from counts, so it is the same on every voter.</summary>
-    public long Bytes => Jobs.Bytes + Batches.Bytes + Runs.Records.Bytes + Labels.Bytes + Deliveries.Bytes;
+    /// <summary>When the oldest pull that is still retained was applied; null if there is none.</summary>
+    public long? OldestPullMs =>
+        Deliveries.Pulls.TryFindExpired(long.MaxValue, out int pull) ? Deliveries.Pulls.Records[pull].TimeMs : null;
+
+    /// <summary>When the oldest cancelled job that is still retained was cancelled; null if there is none.</summary>
+    public long? OldestCancellationMs =>
+        Queues.TryFindExpired(JobState.Cancelled, long.MaxValue, out int job) ? Jobs[job].FinishedMs : null;
 
     /// <summary>The time since the oldest pull or cancellation that is still retained; 0 if there is none.</summary>
-    public long HistoryMs
-    {
-        get
-        {
-            bool hasPull = Deliveries.Pulls.TryFindExpired(long.MaxValue, out int pull);
-            bool hasCancelled = Queues.TryFindExpired(JobState.Cancelled, long.MaxValue, out int cancelled);
-            long pulledMs = hasPull ? Deliveries.Pulls.Records[pull].TimeMs : LastTimeMs;
-            long cancelledMs = hasCancelled ? Jobs[cancelled].FinishedMs : LastTimeMs;
-            return LastTimeMs - Math.Min(pulledMs, cancelledMs);
-        }
-    }
-
-    /// <summary>Memory freed by evicted jobs, which is reused before the tables allocate.</summary>
-    public long FreeBytes => Jobs.FreeBytes + Labels.FreeBytes + Deliveries.FreeBytes;
+    public long HistoryMs => LastTimeMs - Math.Min(OldestPullMs ?? LastTimeMs, OldestCancellationMs ?? LastTimeMs);
 
     /// <summary>The indexes of all queues that are part of the state.</summary>
     public IEnumerable<int> UsedQueues => Queues.Pending.Used.Concat(UsedSharedQueues);
@@ -145,7 +140,7 @@ internal sealed class JobTables
         return keys.Length > limit ? (keys[..limit], keys[limit]) : (keys, null);
     }
 
-    /// <summary>Evicts expired jobs in this order: pulled jobs, cancelled jobs, unpulled results.</summary>
+    /// <summary>Evicts expired jobs in this order: pulled jobs, cancelled jobs, tombstones, unpulled results.</summary>
     public Outcome Expire(Expire command)
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "an expiry is within its limit");
@@ -156,6 +151,7 @@ internal sealed class JobTables
             budget--;
         }
 
+        budget = Jobs.Tombstones.Expire(command.FinishedBeforeMs, budget);
         Deliveries.ExpireUnpulled(command.UnpulledBeforeMs, budget);
         return new Outcome();
     }
@@ -172,8 +168,33 @@ internal sealed class JobTables
         return new Outcome();
     }
 
-    public bool HasExpired(Expire command) => Deliveries.Pulls.TryFindExpired(command.FinishedBeforeMs, out _)
-        || Queues.TryFindExpired(JobState.Cancelled, command.FinishedBeforeMs, out _)
+    /// <summary>Like <see cref="EvictCancelled"/>, but a retry still finds the jobs' keys, and their batches stay.</summary>
+    public Outcome Bury(Bury command)
+    {
+        Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "a burial is within its limit");
+        ulong cursor = command.First;
+        for (uint left = command.Max; left > 0 && Queues.Cancelled.TryNext(cursor, out cursor, out int slot); left--)
+        {
+            cursor++;
+            if (MayBury(slot))
+            {
+                Jobs.Bury(slot);
+            }
+        }
+
+        return new Outcome();
+    }
+
+    /// <summary>
+    /// Whether a cancelled job may be evicted early. A client's last one in a batch may not: the batch could be forgotten with
+    /// it, and a list of the jobs that are added later would pass for complete.
+    /// </summary>
+    public bool MayBury(int slot) => Batches.Find(Labels.BatchOf(Jobs[slot].Id)) is not { } batch
+        || batch.Parts[Jobs[slot].ClientNumber][JobState.Cancelled] > 1;
+
+    public bool HasExpired(Expire command) => OldestPullMs < command.FinishedBeforeMs
+        || OldestCancellationMs < command.FinishedBeforeMs
+        || Jobs.Tombstones.OldestMs < command.FinishedBeforeMs
         || Queues.TryFindExpired(JobState.Completed, command.UnpulledBeforeMs, out _);
 
     /// <summary>Sets the clock back and clamps all timestamps to the new time. Leases keep their remaining duration.</summary>

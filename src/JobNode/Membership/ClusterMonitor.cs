@@ -21,6 +21,7 @@ internal sealed partial class ClusterMonitor(
     VoterSet voters,
     VoterStorage voterStorage,
     ReplicatedJobs jobs,
+    Admission admission,
     DowngradeGuard downgrades,
     LeaderClient leader,
     LeaderDiscovery discovery,
@@ -110,6 +111,12 @@ internal sealed partial class ClusterMonitor(
         {
             // The last voter has been upgraded. The applier writes the marker, and must not wait for the next entry.
             log.OnCommitted?.Invoke();
+        }
+
+        if (_tracker is null)
+        {
+            // This node may be the next leader.
+            admission.Room = QueueRoom.Of(report) ?? admission.Room;
         }
 
         _report = report;
@@ -226,6 +233,12 @@ internal sealed partial class ClusterMonitor(
         {
             member.JobsAssigned = (uint)(work?.JobsByNode.GetValueOrDefault(VoterName.Of(member)) ?? 0);
             member.Quarantine = quarantined.GetValueOrDefault(member.Id, "");
+        }
+
+        admission.Room = QueueRoom.Of(report) ?? admission.Room;
+        if (jobs.Read(admission.IsFull))
+        {
+            admission.Room.MarkLimitingVoters(report);
         }
 
         CheckDivergence(report);

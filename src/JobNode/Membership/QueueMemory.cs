@@ -3,24 +3,9 @@ using JobNode.Settings;
 
 namespace JobNode.Membership;
 
-/// <summary>
-/// When the queue is full. Every voter holds all of it in memory, so the smallest live one sets the limit. History, the pulled
-/// and cancelled jobs, is evicted as the queue nears that voter's room. New jobs are refused only if it outgrows the room anyway.
-/// </summary>
+/// <summary>Explains a queue that fills a voter's memory.</summary>
 internal static class QueueMemory
 {
-    /// <summary>The rest of the room takes the jobs that arrive before the next eviction.</summary>
-    private const double EvictAbove = 0.8;
-
-    /// <summary>The room of the smallest live voter; null if none has said.</summary>
-    public static long? RoomOf(Report report) => report.Members.Where(IsLiveVoter).Min(RoomOf);
-
-    public static bool IsNearlyFull(long queueBytes, Report? report) =>
-        report is not null && queueBytes > EvictAbove * RoomOf(report);
-
-    /// <summary>What an unreachable voter last said about its memory or disk no longer limits anybody.</summary>
-    public static bool IsLiveVoter(Member node) => node is { IsVoter: true, IsUnreachable: false };
-
     /// <summary>Says what holds a voter's memory, and what will make room.</summary>
     public static string Explain(Report report, long memoryLimit)
     {
@@ -52,12 +37,4 @@ internal static class QueueMemory
             }
         }
     }
-
-    /// <summary>Up to 0.19, a node says only whether it has run out.</summary>
-    private static long? RoomOf(Member voter) => voter switch
-    {
-        { HasQueueRoom: true } => Math.Max(0, voter.QueueRoom),
-        { MemoryLow: true } => 0,
-        _ => null,
-    };
 }

@@ -50,7 +50,7 @@ internal static class ReportExtensions
         report.Cancelled = (ulong)tables.Queues.Cancelled.Count;
         report.Paused = (ulong)tables.Queues.Pending.PausedCount;
         report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - unsavedIterations);
-        report.QueueBytes = tables.Bytes;
+        report.QueueBytes = tables.Footprint.Bytes;
         report.HistoryMs = tables.HistoryMs;
         report.Refusals.Clear();
         report.Refusals.Add(Refusals.Of(tables, quota));

@@ -89,7 +89,7 @@ internal sealed partial class VoterReconciler(
         Failures = _failures,
         Unwanted = _unwanted,
         Unresponsive = [.. voters.Names.Where(raft.IsUnavailable)],
-        QueueBytes = jobs.Read(tables => tables.Bytes),
+        QueueBytes = jobs.Read(tables => tables.Footprint.Bytes),
     }.Plan();
 
     /// <summary>Waits until the last configuration entry is applied, and DotNext has adopted it.</summary>

@@ -27,6 +27,7 @@ internal static class CommandPreparer
                 ContentKeys.Resolve(tables, command);
             }
 
+            command.NewJobSettings?.JobsMax = 0;
             RemovePaths(command);
             RemoveOldKeys(command);
         }

@@ -15,8 +15,11 @@ internal static class ConfinedKeys
     public static UInt128 KeyOf(JobTables tables, UInt128 key, string client)
     {
         UInt128 clientKey = ClientKey(key, client);
-        bool usesClientKey = tables.Jobs.Keys.Find(clientKey) >= 0;
-        bool isTaken = tables.Jobs.FindByKey(key) is { } job && tables.Clients.IsForeign(job, client);
+        Tombstones tombstones = tables.Jobs.Tombstones;
+        bool usesClientKey = tables.Jobs.Keys.Find(clientKey) >= 0 || tombstones.Find(clientKey) is not null;
+        bool isTaken = tables.Jobs.FindByKey(key) is { } job
+            ? tables.Clients.IsForeign(job, client)
+            : tombstones.Find(key) is { } tombstone && tombstone.Client != Tombstone.HashOf(client);
         return usesClientKey || isTaken ? clientKey : key;
     }
 

@@ -12,6 +12,8 @@ namespace JobNode.Raft;
 internal sealed class LogApplier(
     RaftLog log,
     ReplicatedJobs jobs,
+    FrozenStates frozen,
+    SnapshotSchedule snapshots,
     DowngradeGuard downgrades,
     EntryClock clock,
     TimeProvider time,
@@ -43,6 +45,7 @@ internal sealed class LogApplier(
                         await voters.SaveAsync(VoterConfiguration.FromEntry(entry.Index, entry.Content));
                     }
 
+                    await frozen.WaitForWritersAsync();
                     jobs.Apply(entry);
                 }
 
@@ -61,7 +64,7 @@ internal sealed class LogApplier(
                 await DedicatedThread.RunAsync(() =>
                 {
                     snapshot.DeleteOlder();
-                    log.DeleteBefore(snapshot.Index + 1);
+                    log.DeleteBefore(snapshot.Index + 1, keepsSpare: !snapshots.FreesAllSegments);
                 });
             }
         }

@@ -63,6 +63,9 @@ internal static class LogProtocol
     /// <summary>The node knows the <see cref="VersionMarker"/>, and names its voters in a greeting.</summary>
     public const uint VersionMarkers = 13;
 
+    /// <summary>Command.bury.</summary>
+    public const uint Tombstones = 14;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
@@ -74,6 +77,7 @@ internal static class LogProtocol
         FileRows => new(0, 19),
         EarlyEviction => new(0, 20),
         Replacing => new(0, 22),
+        VersionMarkers => new(0, 23),
         _ => JobStateMachine.ProtocolVersion,
     };
 
@@ -129,6 +133,7 @@ internal static class LogProtocol
         Kind.BeginRun or Kind.FinishRun or Kind.Supersede => Runs,
         Kind.EvictCancelled => EarlyEviction,
         Kind.BeginSending or Kind.Replace or Kind.FinishSending => Replacing,
+        Kind.Bury => Tombstones,
         Kind.UseFairLimits => FairLimits,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
     };
@@ -175,6 +180,7 @@ internal static class LogProtocol
     {
         uint features = tables switch
         {
+            { Jobs.Tombstones.Records.Count: > 0 } => Tombstones,
             { Runs.NeedsCurrentProtocol: true } => Replacing,
             { Runs.LastNumber: > 0 } => Runs,
             { LegacyRules.HasFairLimits: true } => FairLimits,

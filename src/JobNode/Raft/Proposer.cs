@@ -19,6 +19,7 @@ internal sealed class Proposer(
     ReplicatedJobs jobs,
     VoterSet voters,
     EntryClock clock,
+    Admission admission,
     Migrations migrations,
     TimeProvider time)
 {
@@ -36,6 +37,9 @@ internal sealed class Proposer(
     /// </summary>
     private const int MaxYields = 8;
 
+    /// <summary>Pulls wait for the evictions too, so after this many, the jobs that still do not fit are refused.</summary>
+    private const int MaxEvictionsPerEntry = 4;
+
     /// <summary>Guards the two queues and <see cref="_isBusy"/>.</summary>
     private readonly Lock _lock = new();
     private readonly Queue<Proposal> _queue = new();
@@ -43,6 +47,9 @@ internal sealed class Proposer(
 
     /// <summary>The proposals in the entry being replicated. Owned by the replication loop.</summary>
     private readonly List<Proposal> _inFlight = [];
+
+    /// <summary>Their commands.</summary>
+    private readonly List<Command> _commands = [];
     private bool _isBusy;
 
     /// <summary>Whether the last entry left background commands behind.</summary>
@@ -53,7 +60,8 @@ internal sealed class Proposer(
     /// <summary>The latest term in which this node, as leader, has applied all entries of earlier terms.</summary>
     private long _caughtUpTerm = -1;
 
-    private Func<JobTables, Entry>? _createEntry;
+    private int _evictions;
+    private Func<JobTables, NextEntry>? _createEntry;
 
     /// <summary>The number of proposals waiting for an entry.</summary>
     public int QueueLength => _queue.Count + _background.Count;
@@ -185,6 +193,8 @@ internal sealed class Proposer(
     private bool TakeQueued()
     {
         _inFlight.Clear();
+        _commands.Clear();
+        _evictions = 0;
         lock (_lock)
         {
             // A client that interrupts a flood of results gets an entry of its own. The next one has results again.
@@ -208,6 +218,7 @@ internal sealed class Proposer(
         while (weight < limit && queue.TryDequeue(out Proposal? next))
         {
             _inFlight.Add(next);
+            _commands.AddRange(next.Commands);
             weight += Command.WeightOf(next.Commands);
         }
 
@@ -225,33 +236,46 @@ internal sealed class Proposer(
             CancellationToken leading = raft.LeadershipToken;
             await CatchUpAsync(term);
             _createEntry ??= CreateEntry;
-            Entry entry = jobs.Read(_createEntry);
-            byte[] content = entry.ToByteArray();
-            leading.ThrowIfCancellationRequested();
-            var proposed = new ProposedEntry { Commands = CanApplyUnparsed(entry) ? entry : null };
-            using CancellationTokenRegistration onStepDown = leading.UnsafeRegister(
-                static proposed => ((ProposedEntry)proposed!).TrySetException(new LeaderLostException(mayBeLogged: true)),
-                proposed);
-            mayBeLogged = true;
-            if (replicator.StreamsToQuorum)
+            NextEntry next = jobs.Read(_createEntry);
+            while (next.IsEviction)
             {
-                log.Append(term, content, proposed);
-                replicator.Send();
-            }
-            else
-            {
-                await raft.ReplicateAsync(term, content, proposed, leading);
+                _evictions++;
+                leading.ThrowIfCancellationRequested();
+                await CommitAsync(next.Entry, term, leading);
+                next = jobs.Read(_createEntry);
             }
 
-            Outcome[] outcomes = await proposed.Task;
+            leading.ThrowIfCancellationRequested();
+            mayBeLogged = true;
+            Outcome[] outcomes = await CommitAsync(next.Entry, term, leading);
             LogMetrics.Commit.Record(time.GetElapsedTime(startedAt).TotalSeconds);
-            CompleteInFlight(outcomes);
+            CompleteInFlight(next.Admitted?.Join(outcomes) ?? outcomes);
         }
         catch (Exception error)
         {
             var lost = error as LeaderLostException ?? new LeaderLostException(mayBeLogged, error);
             _inFlight.ForEach(proposal => proposal.TrySetException(lost));
         }
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome[]> CommitAsync(Entry entry, long term, CancellationToken leading)
+    {
+        byte[] content = entry.ToByteArray();
+        var proposed = new ProposedEntry { Commands = CanApplyUnparsed(entry) ? entry : null };
+        using CancellationTokenRegistration onStepDown = leading.UnsafeRegister(
+            static proposed => ((ProposedEntry)proposed!).TrySetException(new LeaderLostException(mayBeLogged: true)), proposed);
+        if (replicator.StreamsToQuorum)
+        {
+            log.Append(term, content, proposed);
+            replicator.Send();
+        }
+        else
+        {
+            await raft.ReplicateAsync(term, content, proposed, leading);
+        }
+
+        return await proposed.Task;
     }
 
     /// <summary>Gives each proposal its part of the entry's outcomes. Those of the leader's own commands come first.</summary>
@@ -293,7 +317,7 @@ internal sealed class Proposer(
         }
     }
 
-    private Entry CreateEntry(JobTables tables)
+    private NextEntry CreateEntry(JobTables tables)
     {
         var entry = new Entry();
 
@@ -303,17 +327,26 @@ internal sealed class Proposer(
             migrations.AddDue(entry, tables);
         }
 
-        foreach (Proposal proposal in _inFlight)
+        AdmittedCommands? admitted = null;
+        bool isEviction = false;
+        if (admission.SurelyFit(tables, _commands))
         {
-            for (int i = 0; i < proposal.Commands.Count; i++)
-            {
-                entry.Commands.Add(proposal.Commands[i]);
-            }
+            entry.Commands.Add(_commands);
+        }
+        else if (_evictions < MaxEvictionsPerEntry && admission.MakeRoom(tables, _commands) is { } eviction)
+        {
+            isEviction = true;
+            entry.Commands.Add(eviction);
+        }
+        else
+        {
+            admitted = admission.Admit(tables, _commands);
+            entry.Commands.Add(admitted.Logged);
         }
 
         CommandPreparer.Prepare(tables, entry);
         clock.Stamp(entry, tables, mayMoveLeases: voters.Supports(LogProtocol.TimeJumps));
-        return entry;
+        return new NextEntry(entry, isEviction, admitted);
     }
 
     /// <summary>Whether applying the entry keeps no reference to its commands, so that they need no copy.</summary>
@@ -342,6 +375,11 @@ internal sealed class Proposer(
 
         return false;
     }
+
+    /// <param name="Entry">The entry to log.</param>
+    /// <param name="IsEviction">Whether it only makes room for the proposals, which need another.</param>
+    /// <param name="Admitted">Null if all of their commands are in it.</param>
+    private readonly record struct NextEntry(Entry Entry, bool IsEviction, AdmittedCommands? Admitted);
 
     /// <summary>One caller's commands. Completes with their outcomes.</summary>
     private sealed class Proposal(IEnumerable<Command> commands)

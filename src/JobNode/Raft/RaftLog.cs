@@ -446,11 +446,19 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
+    /// <summary>Has the journal begin a new segment, and returns an index that no older one holds.</summary>
+    public long BeginSegment()
+    {
+        OpenJournal.RollAtNextWrite();
+        return LastIndex + 1;
+    }
+
     /// <summary>Compacts the log. A snapshot must cover all entries before this index.</summary>
-    public void DeleteBefore(long index)
+    /// <inheritdoc cref="JournalSegments.DeleteBefore" path="/param"/>
+    public void DeleteBefore(long index, bool keepsSpare = true)
     {
         Assert(index <= AppliedIndex + 1, "only applied entries are compacted");
-        long first = OpenJournal.DeleteBefore(index);
+        long first = OpenJournal.DeleteBefore(index, keepsSpare);
         lock (_lock)
         {
             _entries.RemoveBefore(Math.Min(first, index));

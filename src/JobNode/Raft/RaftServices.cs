@@ -12,6 +12,7 @@ internal static class RaftServices
 {
     public static void AddRaft(this WebApplicationBuilder builder, NodeOptions options, DataDirectory directory)
     {
+        var memory = MemoryShares.Of(options);
         builder.AddDotNext(directory);
         builder.Services
             .AddSingleton<VoterSet>()
@@ -22,13 +23,24 @@ internal static class RaftServices
                 options.JournalSegmentBytes,
                 provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<DowngradeGuard>()
+            .AddSingleton<StateLock>()
+            .AddSingleton(provider => new FrozenStates(
+                provider.GetRequiredService<StateLock>(), memory.SnapshotAllowance, provider.GetRequiredService<TimeProvider>()))
+            .AddSingleton(provider => new SnapshotSchedule(
+                provider.GetRequiredService<RaftLog>(), options.EntriesPerSnapshot, provider.GetRequiredService<TimeProvider>()))
             .AddSingleton(provider => new ReplicatedJobs(
                 directory.Snapshots,
                 provider.GetRequiredService<DowngradeGuard>(),
-                error => provider.GetRequiredService<NodeLifetime>().Restart($"{NodeLifetime.SnapshotFailed}: {error.Message}"),
-                options.EntriesPerSnapshot,
-                provider.GetRequiredService<TimeProvider>()))
+                provider.GetRequiredService<SnapshotSchedule>(),
+                provider.GetRequiredService<FrozenStates>(),
+                provider.GetRequiredService<StateLock>(),
+                memory.UsualRoom))
             .AddSingleton<EntryClock>()
+            .AddSingleton<EarlyEviction>()
+            .AddSingleton(provider => new Admission(
+                provider.GetRequiredService<EarlyEviction>(),
+                () => provider.GetRequiredService<VoterSet>().Protocol,
+                memory.UsualRoom))
             .AddSingleton<LogApplier>()
             .AddSingleton<Migrations>()
             .AddSingleton<Proposer>()

@@ -3,7 +3,6 @@ using DotNext.IO;
 using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
-using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Storage;
@@ -14,15 +13,13 @@ namespace JobNode.Raft;
 /// background.</summary>
 /// <param name="directory">The directory for snapshots.</param>
 /// <param name="downgrades">Marks the data before a snapshot is saved that older versions cannot read.</param>
-/// <param name="onSnapshotFailed">Called if a snapshot cannot be written, since the log would then grow without bound.</param>
-/// <param name="entriesPerSnapshot">A snapshot is due after this many entries, regardless of their size.</param>
-/// <param name="time">Measures how long the lock is held.</param>
+/// <param name="schedule">Says when to write one.</param>
+/// <param name="frozen">Holds the frozen copies.</param>
+/// <param name="stateLock">Guards the state machine, <see cref="AppliedIndex"/> and the checksums. Queries run under it.</param>
+/// <param name="room">The first value of <see cref="Room"/>.</param>
 internal sealed class ReplicatedJobs(
-    string directory, DowngradeGuard downgrades, Action<Exception> onSnapshotFailed, int entriesPerSnapshot, TimeProvider time)
+    string directory, DowngradeGuard downgrades, SnapshotSchedule schedule, FrozenStates frozen, StateLock stateLock, long room)
 {
-    /// <summary>A snapshot is due after max(this, size of the last snapshot) bytes of entries.</summary>
-    private const long MinSnapshotBytes = 64 << 20;
-
     private const int MaxRecentChecksums = 8;
 
     private const int ClientsPerRead = 1_000;
@@ -30,8 +27,6 @@ internal sealed class ReplicatedJobs(
     /// <summary>Freeing a state with fewer jobs is not worth a GC pause.</summary>
     private const int MinJobsForCollection = 10_000;
 
-    /// <summary>Guards the state machine, <see cref="AppliedIndex"/> and the checksums. Queries run under it.</summary>
-    private readonly StateLock _lock = new(time);
     private readonly JobStateMachine _machine = new();
 
     /// <summary>The state checksum after the first entry of each recent second. Entries carry the leader's timestamps, so all
@@ -43,14 +38,14 @@ internal sealed class ReplicatedJobs(
     private volatile SnapshotFile? _snapshot;
     private volatile bool _isSnapshotNew = true;
     private Task _writing = Task.CompletedTask;
-    private int _jobsInSnapshot;
-    private long _bytesSinceSnapshot;
-    private int _entriesSinceSnapshot;
 
     /// <summary>Raised with an entry's events after it is applied, outside the lock.</summary>
     public event Action<IReadOnlyList<JobEvent>>? Changed;
 
     public long AppliedIndex { get; private set; }
+
+    /// <summary>The memory that the tables may allocate. Beyond it, they release their free slots.</summary>
+    public long Room { get; set; } = room;
 
     /// <summary>The newest snapshot on disk, or null.</summary>
     public SnapshotFile? Snapshot => _snapshot;
@@ -69,13 +64,14 @@ internal sealed class ReplicatedJobs(
     {
         Directory.CreateDirectory(directory);
         File.Delete(IncomingPath);
+        SnapshotFile.DeleteUnfinished(directory);
         if (SnapshotFile.FindNewest(directory) is { } snapshot)
         {
             JobTables tables = SnapshotFile.Load(snapshot.File.FullName);
             downgrades.OnLoaded(tables);
             Replace(tables, snapshot.Index);
             _snapshot = snapshot.RecordChecksum();
-            _jobsInSnapshot = tables.Jobs.Count;
+            schedule.OnSaved(tables.Footprint.Bytes);
         }
     }
 
@@ -90,7 +86,7 @@ internal sealed class ReplicatedJobs(
     /// <summary>Runs a query under the lock. The result must not reference mutable state.</summary>
     public T Read<T>(Func<JobTables, T> query)
     {
-        using (_lock.Enter())
+        using (stateLock.Enter())
         {
             return query(_machine.Tables);
         }
@@ -99,7 +95,7 @@ internal sealed class ReplicatedJobs(
     /// <summary>Like <see cref="Read"/>, for a caller that reads in a loop, and would starve the others.</summary>
     public T ReadAfterOthers<T>(Func<JobTables, T> query)
     {
-        _lock.Yield();
+        stateLock.Yield();
         return Read(query);
     }
 
@@ -113,8 +109,8 @@ internal sealed class ReplicatedJobs(
         for (TCursor? cursor = default(TCursor); cursor is not null;)
         {
             T[] page;
-            _lock.Yield();
-            using (_lock.Enter())
+            stateLock.Yield();
+            using (stateLock.Enter())
             {
                 (IEnumerable<T> items, cursor) = readPage(_machine.Tables, cursor.Value);
                 page = [.. items];
@@ -139,7 +135,7 @@ internal sealed class ReplicatedJobs(
     /// <summary>Invariant: any two voters with the same applied index have the same checksum.</summary>
     public (long Index, UInt128 Checksum) Fingerprint()
     {
-        using (_lock.Enter())
+        using (stateLock.Enter())
         {
             return (AppliedIndex, Checksum);
         }
@@ -149,7 +145,7 @@ internal sealed class ReplicatedJobs(
     /// cluster is idle.</summary>
     public Dictionary<long, ByteString> RecentChecksums()
     {
-        using (_lock.Enter())
+        using (stateLock.Enter())
         {
             return _recentChecksums.Where(recent => recent.Index < AppliedIndex).Append((AppliedIndex, Checksum))
                 .ToDictionary(recent => recent.Item1, recent => recent.Item2.ToBytes());
@@ -158,12 +154,12 @@ internal sealed class ReplicatedJobs(
 
     /// <summary>Returns a frozen copy of the state, which the caller can serialize without the lock, and disposes.</summary>
     /// <param name="clusterId">For a backup, the cluster that its header names.</param>
-    public (JobSnapshot State, long Index) Freeze(string? clusterId = null)
+    public (FrozenStates.State State, long Index) Freeze(string? clusterId = null)
     {
-        using (_lock.Enter())
+        using (stateLock.Enter())
         {
             SnapshotHeader? origin = clusterId is null ? null : new() { ClusterId = clusterId, LogIndex = AppliedIndex };
-            return (LogProtocol.ToSnapshot(_machine.Tables, origin), AppliedIndex);
+            return (frozen.Add(LogProtocol.ToSnapshot(_machine.Tables, origin)), AppliedIndex);
         }
     }
 
@@ -171,14 +167,15 @@ internal sealed class ReplicatedJobs(
     {
         Entry commands = entry.Commands;
         ApplyResult applied;
-        int jobs;
-        using (_lock.Enter())
+        long queueBytes;
+        using (stateLock.Enter())
         {
             long secondBefore = _machine.Tables.LastTimeMs / 1_000;
             applied = _machine.Apply(commands);
             AppliedIndex = entry.Index;
             _checksum = null;
-            jobs = _machine.Tables.Jobs.Count;
+            queueBytes = _machine.Tables.Footprint.Bytes;
+            _machine.Tables.Footprint.PackTo(Math.Max(Room, queueBytes));
             if (_machine.Tables.LastTimeMs / 1_000 != secondBefore)
             {
                 _recentChecksums.Enqueue((AppliedIndex, Checksum));
@@ -197,11 +194,10 @@ internal sealed class ReplicatedJobs(
             Changed?.Invoke(applied.Events);
         }
 
-        _bytesSinceSnapshot += entry.Length;
-        _entriesSinceSnapshot++;
-        if (IsSnapshotDue(jobs) && _writing.IsCompleted)
+        schedule.OnApplied(entry);
+        if (_writing.IsCompleted && schedule.TryBegin(_snapshot, entry.Index, queueBytes))
         {
-            BeginSnapshot(entry.Term, jobs);
+            BeginSnapshot(entry.Term, queueBytes);
         }
     }
 
@@ -217,40 +213,25 @@ internal sealed class ReplicatedJobs(
         return newest;
     }
 
-    private bool IsSnapshotDue(int jobs)
+    private void BeginSnapshot(long term, long queueBytes)
     {
-        SnapshotFile? last = _snapshot;
-        if (_entriesSinceSnapshot >= entriesPerSnapshot || last is { IsCorrupt: true })
-        {
-            return true;
-        }
-
-        long lastBytes = last?.File.Length ?? 0;
-        bool hasLogGrown = _bytesSinceSnapshot >= Math.Max(MinSnapshotBytes, lastBytes);
-        bool hasStateShrunk = lastBytes >= MinSnapshotBytes && jobs < _jobsInSnapshot / 2;
-        return hasLogGrown || hasStateShrunk;
-    }
-
-    private void BeginSnapshot(long term, int jobs)
-    {
-        (JobSnapshot state, long index) = Freeze();
-        _bytesSinceSnapshot = 0;
-        _entriesSinceSnapshot = 0;
-        _jobsInSnapshot = jobs;
-
+        (FrozenStates.State state, long index) = Freeze();
         _writing = DedicatedThread.RunAsync(Write);
 
+        // The journal still has every entry, so a failure only postpones its compaction.
         void Write()
         {
             try
             {
                 downgrades.WriteMarker();
-                _snapshot = SnapshotFile.Write(directory, index, term, state.Write);
+                Action? guard = schedule.Disk?.GuardJournal(directory);
+                _snapshot = SnapshotFile.Write(directory, index, term, file => state.Write(file, guard));
                 _isSnapshotNew = true;
+                schedule.OnSaved(queueBytes);
             }
             catch (Exception error)
             {
-                onSnapshotFailed(error);
+                schedule.OnFailed(error);
             }
             finally
             {
@@ -310,9 +291,9 @@ internal sealed class ReplicatedJobs(
         downgrades.OnLoaded(tables);
         downgrades.WriteMarker();
         SnapshotFile snapshot = SnapshotFile.Adopt(IncomingPath, directory, index, term);
+        schedule.OnSaved(tables.Footprint.Bytes);
         Replace(tables, index);
         _snapshot = snapshot;
-        _jobsInSnapshot = tables.Jobs.Count;
         _isSnapshotNew = true;
     }
 
@@ -338,7 +319,7 @@ internal sealed class ReplicatedJobs(
 
     private void Replace(JobTables tables, long index)
     {
-        using (_lock.Enter())
+        using (stateLock.Enter())
         {
             _machine.Tables = tables;
             AppliedIndex = index;

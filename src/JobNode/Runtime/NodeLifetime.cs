@@ -6,9 +6,6 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
     /// <summary>Prefix of a restart reason in <see cref="Failure"/>.</summary>
     public const string LogFailed = "the log failed";
 
-    /// <inheritdoc cref="LogFailed"/>
-    public const string SnapshotFailed = "a snapshot could not be written";
-
     private readonly CancellationTokenSource _stopping = new();
 
     /// <summary>This token is canceled when this run should shut down gracefully.</summary>

@@ -1,29 +1,30 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
 
 namespace JobNode.Scheduler;
 
-/// <summary>Evicts finished jobs when their retention ends, or sooner if the queue is nearly full (<see cref="QueueMemory"/>).
+/// <summary>Evicts finished jobs when their retention ends, or sooner if the queue is nearly full (<see cref="Admission"/>).
 /// </summary>
 internal sealed class RetentionSweeper(
-    ReplicatedJobs jobs, Proposer proposer, ClusterMonitor monitor, NodeOptions options, EntryClock clock, TimeProvider time)
-    : ILeaderService
+    ReplicatedJobs jobs,
+    FrozenStates frozen,
+    Proposer proposer,
+    Admission admission,
+    NodeOptions options,
+    EntryClock clock,
+    TimeProvider time) : ILeaderService
 {
-    /// <summary>This is so short that a bulk enqueue does not fill the rest of a small queue in between.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
-
-    private static readonly TimeSpan MinRetention = TimeSpan.FromMilliseconds(Limits.MinPulledRetentionMs);
 
     public async Task RunAsync(CancellationToken leading)
     {
         while (true)
         {
             // Use small commands, so that other proposals can interleave.
-            while (jobs.Read(tables => FindEviction(tables, options, clock, monitor.Report)) is { } eviction)
+            while (jobs.Read(FindEviction) is { } eviction)
             {
                 await proposer.ProposeAsync([eviction], leading);
             }
@@ -32,25 +33,8 @@ internal sealed class RetentionSweeper(
         }
     }
 
-    /// <summary>Returns the next command that evicts jobs, or null if none is due.</summary>
-    internal static Command? FindEviction(JobTables tables, NodeOptions options, EntryClock clock, Report? report)
-    {
-        Command? expiry = FindExpiry(tables, options, clock);
-        if (expiry is not null || !QueueMemory.IsNearlyFull(tables.Bytes, report))
-        {
-            return expiry;
-        }
-
-        // Beside older voters, cancelled jobs stay for as long as pulled ones.
-        if (tables.Queues.Cancelled.Count > 0 && report?.Totals?.Protocol >= LogProtocol.EarlyEviction)
-        {
-            return new Command { EvictCancelled = Limits.MaxJobsPerCommand };
-        }
-
-        return FindExpiry(tables, options with { Retention = MinRetention }, clock);
-    }
-
-    private static Command? FindExpiry(JobTables tables, NodeOptions options, EntryClock clock)
+    /// <summary>Returns the next command that evicts jobs whose retention has ended, or null if there are none.</summary>
+    internal static Command? FindExpiry(JobTables tables, NodeOptions options, EntryClock clock)
     {
         var expire = new Expire
         {
@@ -64,4 +48,8 @@ internal sealed class RetentionSweeper(
 
         long Cutoff(TimeSpan retention) => clock.SettledMs(tables, retention) - (long)retention.TotalMilliseconds;
     }
+
+    /// <summary>A snapshot keeps a copy of every evicted job. If that used up its allowance, clients would wait.</summary>
+    private Command? FindEviction(JobTables tables) =>
+        frozen.IsBehind ? null : FindExpiry(tables, options, clock) ?? admission.FindEviction(tables);
 }

@@ -8,7 +8,7 @@ namespace JobNode.Storage;
 /// <summary>Atomic, crash-safe file writes, and the fsync calls behind them.</summary>
 internal static class DurableFile
 {
-    private const string TempSuffix = ".new";
+    public const string TempSuffix = ".new";
 
     /// <summary>Test hook that lets a simulated disk intercept a sync. Returns true if it handled the request.</summary>
     public static Func<SyncRequest, bool>? Simulator { get; set; }

@@ -33,6 +33,7 @@ internal sealed class Journal : IDisposable
     private readonly JournalSegments _segments;
     private JournalBlock _writing = new();
     private readonly ITimer _commitIndexTimer;
+    private volatile bool _isRollDue;
     private volatile bool _isCommitIndexDue;
     private volatile bool _isCommitIndexWritten;
     private readonly JournalBlock _commitIndexBlock = new();
@@ -247,13 +248,14 @@ internal sealed class Journal : IDisposable
         return synced.Task;
     }
 
-    /// <summary>Deletes old segments whose entries all precede <paramref name="index"/>.</summary>
-    /// <returns>The first remaining index.</returns>
-    public long DeleteBefore(long index)
+    public void RollAtNextWrite() => _isRollDue = true;
+
+    /// <inheritdoc cref="JournalSegments.DeleteBefore"/>
+    public long DeleteBefore(long index, bool keepsSpare = true)
     {
         lock (_diskLock)
         {
-            return _segments.DeleteBefore(index);
+            return _segments.DeleteBefore(index, keepsSpare);
         }
     }
 
@@ -367,8 +369,9 @@ internal sealed class Journal : IDisposable
         {
             if (!_writing.IsEmpty)
             {
-                if (_segments.Last.Size > _segmentBytes)
+                if (_isRollDue || _segments.Last.Size > _segmentBytes)
                 {
+                    _isRollDue = false;
                     using WriteScope scope = new(this);
                     _segments.Roll(HeaderBlock());
                 }

@@ -54,6 +54,7 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
 
     /// <summary>Returns a copy of this entry with its content in memory.</summary>
     /// <exception cref="IntegrityException">The content on disk is corrupt.</exception>
+    /// <exception cref="IOException">The entry has been compacted since it was found.</exception>
     public JournalEntry Load() => new(index, term, isConfiguration, _content ?? ReadContent());
 
     public void SetLocation(SafeFileHandle file, long position)
@@ -82,7 +83,16 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     private byte[] ReadContent()
     {
         byte[] bytes = new byte[Length];
-        int read = RandomAccess.Read(_file!, bytes, _position);
+        int read;
+        try
+        {
+            read = RandomAccess.Read(_file!, bytes, _position);
+        }
+        catch (ObjectDisposedException closed)
+        {
+            throw new IOException($"log entry {index} is no longer in the journal", closed);
+        }
+
         if (read != Length || XxHash3.HashToUInt64(bytes) != _checksum)
         {
             throw new IntegrityException($"log entry {index} has a checksum mismatch");

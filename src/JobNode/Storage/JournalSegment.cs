@@ -163,8 +163,12 @@ internal sealed class JournalSegment : IDisposable
         return null;
     }
 
-    /// <summary>Unlinks the file. The handle stays open, so entries can still read their content.</summary>
-    public void Delete() => File.Delete(_path);
+    /// <summary>Closes the file first: an open one would keep its space, and on Windows its name.</summary>
+    public void Delete()
+    {
+        Dispose();
+        File.Delete(_path);
+    }
 
     public void Dispose() => _handle.Dispose();
 

@@ -7,9 +7,6 @@ namespace JobNode.Storage;
 /// <param name="access">Whether to open the segments for writing.</param>
 internal sealed class JournalSegments(string directory, FileAccess access) : IDisposable
 {
-    /// <summary>This many are retained, so that a slightly lagging follower catches up from the log, not a snapshot.</summary>
-    private const int MinSegments = 2;
-
     private readonly List<JournalSegment> _segments = [.. JournalSegment.OpenAll(directory, access)];
 
     public JournalSegment Last => _segments[^1];
@@ -33,8 +30,6 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
     {
         if (_segments is [.., { Size: 0 } unfinished])
         {
-            // Its name is about to be reused, which Windows may refuse while it is open.
-            unfinished.Dispose();
             unfinished.Delete();
             _segments.Remove(unfinished);
         }
@@ -63,11 +58,13 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
     }
 
     /// <summary>Deletes old segments whose entries all precede <paramref name="index"/>.</summary>
+    /// <param name="index">The first index to keep.</param>
+    /// <param name="keepsSpare">Whether to keep two segments, so that a slightly lagging follower needs no snapshot.</param>
     /// <returns>The first remaining index.</returns>
-    public long DeleteBefore(long index)
+    public long DeleteBefore(long index, bool keepsSpare)
     {
         // A segment may hold only votes, and then says nothing about where its predecessor ends.
-        while (_segments.Count > MinSegments && _segments.Skip(1).Any(later => later.FirstIndex <= index))
+        while (_segments.Count > (keepsSpare ? 2 : 1) && _segments.Skip(1).Any(later => later.FirstIndex <= index))
         {
             _segments[0].Delete();
             _segments.RemoveAt(0);

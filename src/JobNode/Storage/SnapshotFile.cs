@@ -53,6 +53,10 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
 
     public static SnapshotFile? FindNewest(string directory) => Find(directory).MaxBy(snapshot => snapshot.Index);
 
+    /// <summary>Deletes what a crash has left of a snapshot.</summary>
+    public static void DeleteUnfinished(string directory) =>
+        Array.ForEach(Directory.GetFiles(directory, $"{Prefix}*{DurableFile.TempSuffix}"), System.IO.File.Delete);
+
     public void DeleteOlder()
     {
         foreach (SnapshotFile old in Find(file.DirectoryName!).Where(snapshot => snapshot.Index < index))

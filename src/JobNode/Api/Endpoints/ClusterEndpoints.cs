@@ -3,7 +3,6 @@ using JobNode.Api.Legacy;
 using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Health;
-using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Platform;
 using JobNode.Protocol;
@@ -261,12 +260,12 @@ internal static class ClusterEndpoints
         && node.GetRequiredService<LeaderDiscovery>().Current is null;
 
     private static IResult BackUp(
-        HttpContext http, ReplicatedJobs jobs, ClusterIdentity cluster, NodeHealth health, NodeOptions options, EventLog log)
+        HttpContext http, ReplicatedJobs jobs, ClusterIdentity cluster, DiskBudget disk, NodeOptions options, EventLog log)
     {
         log.Add(http, "started a backup");
-        (JobSnapshot state, long index) = jobs.Freeze(cluster.Id);
+        (FrozenStates.State state, long index) = jobs.Freeze(cluster.Id);
         http.Response.RegisterForDispose(state);
-        (int count, UInt128 checksum) = state.Summary;
+        (int count, UInt128 checksum) = state.Snapshot.Summary;
         http.Response.Headers[IndexHeader] = $"{index}";
         http.Response.Headers[DigestHeader] = $"{checksum:x32}";
         http.Response.Headers[JobsHeader] = $"{count}";
@@ -276,38 +275,44 @@ internal static class ClusterEndpoints
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
 
-        // While the state is frozen, each job that changes takes twice its memory. A spool ends that at the speed of the disk,
-        // however slow the client is. But a full or failing disk must not prevent a backup.
+        // A frozen state holds on to every record that changes. A spool ends that at the speed of the disk, however slow the
+        // client is. But a full or failing disk must not prevent a backup.
         async Task WriteAsync(Stream stream)
         {
             await using FileStream? spool = await TryCreateSpoolAsync();
-            if (spool is null)
+            if (spool is not null)
             {
-                await DedicatedThread.RunAsync(() => WriteAndThaw(stream));
+                Action guard = disk.Space!.GuardJournal(options.DataDirectory);
+                await Spool.CopyAsync(
+                    file => WriteAndThaw(file, guard), spool, http.Response.BodyWriter, http.Time, http.RequestAborted);
+                return;
             }
-            else
+
+            try
             {
-                await Spool.CopyAsync(WriteAndThaw, spool, http.Response.BodyWriter, http.Time, http.RequestAborted);
+                state.IsDownload = true;
+                await DedicatedThread.RunAsync(() => WriteAndThaw(stream, guard: null));
+            }
+            catch (DownloadAbandonedException error)
+            {
+                log.Add(http, $"lost a backup, because {error.Message}. Free some disk space on the leader, or back up there");
+                http.Abort();
             }
         }
 
         async Task<FileStream?> TryCreateSpoolAsync()
         {
-            long space = Math.Min(health.FreeBytes - options.MinFreeDiskBytes, ResourceLimits.FileBytes);
-            bool fits = 2 * jobs.Read(tables => tables.Bytes) < space;
-            if (!fits)
-            {
-                return null;
-            }
-
-            return await DedicatedThread.RunAsync(() => Spool.TryCreate(options.DataDirectory));
+            // The disk must also have room for a snapshot that begins meanwhile.
+            long queueBytes = jobs.Read(tables => tables.Footprint.Bytes);
+            bool fits = disk.Space?.IsTightFor(2 * queueBytes) == false && queueBytes < ResourceLimits.FileBytes;
+            return fits ? await DedicatedThread.RunAsync(() => Spool.TryCreate(options.DataDirectory)) : null;
         }
 
-        void WriteAndThaw(Stream stream)
+        void WriteAndThaw(Stream stream, Action? guard)
         {
             using (state)
             {
-                state.Write(stream);
+                state.Write(stream, guard);
             }
         }
     }

@@ -6,6 +6,7 @@ using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
@@ -17,6 +18,7 @@ namespace JobNode.Api.Endpoints;
 internal sealed class Enqueuer(
     CommandRouter router,
     ProtocolGate gate,
+    Backpressure backpressure,
     VoterSet voters,
     CheapChains cheapChains,
     CheapChainChecks checks,
@@ -121,6 +123,7 @@ internal sealed class Enqueuer(
             message.Client = bucket;
             message.IsGlobalPriority = caller.HasGlobalPriority && message.Priority > 0;
             message.ClientJobsMax = (uint)options.ClientQuota;
+            message.JobsMax = options.MaxJobs < Limits.MaxJobs ? (uint)options.MaxJobs : 0;
             message.ComputedBy = rows[0].HasResult ? directory.NodeId : "";
 
             int count = 1;
@@ -210,7 +213,7 @@ internal sealed class Enqueuer(
         return files;
     }
 
-    private static Enqueued ToResult(Command command, Outcome outcome, int index)
+    private Enqueued ToResult(Command command, Outcome outcome, int index)
     {
         if (command.EnqueueFiles is { } files)
         {
@@ -221,7 +224,7 @@ internal sealed class Enqueuer(
         return ToResult(job, JobRow.Of(job), outcome);
     }
 
-    private static Enqueued ToResult(Job job, in JobRow row, Outcome outcome)
+    private Enqueued ToResult(Job job, in JobRow row, Outcome outcome)
     {
         if (FindRefusal(job, outcome) is { } problem)
         {
@@ -233,12 +236,12 @@ internal sealed class Enqueuer(
         return new Enqueued(Problem: null, new JobId(id), IsReplay: id != row.Id, job.Hash, FindResult(job, row, outcome));
     }
 
-    private static Problem? FindRefusal(Job job, Outcome outcome) => outcome.Code switch
+    private Problem? FindRefusal(Job job, Outcome outcome) => outcome.Code switch
     {
         Code.KeyReused => Problems.IdempotencyKeyReused(),
         Code.TooManyBatches => Problems.TooManyBatches(),
         Code.QueueFull when outcome.TooManyClients => Problems.TooManyClients(),
-        Code.QueueFull => Problems.QueueFull(),
+        Code.QueueFull => backpressure.Explain(outcome.Shortage) ?? Problems.QueueFull(),
         Code.ClientFull => Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true),
         Code.RunEnded => Problems.RunEnded(),
         _ => null,

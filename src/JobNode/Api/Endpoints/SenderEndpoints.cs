@@ -76,7 +76,7 @@ internal static class SenderEndpoints
 
         if (outcome.Code is not (Code.Ok or Code.Duplicate))
         {
-            return Problems.RunEnded();
+            return backpressure.Explain(outcome.Shortage) ?? Problems.RunEnded();
         }
 
         leases.Renew(sender, TimeSpan.FromMilliseconds(sender.LeaseMs));

@@ -218,7 +218,7 @@ internal sealed class StatusView(
             NullIfEmpty(report.PausedWork),
             report.HistoryMs / 1e3,
             report.QueueBytes,
-            QueueMemory.RoomOf(report));
+            QueueRoom.Of(report)?.Memory);
         return (queue, report.IterationsLeft);
     }
 
@@ -274,8 +274,8 @@ internal sealed class StatusView(
         _ when leader is null && voters.IsEmpty && monitor.Report is null => "starting",
         _ when leader is null => "noQuorum",
         _ when IsStalled(leader) => "stalled",
-        { DiskLow: true, IsVoter: true } => "diskLow",
-        { MemoryLow: true } => "memoryLow",
+        { IsVoter: true } when health.IsDiskLow || me.SnapshotFailure.Length > 0 => "diskLow",
+        _ when health.IsMemoryLow => "memoryLow",
         _ => "ready",
     };
 

@@ -66,7 +66,7 @@ internal sealed class NodeMetrics : IDisposable
                 Condition("draining", lifetime.IsDraining),
                 Condition("disk_low", health.IsDiskLow),
                 Condition("disk_blocked", failure.StartsWith(NodeLifetime.LogFailed, StringComparison.Ordinal)),
-                Condition("snapshot_failed", failure.StartsWith(NodeLifetime.SnapshotFailed, StringComparison.Ordinal)),
+                Condition("snapshot_failed", node.GetRequiredService<SnapshotSchedule>().Failure is not null),
                 Condition("halted", lifetime.HaltReason is not null),
                 Condition("damaged_at_rest", LogMetrics.Corruptions > 0),
             ];
@@ -246,7 +246,9 @@ internal sealed class NodeMetrics : IDisposable
         var options = node.GetRequiredService<NodeOptions>();
         var proposer = node.GetRequiredService<Proposer>();
         var log = node.GetRequiredService<RaftLog>();
-        Gauge("disk_free_bytes", "Free space on the file system of --data-dir in bytes", () => health.FreeBytes);
+        var disk = node.GetRequiredService<DiskBudget>();
+        Gauge("disk_free_bytes", "Free space on the file system of --data-dir in bytes", () => disk.Space?.FreeBytes ?? 0);
+        Gauge("disk_room_bytes", "The largest queue that the disk of --data-dir can keep in bytes", () => disk.Space?.Room ?? 0);
         Gauge<double>(
             "disk_free_wanted_bytes", "Free space in bytes below which new jobs are rejected", () => options.MinFreeDiskBytes);
         Gauge<double>("log_bytes", "Size of the journal on disk in bytes", () =>

@@ -24,8 +24,6 @@ internal sealed class BatchStore(Clients clients)
     /// <summary>The number of <see cref="Batch.Parts"/> in all batches.</summary>
     public int PartCount { get; private set; }
 
-    public long Bytes => PartCount * Table<JobRecord>.ItemBytes * Limits.BatchWeight;
-
     public IReadOnlyDictionary<UInt128, Batch> ByKey => _batches;
 
     /// <summary>Returns null if the batch has no jobs.</summary>

@@ -16,10 +16,6 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
 
     public UInt128 Checksum => Records.Checksum + LongNames.Checksum;
 
-    public long Bytes => Records.Bytes + LongNames.Bytes;
-
-    public long FreeBytes => Records.FreeBytes + LongNames.FreeBytes;
-
     public UInt128 RecomputeChecksum() => Records.RecomputeChecksum() + LongNames.RecomputeChecksum();
 
     /// <summary>Returns the key of a job's batch, or zero if it has none.</summary>

@@ -5,8 +5,8 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Batches;
 
 /// <summary>
-/// What a snapshot cannot rebuild of a <see cref="BatchTotals"/> from the retained jobs. It is saved in a copy-on-write table
-/// whenever it changes, so taking a snapshot visits no batch. A batch without evicted jobs or sources has no such record.
+/// What a snapshot cannot rebuild of a <see cref="BatchTotals"/> from the retained jobs. It is saved in a table whenever it
+/// changes, so taking a snapshot visits no batch. A batch without evicted jobs or sources has no such record.
 /// </summary>
 internal readonly struct SavedTotals : ITableItem
 {

@@ -12,37 +12,53 @@ internal interface ITableItem
     UInt128 Hash();
 }
 
+/// <summary>The memory of a <see cref="Table{T}"/>, whatever its items are.</summary>
+internal interface ITable
+{
+    /// <summary>The size of the free slots that take memory.</summary>
+    long FreeBytes { get; }
+
+    /// <summary>Releases about this much of <see cref="FreeBytes"/>, as far as it can. No item changes its slot.</summary>
+    void Pack(long bytes);
+}
+
 /// <summary>
-/// A copy-on-write table of structs, addressable by slot and by key, that maintains the sum of its items' hashes. Items are
-/// stored inline in fixed-size chunks, and empty chunks take no memory. Freezing copies only the chunk list; until the view is
-/// disposed, a frozen chunk is cloned on its next write.
+/// A table of structs, addressable by slot and by key, that maintains the sum of its items' hashes. Items are stored inline in
+/// fixed-size chunks. Empty chunks take no memory, and sparse ones can be packed.
 /// </summary>
 /// <remarks>
-/// Freed slots are zeroed so that readers of a frozen view can skip them. Chunks are sized for the large object heap: the GC
-/// would copy smaller ones twice while promoting them, and would let other garbage grow in proportion. As a result, the heap for
-/// ten million jobs is barely larger than the jobs themselves. The pinned object heap also avoids the copies, but never returns
-/// memory to the OS.
+/// Chunks are sized for the large object heap: the GC would copy smaller ones twice while promoting them, and would let other
+/// garbage grow in proportion. As a result, the heap for ten million jobs is barely larger than the jobs themselves. The pinned
+/// object heap also avoids the copies, but never returns memory to the OS.
 /// </remarks>
-internal sealed class Table<T>
+internal sealed class Table<T> : ITable
     where T : struct, ITableItem
 {
     private const int LargeObjectBytes = 85_000;
     private const int SlotsPerWord = 64;
 
+    /// <summary>Packing a chunk with less than one free slot in this many would hardly pay for its positions.</summary>
+    private const int MinPackedShare = 16;
+
     private static readonly int _shift = BitOperations.Log2((uint)(LargeObjectBytes / Unsafe.SizeOf<T>())) + 1;
 
-    /// <summary>Shared by all empty chunks. It is never written, because its generation is never the current one.</summary>
+    /// <summary>Shared by all empty chunks, and never written.</summary>
     private static readonly T[] _empty = new T[ChunkSlots];
 
     private readonly SlotIndex _index;
     private readonly Stack<int> _nonFullChunks = [];
-    private T[][] _chunks = [];
-    private ulong[] _chunkGenerations = [];
-    private int[] _chunkCounts = [];
-    private ulong _generation = 1;
+    private readonly List<FrozenTable<T>> _views = [];
 
-    /// <summary>The number of frozen views that have not been disposed. Their threads decrement it.</summary>
-    private int _views;
+    /// <summary>A packed chunk is shorter than the others. It holds a default item, and then those that were in use.</summary>
+    private T[][] _chunks = [];
+
+    /// <summary>For a packed chunk, the position of each slot's item; otherwise null.</summary>
+    private ushort[]?[] _positions = [];
+    private int[] _chunkCounts = [];
+
+    /// <summary>The total length of the chunks that are not empty.</summary>
+    private long _allocatedSlots;
+    private int _nextToPack;
 
     /// <summary>Bitmap of occupied slots.</summary>
     private ulong[] _usedBits = [];
@@ -68,17 +84,16 @@ internal sealed class Table<T>
     /// <summary>High-water mark: every slot ever used is below this number. Free slots hold the default value.</summary>
     public int SlotCount { get; private set; }
 
-    /// <summary>The size of the free slots in non-empty chunks, which are reused before the table allocates.</summary>
-    public long FreeBytes => ((_chunkCounts.LongCount(count => count > 0) * ChunkSlots) - Count) * Unsafe.SizeOf<T>();
+    public long FreeBytes => (_allocatedSlots - Count) * Unsafe.SizeOf<T>();
 
     /// <summary>The number of buckets in the index, at four bytes each.</summary>
     public int IndexCapacity => _index.Capacity;
 
     public UInt128 Checksum => _checksum + (_lastReplaced < 0 ? 0 : this[_lastReplaced].Hash());
 
-    public ref readonly T this[int slot] => ref At(_chunks, slot);
+    private int ChunkCount => (SlotCount + ChunkSlots - 1) >> _shift;
 
-    public static ref readonly T At(T[][] chunks, int slot) => ref chunks[slot >> _shift][slot & (ChunkSlots - 1)];
+    public ref readonly T this[int slot] => ref At(slot);
 
     /// <summary>Returns the item's slot, or -1.</summary>
     public int Find(UInt128 key) => Count == 0 ? -1 : _index.Find(key);
@@ -126,6 +141,7 @@ internal sealed class Table<T>
             word++;
         }
 
+        Unpack(chunk);
         int bit = BitOperations.TrailingZeroCount(~_usedBits[word]);
         _usedBits[word] |= 1UL << bit;
         Count++;
@@ -137,7 +153,7 @@ internal sealed class Table<T>
 
         int slot = (word * SlotsPerWord) + bit;
         SlotCount = Math.Max(SlotCount, slot + 1);
-        GetWritable(slot) = item;
+        At(slot) = item;
         return slot;
     }
 
@@ -171,25 +187,35 @@ internal sealed class Table<T>
             _nonFullChunks.Push(chunk);
         }
 
+        GetWritable(slot) = default;
         _chunkCounts[chunk]--;
         if (_chunkCounts[chunk] == 0)
         {
-            _chunks[chunk] = _empty;
-            _chunkGenerations[chunk] = 0;
-        }
-        else
-        {
-            GetWritable(slot) = default;
+            SetChunk(chunk, _empty, positions: null);
         }
     }
 
-    /// <summary>Returns an immutable view in O(chunks) time.</summary>
-    public FrozenChunks<T> Freeze()
+    /// <summary>Returns a view of the items as they are now. This copies one bit per slot.</summary>
+    public FrozenTable<T> Freeze()
     {
-        int used = (SlotCount + ChunkSlots - 1) >> _shift;
-        _generation++;
-        Interlocked.Increment(ref _views);
-        return new FrozenChunks<T>(_chunks[..used], SlotCount, onDisposed: () => Interlocked.Decrement(ref _views));
+        var view = new FrozenTable<T>(this, _usedBits[..(ChunkCount * (ChunkSlots / SlotsPerWord))], _views);
+        _views.Add(view);
+        return view;
+    }
+
+    public void Pack(long bytes)
+    {
+        // Chunks that are far fuller than the average are not worth copying.
+        long target = FreeBytes - bytes;
+        long minFreeSlots = Math.Max(ChunkSlots / MinPackedShare, (_allocatedSlots - Count) / Math.Max(1, 2 * ChunkCount));
+        for (int left = ChunkCount; left > 0 && FreeBytes > target; left--)
+        {
+            _nextToPack = (_nextToPack + 1) % ChunkCount;
+            if (AllocatedSlotsOf(_nextToPack) - _chunkCounts[_nextToPack] >= minFreeSlots)
+            {
+                PackChunk(_nextToPack);
+            }
+        }
     }
 
     public UInt128 RecomputeChecksum()
@@ -206,29 +232,75 @@ internal sealed class Table<T>
         return sum;
     }
 
-    /// <summary>
-    /// Returns a writable reference, cloning the chunk if it is shared. Valid until the next <see cref="Freeze"/>.
-    /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private ref T At(int slot)
+    {
+        T[] items = _chunks[slot >> _shift];
+        int position = slot & (ChunkSlots - 1);
+        if (items.Length != ChunkSlots)
+        {
+            position = _positions[slot >> _shift]![position];
+        }
+
+        return ref items[position];
+    }
+
+    /// <summary>Returns an item that is about to change, once the frozen views have saved it.</summary>
     private ref T GetWritable(int slot)
     {
         Invariant.That((uint)slot < (uint)SlotCount, "a changed slot exists");
-        int chunk = slot >> _shift;
-        if (_chunkGenerations[chunk] != _generation)
+        for (int i = 0; i < _views.Count; i++)
         {
-            T[] items = _chunks[chunk];
-            if (items == _empty)
-            {
-                _chunks[chunk] = new T[ChunkSlots];
-            }
-            else if (Volatile.Read(ref _views) > 0)
-            {
-                _chunks[chunk] = [.. items];
-            }
-
-            _chunkGenerations[chunk] = _generation;
+            _views[i].BeforeChange(slot);
         }
 
-        return ref _chunks[chunk][slot & (ChunkSlots - 1)];
+        return ref At(slot);
+    }
+
+    private void PackChunk(int chunk)
+    {
+        var items = new T[_chunkCounts[chunk] + 1];
+        ushort[] positions = new ushort[ChunkSlots];
+        ushort last = 0;
+        for (int i = 0; i < ChunkSlots; i++)
+        {
+            ref readonly T item = ref this[(chunk << _shift) + i];
+            if (item.Key != UInt128.Zero)
+            {
+                last++;
+                items[last] = item;
+                positions[i] = last;
+            }
+        }
+
+        SetChunk(chunk, items, positions);
+    }
+
+    /// <summary>Gives every slot of an empty or packed chunk its own memory.</summary>
+    private void Unpack(int chunk)
+    {
+        if (AllocatedSlotsOf(chunk) == ChunkSlots)
+        {
+            return;
+        }
+
+        var items = new T[ChunkSlots];
+        for (int i = 0; _chunkCounts[chunk] > 0 && i < ChunkSlots; i++)
+        {
+            items[i] = this[(chunk << _shift) + i];
+        }
+
+        SetChunk(chunk, items, positions: null);
+    }
+
+    private int AllocatedSlotsOf(int chunk) => _chunks[chunk] == _empty ? 0 : _chunks[chunk].Length;
+
+    private void SetChunk(int chunk, T[] items, ushort[]? positions)
+    {
+        _allocatedSlots -= AllocatedSlotsOf(chunk);
+        _chunks[chunk] = items;
+        _positions[chunk] = positions;
+        _allocatedSlots += AllocatedSlotsOf(chunk);
     }
 
     private int AddChunk()
@@ -238,7 +310,7 @@ internal sealed class Table<T>
         {
             int length = Math.Max(4, 2 * chunk);
             Array.Resize(ref _chunks, length);
-            Array.Resize(ref _chunkGenerations, length);
+            Array.Resize(ref _positions, length);
             Array.Resize(ref _chunkCounts, length);
             Array.Resize(ref _usedBits, length * (ChunkSlots / SlotsPerWord));
         }
@@ -246,46 +318,5 @@ internal sealed class Table<T>
         _chunks[chunk] = _empty;
         _nonFullChunks.Push(chunk);
         return chunk;
-    }
-}
-
-/// <summary>An immutable view created by <see cref="Table{T}.Freeze"/>. Any one thread may read and dispose it.</summary>
-internal sealed class FrozenChunks<T>(T[][] chunks, int slotCount, Action onDisposed) : IDisposable
-    where T : struct, ITableItem
-{
-    private T[][]? _chunks = chunks;
-
-    /// <summary>The number of slots, including free ones, which hold the default value.</summary>
-    public int SlotCount => slotCount;
-
-    public ref readonly T this[int slot] =>
-        ref Table<T>.At(_chunks ?? throw new ObjectDisposedException(nameof(FrozenChunks<>)), slot);
-
-    /// <summary>
-    /// Enumerates the items once, and lets go of each chunk that it has passed. Otherwise, a table whose items all change
-    /// meanwhile would be in memory twice.
-    /// </summary>
-    public IEnumerable<T> Consume()
-    {
-        for (int slot = 0; slot < slotCount; slot++)
-        {
-            if (this[slot].Key != UInt128.Zero)
-            {
-                yield return this[slot];
-            }
-
-            if ((slot + 1) % Table<T>.ChunkSlots == 0)
-            {
-                _chunks![slot / Table<T>.ChunkSlots] = [];
-            }
-        }
-    }
-
-    public void Dispose()
-    {
-        if (Interlocked.Exchange(ref _chunks, null) is not null)
-        {
-            onDisposed();
-        }
     }
 }

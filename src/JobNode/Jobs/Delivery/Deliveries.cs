@@ -20,10 +20,6 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
 
     public UInt128 Checksum => Pulls.Records.Checksum + Leases.Records.Checksum;
 
-    public long Bytes => Pulls.Records.Bytes + Leases.Records.Bytes;
-
-    public long FreeBytes => Pulls.Records.FreeBytes + Leases.Records.FreeBytes;
-
     public UInt128 RecomputeChecksum() => Pulls.Records.RecomputeChecksum() + Leases.Records.RecomputeChecksum();
 
     /// <summary>Resolves the owner that a logged pull asks for against the current state.</summary>

@@ -47,15 +47,21 @@ internal sealed class Capacity(JobTables tables)
                 return false;
             }
 
-            ClientAccount? account = tables.Clients.Find(command);
             UInt128 batch = command.BatchKey.ToUInt128();
             bool addsPart = batch != UInt128.Zero && !tables.Batches.HasJobsOf(Clients.NameOf(command), batch);
-            bool isLarge = account is not null && IsLarge(account, command.ClientJobsMax, maxJobs);
-            long limit = isLarge ? Unreserved(maxJobs) : maxJobs;
             int partWeight = addsPart ? Policy.BatchWeight : 0;
-            return after + partWeight > Math.Max(limit, before);
+            return after + partWeight > Math.Max(LimitFor(command, maxJobs), before);
         }
     }
+
+    /// <summary>The <see cref="Load"/> up to which the client of an enqueue may add jobs.</summary>
+    public long LimitFor(Job command, int maxJobs) =>
+        tables.Clients.Find(command) is { } account && IsLarge(account, command.ClientJobsMax, maxJobs)
+            ? Unreserved(maxJobs)
+            : maxJobs;
+
+    /// <summary>The <see cref="Load"/> up to which every client may add jobs.</summary>
+    public long Unreserved(int maxJobs) => maxJobs - ((long)maxJobs * Policy.ReservePercent / 100);
 
     /// <summary>Whether the queue refuses some job of any client.</summary>
     public bool IsFull(int maxJobs) => Load + HeaviestJob(maxJobs) > maxJobs && !CanEvictEarly;
@@ -65,8 +71,6 @@ internal sealed class Capacity(JobTables tables)
         && !CanEvictEarly && tables.Clients.All.Any(account => IsLarge(account, quota, maxJobs));
 
     private static int HeaviestJob(int maxJobs) => Math.Min(1 + Limits.MaxProofPoints + Limits.BatchWeight, maxJobs / 20);
-
-    private long Unreserved(int maxJobs) => maxJobs - ((long)maxJobs * Policy.ReservePercent / 100);
 
     /// <summary>
     /// Whether a client may not use the reserve. A quota above half of the capacity lets it use that much, reserve included.

@@ -53,6 +53,7 @@ internal readonly struct StateHash
         Sender = 13,
         Pause = 14,
         Run = 15,
+        Tombstone = 16,
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

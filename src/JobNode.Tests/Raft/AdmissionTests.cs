@@ -1,0 +1,321 @@
+using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Tests.Jobs;
+using Microsoft.Extensions.Time.Testing;
+using static JobNode.Tests.Jobs.RandomCommands;
+
+namespace JobNode.Tests.Raft;
+
+public sealed class AdmissionTests
+{
+    private static readonly TimeSpan Minute = TimeSpan.FromMinutes(1);
+    private static readonly long KeyedBytes = Footprint.BytesOf(proofPoints: 0, hasKey: true, hasBatch: false, name: "");
+
+    private readonly FakeTimeProvider _time = new();
+    private SimulatedVoter _leader = null!;
+    private Admission _admission = null!;
+    private uint _protocol = LogProtocol.Current;
+    private int _lastId;
+
+    public AdmissionTests() => Start(room: 1 << 30);
+
+    private JobTables Tables => _leader.Tables;
+
+    private IEnumerable<int> Ids => JobStateMachineTests.ListAll(Tables).Select(job => (int)job.Id).Order();
+
+    [Fact]
+    public void Whatever_is_admitted_can_finish_and_be_saved_and_be_pulled_one_at_a_time_within_the_room()
+    {
+        const long Room = 1 << 20;
+        for (int seed = 0; seed < 20; seed++)
+        {
+            Start(Room);
+            var random = new Random(seed);
+            int refused = 0;
+            for (int step = 0; refused < 10; step++)
+            {
+                Outcome[] outcomes = Propose([.. Enumerable.Range(0, random.Next(1, 20)).Select(_ => AnyEnqueue(random, seed))]);
+                refused += outcomes.Any(outcome => outcome.Files.Append(outcome).Any(job => job.Code == Code.QueueFull)) ? 1 : 0;
+                Assert.True(Tables.Footprint.Bytes <= Room, $"seed {seed}, step {step}");
+            }
+
+            Assert.True(Tables.Footprint.Bytes > Room - Footprint.MaxJobBytes, $"seed {seed} was refused too early");
+            foreach (JobRecord job in JobStateMachineTests.ListAll(Tables))
+            {
+                Finish(job);
+            }
+
+            AssertWithinRoom();
+            for (int key = 1; Tables.Queues.Completed.Count > 0; key++)
+            {
+                Propose(new Command { Pull = new Pull { Key = Number(key), Top = 1 } });
+            }
+
+            AssertWithinRoom();
+
+            void AssertWithinRoom()
+            {
+                Assert.True(Tables.Footprint.Bytes <= Room, $"seed {seed}");
+                using var snapshot = new JobSnapshot(Tables);
+                Assert.True(SnapshotTests.Write(snapshot).Length <= Tables.Footprint.Bytes, $"seed {seed}");
+            }
+        }
+    }
+
+    [Fact]
+    public void The_memory_of_evicted_jobs_serves_jobs_of_another_kind()
+    {
+        const long Room = 6 << 20;
+        Start(Room);
+        FillWith(id => Enqueue(id, iterations: id % 100 == 0 ? 9UL : 1, hasKey: false));
+        for (int key = 1; Tables.Queues.Completed.Count > 0; key++)
+        {
+            Propose(new Command { Pull = new Pull { Key = Number(key), Top = Limits.MaxJobsPerCommand } });
+        }
+
+        _time.Advance(11 * Minute);
+        FillWith(id => new Command { Enqueue = new Job(Enqueue(id).Enqueue) { Name = new string('n', 200) } });
+
+        Assert.InRange(Tables.Queues.Pending.Count, 0.95 * Room / Footprint.BytesOf(0, true, false, new string('n', 200)), 1e9);
+        Assert.InRange(Tables.Footprint.AllocatedBytes, 0, Room);
+
+        void FillWith(Func<int, Command> enqueue)
+        {
+            while (Propose([.. Enumerable.Range(0, 500).Select(_ => enqueue(++_lastId))])[^1].Code == Code.Ok)
+            {
+                Tables.Footprint.PackTo(Room);
+            }
+
+            Tables.Footprint.PackTo(Room);
+        }
+    }
+
+    [Fact]
+    public void The_files_that_fit_are_logged_and_the_rest_of_their_run_is_refused()
+    {
+        Propose(NameClients());
+        Propose(new Command { BeginSending = new Sender { BatchKey = Number(1), Client = "ana", Run = Number(1), Files = 9 } });
+        long fileBytes = Footprint.BytesOf(proofPoints: 0, hasKey: true, hasBatch: true, name: "file");
+        _admission.Room = new QueueRoom(Tables.Footprint.Bytes + Footprint.PartBytes + (3 * fileBytes) - 1);
+
+        Outcome[] outcomes = Propose(Files(1, 2, 3, 4), Files(5), Enqueue(6), new Command { Cancel = Number(1) });
+
+        Assert.Equal([Code.Ok, Code.Ok, Code.QueueFull, Code.QueueFull], outcomes[0].Files.Select(file => file.Code));
+        Assert.Equal(Shortage.Memory, Assert.Single(outcomes[1].Files).Shortage);
+        Assert.Equal([Code.Ok, Code.Ok], outcomes[2..].Select(outcome => outcome.Code));
+        Assert.Equal([1, 2, 6], Ids);
+
+        static Command Files(params int[] ids) => new()
+        {
+            EnqueueFiles = FileJobsOf([.. ids.Select(id => new Job(Enqueue(id).Enqueue)
+            {
+                Name = "file", Batch = "b", BatchKey = Number(1), ClientName = "ana", SourceKey = 1, Run = Number(1),
+            })]),
+        };
+    }
+
+    [Theory]
+    [InlineData(0, long.MaxValue, "None", "Memory")]
+    [InlineData(1 << 30, 0, "None", "Disk")]
+    [InlineData(1 << 30, 1 << 30, "Snapshot", "Snapshot")]
+    public void A_retry_finds_its_job_while_new_ones_are_refused(long memory, long disk, string blocker, string shortage)
+    {
+        Propose(Enqueue(1), Enqueue(2, hasKey: false));
+        _admission.Room = new QueueRoom(memory, disk, Enum.Parse<Shortage>(blocker));
+
+        Outcome[] outcomes = Propose(Enqueue(3), Retry(1), Enqueue(2, hasKey: false), new Command { AddSender = new Sender() });
+
+        Assert.Equal([Code.QueueFull, Code.Duplicate, Code.Duplicate, Code.QueueFull], outcomes.Select(outcome => outcome.Code));
+        Assert.Equal(shortage, $"{outcomes[0].Shortage}");
+    }
+
+    [Fact]
+    public void The_job_limit_of_the_node_that_took_a_request_counts_the_jobs_in_the_same_entry()
+    {
+        Command[] commands = [.. Enumerable.Range(1, 4).Select(id => Enqueue(id))];
+        Array.ForEach(commands[..3], command => command.Enqueue.JobsMax = 2);
+        Assert.Equal(Shortage.JobsMax, Propose(commands)[2].Shortage);
+        Assert.Equal([1, 2, 4], Ids);
+    }
+
+    [Fact]
+    public void The_oldest_history_goes_first_whichever_kind_it_is()
+    {
+        Propose(Enqueue(1), Enqueue(2, iterations: 1), Enqueue(3), Enqueue(4, iterations: 1), Enqueue(5, iterations: 1));
+        Command[] endings = [Cancel(1), Pull(2), Cancel(3), Pull(4)];
+        foreach (Command ending in endings)
+        {
+            Propose(ending);
+            _time.Advance(20 * Minute);
+        }
+
+        for (int oldest = 1; oldest <= endings.Length; oldest++)
+        {
+            _admission.Room = new QueueRoom(Tables.Footprint.Bytes);
+            Propose(_admission.FindEviction(Tables)!);
+            Assert.Equal(Enumerable.Range(oldest + 1, 5 - oldest), Ids);
+        }
+
+        Assert.Null(_admission.FindEviction(Tables));
+    }
+
+    [Fact]
+    public void A_recent_cancellation_goes_only_for_a_job_that_would_be_refused_and_its_key_stays_for_ten_minutes()
+    {
+        Start(room: 10 * KeyedBytes);
+        Propose([.. Enumerable.Range(1, 10).Select(id => Enqueue(id))]);
+        Propose(Cancel(1), Cancel(2), Cancel(3));
+        Assert.Null(_admission.FindEviction(Tables));
+        Assert.False(_admission.IsFull(Tables));
+
+        Assert.Equal(Code.Ok, Propose(Enqueue(11))[0].Code);
+        Assert.Equal(Enumerable.Range(2, 10), Ids);
+
+        _time.Advance(9 * Minute);
+        Assert.Equal(Number(1), Propose(Retry(1))[0].Id);
+        _time.Advance(2 * Minute);
+        Propose(_admission.FindEviction(Tables)!);
+        Assert.Equal(Code.Ok, Propose(Retry(1))[0].Code);
+    }
+
+    [Fact]
+    public void A_tombstone_does_not_swallow_the_job_of_another_confined_client()
+    {
+        Propose(NameClients(), new Command { Enqueue = new Job(Enqueue(1).Enqueue) { ClientName = "ana" } }, Cancel(1));
+        Propose(new Command { Bury = new Bury { Max = 1 } });
+        UInt128 key = Number(1).ToUInt128();
+        Assert.Equal(key, ConfinedKeys.KeyOf(Tables, key, "ana"));
+        Assert.NotEqual(key, ConfinedKeys.KeyOf(Tables, key, "ben"));
+    }
+
+    [Fact]
+    public void Beside_older_voters_a_recent_cancellation_stays()
+    {
+        _protocol = LogProtocol.VersionMarkers;
+        Start(room: 2 * KeyedBytes);
+        Propose(Enqueue(1), Enqueue(2), Cancel(1));
+        Assert.Equal(Code.QueueFull, Propose(Enqueue(3))[0].Code);
+        Assert.Equal([1, 2], Ids);
+    }
+
+    [Fact]
+    public void A_batch_keeps_its_last_cancelled_job_so_that_it_is_not_forgotten()
+    {
+        Propose([.. Enumerable.Range(1, 3).Select(id => new Command
+        {
+            Enqueue = new Job(Enqueue(id).Enqueue) { Batch = "b", BatchKey = Number(1) },
+        })]);
+        Propose(Cancel(1), Cancel(2), Cancel(3));
+        _admission.Room = new QueueRoom(1);
+
+        Propose(Enqueue(4));
+
+        Assert.Equal([3], Ids);
+        Assert.Equal(2, Assert.Single(Tables.ListingsOf(Number(1).ToUInt128(), client: null)).Evicted.Cancelled);
+        Assert.True(_admission.IsFull(Tables));
+    }
+
+    [Fact]
+    public void At_the_capacity_of_the_state_machine_a_cancellation_leaves_a_tombstone_too()
+    {
+        Start(room: 1 << 30, maxJobs: 2);
+        Propose(Enqueue(1), Enqueue(2), Cancel(1));
+        Propose(Enqueue(3));
+        Assert.Equal([2, 3], Ids);
+        Assert.Equal(Number(1), Propose(Retry(1))[0].Id);
+    }
+
+    [Fact]
+    public void A_disk_that_others_have_filled_costs_no_history()
+    {
+        Propose(Enqueue(1), Cancel(1));
+        _time.Advance(60 * Minute);
+        _admission.Room = new QueueRoom(Memory: 1 << 30, Disk: 0, Shortage.Disk);
+        Assert.Null(_admission.FindEviction(Tables));
+        Assert.Equal(Shortage.Disk, Propose(Enqueue(2))[0].Shortage);
+        Assert.Equal([1], Ids);
+    }
+
+    [Fact]
+    public void The_smallest_live_voter_sets_the_room_in_memory_and_a_majority_that_on_disk()
+    {
+        Member[] voters =
+            [.. Enumerable.Range(1, 5).Select(i => new Member { IsVoter = true, QueueRoom = i, DiskRoom = 10 * i })];
+        var report = new Report { Members = { voters, new Member { QueueRoom = 0, DiskRoom = 0, SnapshotFailure = "x" } } };
+        Assert.Equal(new QueueRoom(1, 30), QueueRoom.Of(report));
+
+        voters[0].SnapshotFailure = "x";
+        Assert.Equal(Shortage.Snapshot, QueueRoom.Of(report)!.Blocker);
+
+        voters[0].IsUnreachable = true;
+        Assert.Equal(new QueueRoom(2, 40), QueueRoom.Of(report));
+    }
+
+    private static Command Enqueue(int id, ulong iterations = 9, bool hasKey = true) => new()
+    {
+        Enqueue = new Job { Id = Number(id), Digest = Digest(0), Iterations = iterations, Key = Number(hasKey ? id : 0) },
+    };
+
+    private static Command Retry(int id) => new() { Enqueue = new Job(Enqueue(id).Enqueue) { Id = Number(1_000 + id) } };
+
+    private static Command Cancel(int id) => new() { Cancel = Number(id) };
+
+    private static Command Pull(int key) => new() { Pull = new Pull { Key = Number(key), Top = 1 } };
+
+    /// <summary>The seed's bits choose the kinds of job, so that some runs have only one.</summary>
+    private Command AnyEnqueue(Random random, int seed)
+    {
+        bool May(int bit) => (seed & (1 << bit)) != 0 && random.Next(4) > 0;
+        int batch = May(0) ? random.Next(1, 200) : 0;
+        var settings = new Job
+        {
+            Digest = Digest(1),
+            Iterations = random.Next(20) == 0 ? 500_000_000UL : 40,
+            HasProof = May(1),
+            Batch = batch == 0 ? "" : $"batch {batch}",
+            BatchKey = Number(batch),
+        };
+        Job Next(bool hasKey) =>
+            new(settings) { Id = Number(++_lastId), Key = Number(hasKey ? _lastId : 0), Name = new('ü', May(2) ? 120 : 0) };
+        return May(3)
+            ? new Command { EnqueueFiles = FileJobsOf([.. Enumerable.Range(0, random.Next(1, 50)).Select(_ => Next(true))]) }
+            : new Command { EnqueueWithHash = Next(May(4)) };
+    }
+
+    private void Finish(JobRecord job)
+    {
+        ulong step = job.Iterations / (ulong)(job.HasProof ? 2 * job.MaxProofPoints : 1);
+        for (ulong done = step; done < job.Iterations; done += step)
+        {
+            Propose(new Command { Checkpoint = new ChainState { Id = job.Id.ToBytes(), Digest = Digest(2), Done = done } });
+        }
+
+        Propose(new Command { Complete = new ChainState { Id = job.Id.ToBytes(), Digest = Digest(3) } });
+    }
+
+    private void Start(long room, int maxJobs = Limits.MaxJobs)
+    {
+        _leader = new SimulatedVoter(_time, []);
+        _admission = new Admission(new EarlyEviction(_leader.Clock), () => _protocol, room, maxJobs);
+    }
+
+    /// <summary>Takes the steps of <see cref="Proposer"/>.</summary>
+    private Outcome[] Propose(params Command[] commands)
+    {
+        if (_admission.SurelyFit(Tables, commands))
+        {
+            return Array.ConvertAll(commands, command => _leader.Propose(command));
+        }
+
+        while (_admission.MakeRoom(Tables, commands) is { } eviction)
+        {
+            _leader.Propose(eviction);
+        }
+
+        AdmittedCommands admitted = _admission.Admit(Tables, commands);
+        return admitted.Join([.. admitted.Logged.Select(command => _leader.Propose(command))]);
+    }
+}

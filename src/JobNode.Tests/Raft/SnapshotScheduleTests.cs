@@ -1,0 +1,80 @@
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Raft;
+
+public sealed class SnapshotScheduleTests : IDisposable
+{
+    private const int EntryBytes = 100_000;
+
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    [Theory]
+    [InlineData(64 << 20)]
+    [InlineData(3 * EntryBytes)]
+    public async Task A_tight_disk_gets_back_the_whole_journal_and_no_more_snapshots_after_that(long segmentBytes)
+    {
+        long lastIndex;
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(_directory, segmentBytes))
+        {
+            for (int i = 0; i < 40; i++)
+            {
+                await ApplyAsync(log, EntryBytes);
+            }
+
+            Assert.Null(log.Jobs.Snapshot);
+            log.Snapshots.Disk = DiskSpace.Measure(log.Folder, minFreeBytes: long.MaxValue);
+            await ClusterUnderTest.UntilAsync(
+                async () =>
+                {
+                    await ApplyAsync(log, size: 1);
+                    return DiskSpace.Measure(log.Folder, minFreeBytes: 0).JournalBytes < 5 * EntryBytes;
+                },
+                () => "the journal is compacted");
+
+            long index = log.Jobs.Snapshot!.Index;
+            for (int i = 0; i < 20; i++)
+            {
+                await ApplyAsync(log, size: 1);
+            }
+
+            Assert.Equal(index, log.Jobs.Snapshot.Index);
+            lastIndex = log.Log.LastIndex;
+        }
+
+        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(_directory);
+        Assert.Equal(lastIndex, reopened.Log.LastIndex);
+    }
+
+    [Fact]
+    public async Task What_a_crash_left_of_a_snapshot_is_deleted()
+    {
+        string unfinished;
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(_directory))
+        {
+            unfinished = Path.Combine(log.Folder.Snapshots, "snapshot-7-1.new");
+            await File.WriteAllTextAsync(unfinished, "half");
+        }
+
+        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(_directory);
+        Assert.False(File.Exists(unfinished));
+    }
+
+    [Theory]
+    [InlineData(100, 0, 0, 40)]
+    [InlineData(30, 50, 20, 40)]
+    [InlineData(5, 5, 5, 0)]
+    public void A_disk_has_room_for_a_queue_whose_snapshot_fits_twice(long free, long journal, long snapshots, long room) =>
+        Assert.Equal(room, new DiskSpace(free, MinFreeBytes: 20, journal, snapshots).Room);
+
+    private static async Task ApplyAsync(LogUnderTest log, int size)
+    {
+        var entries = new LogEntryProducer<BinaryLogEntry>([LogUnderTest.EntryOf(term: 1, size)]);
+        await log.Raft.AppendAsync(entries, log.Log.LastIndex + 1, skipCommitted: true);
+        await log.CommitAsync(log.Log.LastIndex);
+    }
+}

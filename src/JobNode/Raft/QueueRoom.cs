@@ -1,0 +1,90 @@
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Raft;
+
+/// <summary>
+/// How large the queue may grow (<see cref="Footprint.Bytes"/>). Every voter holds all of it in memory, so the smallest live one
+/// sets that limit. The disks set theirs by a majority, because the cluster goes on without a voter whose disk is full.
+/// </summary>
+/// <param name="Memory">The memory that the voters have for the queue.</param>
+/// <param name="Disk">The queue that their disks can keep.</param>
+/// <param name="Blocker">What refuses new jobs whatever the size of the queue.</param>
+internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortage Blocker = Shortage.None)
+{
+    /// <summary>The size up to which new jobs are admitted.</summary>
+    public long Bytes => Blocker == Shortage.None ? Math.Min(Memory, Disk) : 0;
+
+    /// <summary>The size for which history gives way. No eviction helps a disk that others have filled.</summary>
+    public long BytesForHistory => Disk > 0 ? Math.Min(Memory, Disk) : Memory;
+
+    /// <summary>What a job that does not fit is refused for.</summary>
+    public Shortage Shortage => Blocker switch
+    {
+        Shortage.None when Disk < Memory => Shortage.Disk,
+        Shortage.None => Shortage.Memory,
+        _ => Blocker,
+    };
+
+    /// <summary>Returns null if no live voter has said how much room it has.</summary>
+    public static QueueRoom? Of(Report report)
+    {
+        Member[] live = [.. report.Members.Where(IsLiveVoter)];
+        if (live.Min(MemoryOf) is not { } memory)
+        {
+            return null;
+        }
+
+        int mayBeFull = (report.Members.Count(member => member.IsVoter) - 1) / 2;
+        long disk = live.Where(voter => voter.HasDiskRoom).Select(voter => voter.DiskRoom).Order().Skip(mayBeFull)
+            .FirstOrDefault(long.MaxValue);
+        return new QueueRoom(memory, disk, FindBlocker(report));
+    }
+
+    /// <summary>Returns what the voters lack for any new job, apart from memory.</summary>
+    public static Shortage FindBlocker(Report report)
+    {
+        int voters = 0;
+        int withLowDisk = 0;
+        bool hasFailedSnapshot = false;
+        for (int i = 0; i < report.Members.Count; i++)
+        {
+            Member node = report.Members[i];
+            voters += node.IsVoter ? 1 : 0;
+            withLowDisk += IsLiveVoter(node) && node.DiskLow ? 1 : 0;
+            hasFailedSnapshot |= HasFailedSnapshot(node);
+        }
+
+        if (withLowDisk > (voters - 1) / 2)
+        {
+            return Shortage.Disk;
+        }
+
+        return hasFailedSnapshot ? Shortage.Snapshot : Shortage.None;
+    }
+
+    /// <summary>What an unreachable voter last said about its memory or disk no longer limits anybody.</summary>
+    public static bool IsLiveVoter(Member node) => node is { IsVoter: true, IsUnreachable: false };
+
+    public static bool HasFailedSnapshot(Member node) => IsLiveVoter(node) && node.SnapshotFailure.Length > 0;
+
+    /// <summary>
+    /// Says in a report which voters limit a full queue. They cannot tell themselves, since it never exceeds their room.
+    /// </summary>
+    public void MarkLimitingVoters(Report report)
+    {
+        foreach (Member voter in report.Members.Where(IsLiveVoter))
+        {
+            voter.MemoryLow |= Shortage == Shortage.Memory && voter.HasQueueRoom && voter.QueueRoom <= Memory;
+            voter.DiskLow |= Shortage == Shortage.Disk && voter.HasDiskRoom && voter.DiskRoom <= Disk && Blocker == Shortage.None;
+        }
+    }
+
+    /// <summary>Up to 0.19, a node says only whether it has run out.</summary>
+    private static long? MemoryOf(Member voter) => voter switch
+    {
+        { HasQueueRoom: true } => Math.Max(0, voter.QueueRoom),
+        { MemoryLow: true } => 0,
+        _ => null,
+    };
+}

@@ -1,0 +1,50 @@
+using JobNode.Platform;
+
+namespace JobNode.Storage;
+
+/// <summary>A measurement of the disk that holds the data directory.</summary>
+/// <param name="FreeBytes">Its free space.</param>
+/// <param name="MinFreeBytes"><c>--min-free-disk</c>.</param>
+/// <param name="JournalBytes">The size of the journal.</param>
+/// <param name="SnapshotBytes">The size of the snapshots, including one that is being written.</param>
+internal sealed record DiskSpace(long FreeBytes, long MinFreeBytes, long JournalBytes, long SnapshotBytes)
+{
+    /// <summary>This is more than a page of a snapshot and an entry of the journal.</summary>
+    private const long MinJournalReserve = 2 << 20;
+
+    public bool IsBelowMinimum => FreeBytes < MinFreeBytes;
+
+    /// <summary>
+    /// The largest queue that this disk can keep. The last snapshot stays until the next is complete, so it must hold two. The
+    /// node's own writes leave this figure unchanged, so an old measurement is as good as a new one.
+    /// </summary>
+    public long Room => Math.Max(0, FreeBytes + JournalBytes + SnapshotBytes - MinFreeBytes) / 2;
+
+    /// <summary>This can block on a hung network file system, so it must not run on the thread pool.</summary>
+    public static DiskSpace Measure(DataDirectory directory, long minFreeBytes) => new(
+        FileSystem.Current.GetFreeBytes(directory.Root), minFreeBytes, SizeOf(directory.Journal), SizeOf(directory.Snapshots));
+
+    /// <summary>Whether the next snapshot of a queue could reach into <c>--min-free-disk</c>.</summary>
+    public bool IsTightFor(long queueBytes) => FreeBytes - MinFreeBytes < queueBytes;
+
+    /// <summary>
+    /// Returns a check for a long write to call as it goes. It throws before the write takes the space that the journal needs:
+    /// without that, the node could not even deliver results.
+    /// </summary>
+    public Action GuardJournal(string directory)
+    {
+        long reserve = Math.Max(MinJournalReserve, Math.Min(FreeBytes, MinFreeBytes) / 4);
+        return () =>
+        {
+            if (FileSystem.Current.GetFreeBytes(directory) < reserve)
+            {
+                throw new IOException($"The disk of {directory} is too full for it.");
+            }
+        };
+    }
+
+    /// <summary>A file that has been deleted since it was listed does not count.</summary>
+    private static long SizeOf(string directory) => Directory.Exists(directory)
+        ? new DirectoryInfo(directory).EnumerateFiles().Sum(file => file.Exists ? file.Length : 0)
+        : 0;
+}
