@@ -83,8 +83,8 @@ upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM
 siege: linux publish ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
 	@HANG_AFTER=2h SIEGE_SECONDS="$(or $(TIME),600)" bash scripts/test.sh SiegeTests "console;verbosity=detailed"
 
-soak: linux publish ## keep three small voters under load, with pauses, backups and restarts (TIME=1h)
-	@dotnet run --project bench -c Release -p:RunAnalyzers=false -- soak --time "$(or $(TIME),1h)"
+soak: linux $(if $(JOBNODE_BINARY),,publish) ## keep three small voters at their limits (TIME=20m, SEED=, JOBNODE_BINARY=)
+	@SEED="$(SEED)" bash scripts/soak.sh "$(or $(TIME),20m)"
 
 journeys: ## test scaling out, scaling in and moving to new addresses and machines, with jobs queued
 	@bash scripts/test.sh JourneyTests "console;verbosity=detailed"

@@ -87,8 +87,14 @@ static Command CreateLoadCommand()
 static Command CreateSoakCommand()
 {
     var binary = Option("--binary", "artifacts/jobnode", "The binary to test.");
-    var time = Option("--time", "1h", "How long to run, such as 10m or 2h.");
-    var command = new Command("soak", "Keep three small voters under load and maintenance.") { binary, time };
+    var time = Option("--time", "20m", "How long to run, such as 20m or 2h.");
+    var seed = Option("--seed", 1, "Chooses the load.");
+    var memory = Option("--memory", SoakPlan.Voter.ContainerBytes >> 20, "The size of each voter's container, in MiB.");
+    var directory = new Option<string>("--directory") { Description = "Where the voters' disks are mounted.", Required = true };
+    var command = new Command("soak", "Keep three small voters at their limits. Start it with scripts/soak.sh.")
+    {
+        binary, time, seed, memory, directory,
+    };
     command.SetAction(async parsed =>
     {
         if (!InputParser.TryParseDuration(parsed.GetRequiredValue(time), needsUnit: true, out TimeSpan duration, out _)
@@ -98,7 +104,11 @@ static Command CreateSoakCommand()
             return 2;
         }
 
-        return await SoakRun.RunAsync(Path.GetFullPath(parsed.GetRequiredValue(binary)), (int)duration.TotalMinutes);
+        return await SoakRun.RunAsync(
+            Path.GetFullPath(parsed.GetRequiredValue(binary)),
+            Path.GetFullPath(parsed.GetRequiredValue(directory)),
+            new Sizing(parsed.GetValue(memory) << 20),
+            new SoakPlan(parsed.GetValue(seed), (int)duration.TotalMinutes));
     });
     return command;
 }

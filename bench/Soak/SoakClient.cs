@@ -1,124 +1,142 @@
-using System.Collections;
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
-using System.Security.Cryptography;
-using System.Text;
+using System.Net.Sockets;
 using System.Text.Json;
 using JobNode.Api;
 
 namespace JobNode.Bench.Soak;
 
-/// <summary>Sends numbered jobs at a steady rate, and checks that each result arrives once. A refusal ends the run.</summary>
-internal sealed class SoakClient(IReadOnlyList<Uri> nodes, int jobs, double jobsPerSecond) : IDisposable
+/// <summary>The response to a bulk request.</summary>
+/// <param name="Ids">The ID of each job, or null if it got none.</param>
+/// <param name="IsInterrupted">Whether a node or the leader was lost on the way.</param>
+internal sealed record Receipt(string?[] Ids, bool IsInterrupted)
 {
-    private const int JobsPerRequest = 200;
-    private const int JobsPerBatch = 10_000;
+    public bool IsComplete => Array.TrueForAll(Ids, id => id is not null);
+}
 
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+/// <summary>Sends requests to random nodes. Only an enqueue may be refused, and only by backpressure.</summary>
+internal sealed class SoakClient(Voters voters) : IDisposable
+{
+    public const string MemoryLow = "/problems/memory-low";
+    public const string DiskLow = "/problems/disk-low";
 
-    /// <summary>How long a request is retried, and how long the consumer waits for the next result.</summary>
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan ElectionTimeout = TimeSpan.FromSeconds(30);
 
-    private readonly HttpClient _http = new();
+    private readonly HttpClient _http = new() { Timeout = Timeout };
+    private int _retriesForElections;
 
-    public int Sent { get; private set; }
+    /// <summary>How often a pull or a change was sent again because the leader was lost outside a planned restart.</summary>
+    public int RetriesForElections => _retriesForElections;
 
-    public int Received { get; private set; }
+    /// <summary>The number of refused requests, by the type of their problem.</summary>
+    public ConcurrentDictionary<string, int> Refusals { get; } = new() { [MemoryLow] = 0, [DiskLow] = 0 };
 
-    public async Task ProduceAsync()
+    /// <summary>Why the last enqueue was refused; null if it was not.</summary>
+    public ApiProblem? Refusal { get; private set; }
+
+    public async Task<Receipt> EnqueueAsync(IReadOnlyList<SoakJob> jobs)
     {
-        long startedAt = Stopwatch.GetTimestamp();
-        foreach (int[] numbers in Enumerable.Range(0, jobs).Chunk(JobsPerRequest))
+        string?[] ids = new string?[jobs.Count];
+        (HttpStatusCode? status, string body) = await PostAsync("/jobs", string.Join('\n', jobs.Select(job => job.Line)));
+        if (status is null)
         {
-            double secondsEarly = (Sent / jobsPerSecond) - Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
-            await Task.Delay(TimeSpan.FromSeconds(Math.Max(0, secondsEarly)));
-            await PostAsync(
-                $"/jobs?batch={Sent / JobsPerBatch}",
-                string.Join('\n', numbers.Select(LineOf)),
-                key: null,
-                isComplete: response => response.AsSpan().Count("\"id\"") == numbers.Length);
-            Sent += numbers.Length;
+            return new Receipt(ids, IsInterrupted: true);
         }
-    }
 
-    public async Task ConsumeAsync()
-    {
-        var isReceived = new BitArray(jobs);
-        long receivedAt = Stopwatch.GetTimestamp();
-        while (Received < jobs)
+        ApiProblem? problem = null;
+        foreach ((int index, string line) in body.Split('\n', StringSplitOptions.RemoveEmptyEntries).Index())
         {
-            await Task.Delay(PollInterval);
-            string response = await PostAsync("/pullCompleted?top=4096", "", $"once:{Guid.NewGuid()}", isComplete: _ => true);
-            foreach (PulledJob job in JsonSerializer.Deserialize(response, ApiJson.Default.ListPulledJob)!)
+            if (line.StartsWith("{\"id\":"))
             {
-                int number = int.Parse(job.Name!);
-                SoakException.ThrowIf(isReceived[number], $"job {number} was delivered twice");
-                SoakException.ThrowIf(job.Result != ResultOf(number), $"job {number} has a wrong result");
-                isReceived[number] = true;
-                Received++;
-                receivedAt = Stopwatch.GetTimestamp();
+                ids[index] = JsonSerializer.Deserialize(line, ApiJson.Default.EnqueuedJob)!.Id;
             }
-
-            SoakException.ThrowIf(Stopwatch.GetElapsedTime(receivedAt) > Timeout, $"{Sent - Received} results do not arrive");
+            else
+            {
+                problem ??= ApiProblem.Parse(line);
+            }
         }
+
+        var receipt = new Receipt(ids, IsInterrupted: problem?.Status == 503);
+        SoakException.ThrowIf(problem is null && !receipt.IsComplete, "the response to an enqueue ended early without a reason");
+        SoakException.ThrowIf(problem is { Status: not (429 or 503 or 507) }, $"an enqueue failed: {problem}");
+        Refusal = receipt.IsInterrupted ? null : problem;
+        if (Refusal is not null)
+        {
+            Refusals.AddOrUpdate(Refusal.Type, 1, (_, count) => count + 1);
+        }
+
+        return receipt;
     }
+
+    public async Task<List<PulledJob>> PullAsync(int top) => JsonSerializer.Deserialize(
+        await RequireAsync("a pull", $"/pullCompleted?top={top}", $"once:{Guid.NewGuid()}"), ApiJson.Default.ListPulledJob)!;
+
+    /// <param name="verb">Such as <c>pause</c>.</param>
+    /// <param name="filter">The query that selects the jobs.</param>
+    public Task ChangeAsync(string verb, string filter) =>
+        RequireAsync($"a request to {verb} jobs", $"/jobs/{verb}?{filter}", $"{Guid.NewGuid()}");
 
     public void Dispose() => _http.Dispose();
 
-    /// <summary>One job in ten is long enough to go through the scheduler.</summary>
-    private static int IterationsOf(int number) => number % 10 == 0 ? 40 : 2;
-
-    private static string LineOf(int number) =>
-        $$"""{"text":"{{number}}","name":"{{number}}","idempotencyKey":"{{number}}","iterations":{{IterationsOf(number)}}}""";
-
-    private static string ResultOf(int number) => Convert.ToHexStringLower(Enumerable.Range(0, IterationsOf(number))
-        .Aggregate(Encoding.ASCII.GetBytes($"{number}"), (data, _) => SHA512.HashData(data)));
-
-    /// <summary>Sends a request to random nodes until one answers it in full.</summary>
-    private async Task<string> PostAsync(string path, string body, string? key, Func<string, bool> isComplete)
+    /// <summary>Only a planned restart excuses a failure, or an election, which a busy machine may cause at any time.</summary>
+    private async Task<string> RequireAsync(string request, string path, string key)
     {
-        string answer = "";
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < Timeout; await Task.Delay(PollInterval))
+        var sinceFailure = new Stopwatch();
+        while (true)
         {
-            using var request = new HttpRequestMessage(HttpMethod.Post, new Uri(nodes[Random.Shared.Next(nodes.Count)], path));
-            request.Content = new StringContent(body);
-            if (key is not null)
+            long sentAt = Stopwatch.GetTimestamp();
+            (HttpStatusCode? status, string body) = await PostAsync(path, "", key);
+            if (status == HttpStatusCode.OK)
             {
-                request.Headers.Add("Idempotency-Key", key);
+                return body;
             }
 
-            try
+            bool isRestart = (status is null or HttpStatusCode.ServiceUnavailable) && voters.WereRestartedSince(sentAt);
+            bool isElection = body.Contains("/problems/outcome-unknown") || body.Contains("/problems/no-quorum");
+            bool isExcused = (isRestart || isElection) && sinceFailure.Elapsed < ElectionTimeout;
+            SoakException.ThrowIf(!isExcused, $"{request} failed: {body.Trim()}");
+            if (!isRestart)
             {
-                using HttpResponseMessage response = await _http.SendAsync(request);
-                answer = await response.Content.ReadAsStringAsync();
+                Interlocked.Increment(ref _retriesForElections);
+            }
 
-                // A bulk enqueue reports a refusal in a line of its response.
-                bool isRefused = response.StatusCode is not (HttpStatusCode.OK or HttpStatusCode.ServiceUnavailable)
-                    || answer.Contains("/problems/memory-low", StringComparison.Ordinal);
-                SoakException.ThrowIf(isRefused, $"{path} was refused with {(int)response.StatusCode}: {answer}");
-                if (response.IsSuccessStatusCode && isComplete(answer))
-                {
-                    return answer;
-                }
-            }
-            catch (Exception restarting) when (restarting is HttpRequestException or System.Net.Sockets.SocketException)
-            {
-                answer = restarting.Message;
-            }
+            sinceFailure.Start();
+            await Task.Delay(RetryInterval);
+        }
+    }
+
+    /// <returns>If the connection fails, no status, and the error instead of a body.</returns>
+    private async Task<(HttpStatusCode? Status, string Body)> PostAsync(string path, string body, string? key = null)
+    {
+        var url = new Uri(voters.Urls[Random.Shared.Next(Voters.Count)], path);
+        using var request = new HttpRequestMessage(HttpMethod.Post, url) { Content = new StringContent(body) };
+        if (key is not null)
+        {
+            request.Headers.Add("Idempotency-Key", key);
         }
 
-        throw new SoakException($"no node serves {path}: {answer}");
+        try
+        {
+            using HttpResponseMessage response = await _http.SendAsync(request);
+            return (response.StatusCode, await response.Content.ReadAsStringAsync());
+        }
+        catch (Exception error) when (error is HttpRequestException or SocketException)
+        {
+            return (null, error.GetBaseException().Message);
+        }
+        catch (TaskCanceledException)
+        {
+            throw new SoakException($"{url} did not answer within {Timeout.TotalMinutes} minutes");
+        }
     }
 }
 
-/// <summary>A finding of the soak test.</summary>
-internal sealed class SoakException(string finding) : Exception(finding)
+internal sealed record ApiProblem(int Status, string Type, string Detail)
 {
-    public static void ThrowIf(bool isFound, string finding)
-    {
-        if (isFound)
-        {
-            throw new SoakException(finding);
-        }
-    }
+    public static ApiProblem Parse(string json) => JsonSerializer.Deserialize<ApiProblem>(json, JsonSerializerOptions.Web)!;
+
+    public override string ToString() => $"{Status} {Type}: {Detail}";
 }

@@ -5,48 +5,61 @@ using JobNode.Tests.Processes;
 namespace JobNode.Bench.Soak;
 
 /// <summary>
-/// <c>make soak</c>: three small voters take jobs at the highest rate that the manual calls sustainable, which in an hour is five
-/// times as many as fit. Meanwhile an operator pauses, backs up and restarts them.
+/// <c>make soak</c>: three small voters get more work than they have memory and disk for. They may refuse it, but whatever they
+/// accept must finish and be pulled.
 /// </summary>
-internal sealed class SoakRun(string binary, PublishedCluster cluster, SoakClient client, int minutes)
+internal sealed class SoakRun : IDisposable
 {
-    private const string Root = "artifacts/soak";
-    private const int Voters = 3;
+    private const string OwnJobs = "client=127.0.0.1";
+    private const int JobsPerPull = 4096;
+    private const int JobsAfterDrain = 1000;
 
-    /// <summary>The first third of the run must fill the queue, which takes ten minutes, and compact the log.</summary>
-    private const int MinMinutesToLevelOff = 45;
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan DrainInterval = TimeSpan.FromSeconds(2);
 
-    private const double MaxGrowth = 1.25;
+    /// <summary>How long a cluster without load may take for its next result, or to reuse the room of expired jobs.</summary>
+    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(1);
 
-    private static readonly Sizing Voter = new(ContainerBytes: 512 << 20);
-    private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan PauseTime = TimeSpan.FromSeconds(10);
+    private readonly Ledger _ledger = new();
+    private readonly SoakPlan _plan;
+    private readonly Voters _voters;
+    private readonly SoakClient _client;
+    private readonly Cancellations _cancellations;
+    private readonly Producer _producer;
+    private volatile Trouble _trouble;
 
-    private readonly Stopwatch _watch = Stopwatch.StartNew();
-    private readonly List<Usage> _samples = [];
+    private SoakRun(SoakPlan plan, Voters voters)
+    {
+        _plan = plan;
+        _voters = voters;
+        _client = new SoakClient(voters);
+        _cancellations = new Cancellations(_client, _ledger, plan.History);
+        _producer = new Producer(plan, voters, _client, _ledger, _cancellations);
+    }
 
     /// <returns>The exit code.</returns>
-    public static async Task<int> RunAsync(string binary, int minutes)
+    public static async Task<int> RunAsync(string binary, string directory, Sizing size, SoakPlan plan)
     {
-        string directory = Directory.CreateDirectory(Root).FullName;
-        Directory.Delete(directory, recursive: true);
-        int jobs = (int)Math.Ceiling(Voter.NamedRate * 60 * minutes);
         Console.WriteLine(
-            $"soak: {jobs:N0} jobs in {minutes} min, {Voter.NamedRate:N0} a second, for voters of {Voter.ContainerBytes >> 20} "
-            + $"MiB that hold {Voter.NamedJobs:N0}");
-        PublishedCluster cluster = await PublishedCluster.StartAsync(
-            binary, directory, Voters, new() { ["DOTNET_GCHeapHardLimit"] = $"{Voter.HeapBytes:x}", ["JOBNODE_THREADS"] = "1" });
-        using var client = new SoakClient(cluster.Urls, jobs, Voter.NamedRate);
+            $"soak: seed {plan.Seed}, {plan.Minutes} min, voters of {size.ContainerBytes >> 20} MiB "
+            + $"with --retention {plan.Retention.TotalMinutes}m");
+        Voters voters = await Voters.StartAsync(binary, directory, size, plan.Retention);
+        using var run = new SoakRun(plan, voters);
         try
         {
-            await new SoakRun(binary, cluster, client, minutes).RunAsync();
-            Console.WriteLine($"soak: {client.Received:N0} results arrived once each, and no job was refused");
-            cluster.Dispose();
+            await run.RunAsync();
+            Console.WriteLine($"soak: seed {plan.Seed} passed: no node failed, and no job was lost, doubled or miscomputed");
             return 0;
         }
-        catch (Exception error) when (error is SoakException or InvalidOperationException)
+        catch (Exception error) when (error is SoakException or InvalidOperationException or IOException or TimeoutException)
         {
-            Console.WriteLine($"soak: FAILED: {error.Message}\nThe nodes' data and logs are in {Root}.");
+            // A client may notice a node's failure first, but only the log has its cause.
+            Console.WriteLine($"soak: seed {plan.Seed} FAILED: {error.Message}");
+            if (voters.FindFailureInLogs() is { } cause && cause != error.Message)
+            {
+                Console.WriteLine($"soak: the likely cause is that {cause}");
+            }
+
             return 1;
         }
         finally
@@ -55,97 +68,142 @@ internal sealed class SoakRun(string binary, PublishedCluster cluster, SoakClien
         }
     }
 
+    public void Dispose()
+    {
+        _client.Dispose();
+        _ledger.Dispose();
+    }
+
     private async Task RunAsync()
     {
-        await foreach (Task finished in Task.WhenEach(client.ProduceAsync(), client.ConsumeAsync(), OperateAsync()))
+        var watcher = new Operator(_voters, _client, _ledger, _plan.Minutes);
+        try
         {
-            await finished;
-        }
-
-        string? restart = cluster.ReadLog().FirstOrDefault(line => line.Contains("Starting over", StringComparison.Ordinal));
-        SoakException.ThrowIf(restart is not null, $"a node has failed: {restart}");
-        if (minutes < MinMinutesToLevelOff)
-        {
-            Console.WriteLine($"soak: it takes {MinMinutesToLevelOff} minutes to see whether the resources level off");
-            return;
-        }
-
-        RequireLevel("memory (MiB)", usage => usage.Memory >> 20);
-        RequireLevel("disk (MiB)", usage => usage.Disk >> 20);
-        RequireLevel("descriptors", usage => usage.Descriptors);
-    }
-
-    private async Task OperateAsync()
-    {
-        for (int minute = 1; minute <= minutes; minute++)
-        {
-            do
+            Task load = LoadAsync();
+            await foreach (Task finished in Task.WhenEach(load, ConsumeAsync(load), watcher.RunAsync(load)))
             {
-                await Task.Delay(SampleInterval);
-                _samples.Add(Measure());
+                await finished;
             }
-            while (_watch.Elapsed.TotalMinutes < minute);
-
-            QueueStatus queue = (await cluster.ReadStatusAsync(0)).Queue;
-            Usage usage = _samples[^1];
-            Console.WriteLine(
-                $"{minute,3} min: {client.Received,9:N0} results, queue {queue.MemoryBytes >> 20} of {queue.RoomBytes >> 20} "
-                + $"MiB, history {queue.HistorySeconds:0} s, memory {usage.Memory >> 20} MiB, disk {usage.Disk >> 20} MiB, "
-                + $"{usage.Descriptors} descriptors; {await MaintainAsync(minute)}");
         }
+        finally
+        {
+            PrintTotals();
+        }
+
+        await _voters.CheckAsync();
+        watcher.Judge();
     }
 
-    /// <returns>What was done.</returns>
-    private async Task<string> MaintainAsync(int minute)
+    private async Task LoadAsync()
     {
-        // A restart would hide a leak, so there is none in the second half.
-        if (minute == minutes / 4 || minute == minutes / 2)
+        foreach (Phase phase in _plan.DrawPhases())
         {
-            for (int node = 0; node < Voters; node++)
+            Console.WriteLine($"         {phase}");
+            await PlayAsync(phase);
+        }
+
+        Console.WriteLine("         draining");
+        await DrainAsync();
+        await RequireRoomAsync();
+        await DrainAsync();
+    }
+
+    private async Task PlayAsync(Phase phase)
+    {
+        Task end = Task.Delay(_plan.PhaseTime);
+        _trouble = phase.Trouble;
+        if (phase.Trouble == Trouble.JobsArePaused)
+        {
+            await _client.ChangeAsync("pause", OwnJobs);
+        }
+
+        Task filling = phase.Trouble == Trouble.DisksFill ? FillDisksAsync(end) : Task.CompletedTask;
+        await _producer.RunAsync(phase, end);
+        await filling;
+        if (phase.Trouble == Trouble.JobsArePaused)
+        {
+            await _client.ChangeAsync("resume", OwnJobs);
+        }
+
+        _trouble = Trouble.None;
+    }
+
+    /// <summary>Takes space only while the cluster does not complain, so the disks stay at whatever limit it sets.</summary>
+    private async Task FillDisksAsync(Task end)
+    {
+        List<Ballast> ballasts = [.. _voters.Disks.Select(disk => new Ballast(disk))];
+        while (!end.IsCompleted)
+        {
+            await Task.Delay(PollInterval);
+            if (_client.Refusal?.Type != SoakClient.DiskLow)
             {
-                await RunCliAsync(node, "drain");
-                await cluster.Servers[node].WaitForExitAsync();
-                cluster.Restart(node);
-                await cluster.ReadAsync(node, "/readyz/voter");
+                ballasts.ForEach(ballast => ballast.Grow());
             }
-
-            return "restarted each voter";
         }
 
-        if (minute % 2 == 0)
-        {
-            await RunCliAsync(minute % Voters, $"backup {Root} --keep 1");
-            return "saved a backup";
-        }
-
-        await RunCliAsync(minute % Voters, "pause --client 127.0.0.1 --yes");
-        await Task.Delay(PauseTime);
-        await RunCliAsync(minute % Voters, "resume --client 127.0.0.1 --yes");
-        return "paused and resumed";
+        ballasts.ForEach(ballast => ballast.Dispose());
     }
 
-    private Task<string> RunCliAsync(int node, string command) =>
-        Machine.RunAsync(binary, [.. command.Split(' '), "--node", $"{cluster.Api(node)}"]);
-
-    private Usage Measure() => new(
-        _watch.Elapsed,
-        cluster.Servers.Max(server => server.ResidentBytes),
-        Directory.GetDirectories(Root).Max(SizeOf),
-        cluster.Servers.Max(server => Directory.GetFileSystemEntries($"/proc/{server.Id}/fd").Length));
-
-    /// <summary>A node may delete a file after it is listed.</summary>
-    private static long SizeOf(string directory) => Directory.GetFiles(directory, "*", SearchOption.AllDirectories)
-        .Select(path => new FileInfo(path)).Where(file => file.Exists).Sum(file => file.Length);
-
-    /// <summary>Compares means, because a snapshot briefly doubles the disk space.</summary>
-    private void RequireLevel(string resource, Func<Usage, long> read)
+    private async Task ConsumeAsync(Task end)
     {
-        ILookup<int, long> thirds = _samples.ToLookup(usage => (int)(3 * usage.At.TotalMinutes / minutes), read);
-        (double middle, double last) = (thirds[1].Average(), thirds[2].Average());
-        Console.WriteLine($"soak: {resource}: {middle:0} in the second third, {last:0} in the last, peak {_samples.Max(read)}");
-        SoakException.ThrowIf(last > MaxGrowth * middle, $"{resource} does not level off");
+        while (!end.IsCompleted)
+        {
+            List<PulledJob> results = _trouble == Trouble.ConsumerStops ? [] : await _client.PullAsync(JobsPerPull);
+            results.ForEach(_ledger.Deliver);
+            if (results.Count < JobsPerPull)
+            {
+                await Task.Delay(PollInterval);
+            }
+        }
     }
 
-    /// <summary>The most that any voter uses.</summary>
-    private sealed record Usage(TimeSpan At, long Memory, long Disk, int Descriptors);
+    /// <summary>Also waits for the jobs that nobody expects, since they may be doubles.</summary>
+    private async Task DrainAsync()
+    {
+        await _cancellations.CancelHeldAsync();
+        var sinceResult = Stopwatch.StartNew();
+        bool isDrained = false;
+        while (!isDrained && sinceResult.Elapsed < Timeout)
+        {
+            long delivered = _ledger.Delivered;
+            await Task.Delay(DrainInterval);
+            isDrained = _voters.Queue is { Pending: 0, Running: 0, Completed: 0 } && _ledger.CountOwed() == 0;
+            if (_ledger.Delivered > delivered)
+            {
+                sinceResult.Restart();
+            }
+        }
+
+        _ledger.Check();
+        QueueStatus queue = _voters.Queue;
+        long left = queue.Pending + queue.Running + queue.Completed;
+        SoakException.ThrowIf(!isDrained && left > 0, $"the queue does not drain: {queue}");
+        int lost = _ledger.CountOwed();
+        SoakException.ThrowIf(lost > 0, $"{lost:N0} accepted jobs are lost: the queue is empty, and their results never came");
+    }
+
+    /// <summary>The queue may be full of results that were just pulled, and must first expire.</summary>
+    private async Task RequireRoomAsync()
+    {
+        var watch = Stopwatch.StartNew();
+        while (!await _producer.SendAsync(JobKind.Named, JobsAfterDrain))
+        {
+            SoakException.ThrowIf(
+                watch.Elapsed > _plan.History + Timeout,
+                $"the cluster accepts no jobs {watch.Elapsed.TotalMinutes:0} minutes after it was drained: {_client.Refusal}");
+            await Task.Delay(DrainInterval);
+        }
+
+        Console.WriteLine($"         jobs are accepted again after {watch.Elapsed.TotalSeconds:0} s");
+    }
+
+    private void PrintTotals()
+    {
+        Console.WriteLine(
+            $"soak: {_producer.Accepted:N0} jobs accepted, {_ledger.Delivered:N0} pulled, {_cancellations.Count:N0} cancelled; "
+            + $"{_cancellations.Retries:N0} retries of cancelled jobs, {_producer.LongRequests} long requests");
+        IEnumerable<string> refusals = _client.Refusals.Select(refusal => $"{refusal.Value:N0} {refusal.Key}");
+        Console.WriteLine($"soak: refused requests: {string.Join(", ", refusals)}");
+        Console.WriteLine($"soak: pulls and changes were retried {_client.RetriesForElections} times for a lost leader");
+    }
 }
