@@ -49,7 +49,7 @@ internal sealed class SoakClient(Voters voters) : IDisposable
         ApiProblem? problem = null;
         foreach ((int index, string line) in body.Split('\n', StringSplitOptions.RemoveEmptyEntries).Index())
         {
-            if (line.StartsWith("{\"id\":"))
+            if (line.StartsWith("{\"id\":", StringComparison.Ordinal))
             {
                 ids[index] = JsonSerializer.Deserialize(line, ApiJson.Default.EnqueuedJob)!.Id;
             }
@@ -95,7 +95,8 @@ internal sealed class SoakClient(Voters voters) : IDisposable
             }
 
             bool isRestart = (status is null or HttpStatusCode.ServiceUnavailable) && voters.WereRestartedSince(sentAt);
-            bool isElection = body.Contains("/problems/outcome-unknown") || body.Contains("/problems/no-quorum");
+            bool isElection = body.Contains("/problems/outcome-unknown", StringComparison.Ordinal)
+                || body.Contains("/problems/no-quorum", StringComparison.Ordinal);
             bool isExcused = (isRestart || isElection) && sinceFailure.Elapsed < ElectionTimeout;
             SoakException.ThrowIf(!isExcused, $"{request} failed: {body.Trim()}");
             if (!isRestart)

@@ -135,6 +135,6 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
 
     /// <summary>A process that has just exited has none.</summary>
     private static long ReadAnonymousBytes(ServerProcess server) => File.ReadLines($"/proc/{server.Id}/status")
-        .Where(line => line.StartsWith("RssAnon:"))
+        .Where(line => line.StartsWith("RssAnon:", StringComparison.Ordinal))
         .Sum(line => long.Parse(line["RssAnon:".Length..^"kB".Length]) << 10);
 }
