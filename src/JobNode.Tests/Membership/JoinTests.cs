@@ -73,7 +73,7 @@ public sealed class JoinTests
     {
         NodeInfo[] nodes = [.. ((string[])["a", "b", "c"]).Select(id => new NodeInfo(
             new Member { Id = id, Address = id, VoterName = $"{VoterName.Of(id)}" }, TimeSpan.Zero))];
-        var failures = new Dictionary<string, int> { ["b"] = failuresOfB, ["c"] = failuresOfC };
+        var failures = new Dictionary<string, FailedPromotion> { ["b"] = new(failuresOfB, ""), ["c"] = new(failuresOfC, "") };
 
         var planner = new VoterPlanner(["node-a"], nodes, "node-a", TimeSpan.FromMinutes(5)) { Failures = failures };
         Assert.Equal(next, planner.Plan()?.Node.Id);

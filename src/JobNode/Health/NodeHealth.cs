@@ -103,6 +103,7 @@ internal sealed partial class NodeHealth(
         MemoryLimit = memory.Limit,
         QueueRoom = memory.Room,
         IsStalled = stalls.CannotCommit || stalls.IsDiskHung || lifetime.HaltReason is not null,
+        IsLoading = !log.IsOpen && lifetime.HaltReason is null && lifetime.Failure is null,
         LogIndex = log.LastIndex,
         WriteSeconds = stalls.WriteLatency.TotalSeconds,
         VoterName = directory.VoterName!.ToString(),

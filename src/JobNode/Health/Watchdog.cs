@@ -9,7 +9,7 @@ namespace JobNode.Health;
 
 /// <summary>
 /// Detects stalls on this node (<see cref="StallTracker"/>), and makes a leader step down if it is the reason why nothing
-/// commits. Otherwise its heartbeats would keep the healthy voters from electing a new leader.
+/// commits, or if the voters cannot call it. Otherwise its heartbeats would keep them from electing a new leader.
 /// </summary>
 /// <remarks>
 /// <para>Stalls are measured in ticks, not elapsed time, so that a suspended process does not blame its disk or its leader when
@@ -28,6 +28,9 @@ internal sealed partial class Watchdog(
     [FailureClock] TimeProvider time,
     ILogger<Watchdog> logger) : BackgroundService
 {
+    /// <summary>Bounds <see cref="InboundTimeout"/> to about three minutes.</summary>
+    private const int MaxDoublings = 5;
+
     private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
     private Task _renewing = Task.CompletedTask;
@@ -36,6 +39,14 @@ internal sealed partial class Watchdog(
     private TimeSpan _lastWriteLatency = TimeSpan.MaxValue;
     private long _applied;
     private TimeSpan _applyStall;
+    private TimeSpan _inboundStall;
+
+    /// <summary>How often this node has stepped down for being cut off, without another voter taking over.</summary>
+    private int _futileHandovers;
+
+    /// <summary>This leaves the voters time to connect to a new leader. If they cannot elect another, each attempt only stops
+    /// this node's own clients too, so the attempts back off.</summary>
+    private TimeSpan InboundTimeout => stalls.Timeout * (2 << Math.Min(_futileHandovers, MaxDoublings));
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -97,13 +108,25 @@ internal sealed partial class Watchdog(
             && log.CommitIndex == log.LastIndex;
         _applied = log.AppliedIndex;
         _applyStall = isStuck ? _applyStall + TickInterval : TimeSpan.Zero;
+        _inboundStall = monitor.IsCutOffInbound ? _inboundStall + TickInterval : TimeSpan.Zero;
+        if (discovery.Current is not null && !discovery.IsSelf)
+        {
+            _futileHandovers = 0;
+        }
+
         string? reason = FindReasonToStepDown();
         if (reason is not null && raft.Leader == voters.Self && voters.Count > 1 && _steppingDown.IsCompleted)
         {
             await _steppingDown;
             LogSteppingDown(logger, reason);
+            if (_inboundStall >= InboundTimeout)
+            {
+                _futileHandovers++;
+                _inboundStall = TimeSpan.Zero;
+            }
 
-            // It cannot win again while its disk hangs, because a candidate first syncs its vote.
+            // It cannot win again while its disk hangs, because a candidate first syncs its vote. Nor can it while nobody can
+            // call it, because it lacks the next leader's first entry.
             _steppingDown = transfer.StepDownAsync();
         }
     }
@@ -113,6 +136,11 @@ internal sealed partial class Watchdog(
         if (stalls.IsDiskHung)
         {
             return "its disk does not complete writes";
+        }
+
+        if (_inboundStall >= InboundTimeout)
+        {
+            return "most voters cannot call it. Check that its cluster port is open to them";
         }
 
         return _applyStall >= stalls.Timeout ? "it is not applying pending commands" : null;

@@ -29,6 +29,50 @@ internal static class Candidates
                 + $"{Math.Max(0, worker.QueueRoom) >> 20} MiB. Give it more memory.";
         }
 
-        return worker.DiskLow ? "its disk is nearly full. Free some space." : null;
+        if (worker.DiskLow)
+        {
+            return "its disk is nearly full. Free some space.";
+        }
+
+        return worker.Failure.Length > 0 ? "it has just restarted after a failure. See its log." : null;
+    }
+
+    /// <summary>Returns why the leader does not promote a worker although it has too few voters; null if nothing is in the way.
+    /// </summary>
+    public static string? FindReasonNotToPromote(Member worker, Member[] voters, long queueBytes)
+    {
+        if (FindDisqualification(worker, voters, queueBytes) is { } reason)
+        {
+            return reason;
+        }
+
+        if (worker.PromotionFailure.Length > 0)
+        {
+            return worker.PromotionFailure;
+        }
+
+        if (LowersRoom(worker, [.. voters.Where(QueueRoom.IsLiveVoter)]))
+        {
+            return $"it has room for only {Math.Max(0, worker.QueueRoom) >> 20} MiB of jobs, less than the voters, so it is kept "
+                + "for replacing a lost one. Give it more memory, or start it with --compute-only.";
+        }
+
+        return null;
+    }
+
+    /// <summary>Whether the cluster would hold fewer jobs with this worker among its voters. The limits are compared too, because
+    /// a voter's room dips under a burst of requests.</summary>
+    /// <param name="worker">The candidate.</param>
+    /// <param name="voters">The live voters. Up to 0.19, a node reports no sizes.</param>
+    public static bool LowersRoom(Member worker, Member[] voters)
+    {
+        Member[] known = [.. voters.Where(voter => voter.HasQueueRoom)];
+        if (!worker.HasQueueRoom || known.Length == 0)
+        {
+            return false;
+        }
+
+        return Math.Max(0, worker.QueueRoom) < SameSize * known.Min(voter => voter.QueueRoom)
+            || worker.MemoryLimit < SameSize * known.Min(voter => voter.MemoryLimit);
     }
 }

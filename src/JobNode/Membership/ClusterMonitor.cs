@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Protocol;
@@ -61,8 +62,15 @@ internal sealed partial class ClusterMonitor(
     public TimeSpan SinceReport => time.GetElapsedTime(Volatile.Read(ref _reportAt));
 
     /// <summary>On the leader, all nodes, including unreachable ones; otherwise empty.</summary>
-    public IReadOnlyCollection<NodeInfo> Nodes =>
-        [.. _tracker?.Sessions.Select(node => new NodeInfo(node.Member, node.Downtime, node.IsConnected)) ?? []];
+    public IReadOnlyCollection<NodeInfo> Nodes => [.. _tracker?.Nodes ?? []];
+
+    /// <summary>Whether this node leads, and a majority of the voters stores its entries but cannot call it. Those are enough to
+    /// elect another leader.</summary>
+    public bool IsCutOffInbound => _tracker?.OneWayVoters > voters.Count / 2;
+
+    /// <summary>On the leader: the workers whose promotion has failed, by node ID. <see cref="VoterReconciler"/> sets them.
+    /// </summary>
+    public ImmutableDictionary<string, FailedPromotion> FailedPromotions { get; set; } = [];
 
     public void ReportOn(IWorkload workload) => _workload = workload;
 
@@ -225,7 +233,7 @@ internal sealed partial class ClusterMonitor(
     private async Task<Report> BuildReportAsync(LivenessTracker tracker, CancellationToken token)
     {
         AssignedWork? work = _workload is null ? null : await _workload.ReadAssignedAsync(token);
-        var report = new Report { Members = { tracker.Describe() }, FedShare = work?.FedShare ?? 0 };
+        var report = new Report { Members = { tracker.Describe(ReportInterval) }, FedShare = work?.FedShare ?? 0 };
         SetWork(report, running: (ulong)(work?.JobsByNode.Values.Sum() ?? 0));
         Dictionary<string, string> quarantined =
             jobs.Read(tables => tables.Quarantines.All.ToDictionary(node => node.Node, node => node.Reason));
@@ -233,6 +241,7 @@ internal sealed partial class ClusterMonitor(
         {
             member.JobsAssigned = (uint)(work?.JobsByNode.GetValueOrDefault(VoterName.Of(member)) ?? 0);
             member.Quarantine = quarantined.GetValueOrDefault(member.Id, "");
+            member.PromotionFailure = FailedPromotions.GetValueOrDefault(member.Id)?.Reason ?? "";
         }
 
         admission.Room = QueueRoom.Of(report) ?? admission.Room;

@@ -8,7 +8,8 @@ using JobNode.Transport;
 
 namespace JobNode.Membership;
 
-/// <summary>The leader's failure detector for one term: the latest session of every node.</summary>
+/// <summary>The leader's failure detector for one term: the latest session of every node, and the progress of every
+/// other voter.</summary>
 internal sealed class LivenessTracker(
     RaftNode raft, RaftLog log, VoterSet voters, LeaderDiscovery discovery, AddressBook addresses, TimeProvider time)
     : IDisposable
@@ -27,6 +28,9 @@ internal sealed class LivenessTracker(
     /// <summary>The sessions, by <see cref="NodeSession.Name"/>.</summary>
     private readonly ConcurrentDictionary<string, NodeSession> _sessions = new();
 
+    /// <summary>The other voters, by name.</summary>
+    private readonly ConcurrentDictionary<string, VoterProgress> _progress = new();
+
     /// <summary>Serializes <see cref="Connect"/> and <see cref="Dispose"/>.</summary>
     private readonly Lock _lock = new();
 
@@ -36,6 +40,12 @@ internal sealed class LivenessTracker(
     private bool _isDisposed;
 
     public IEnumerable<NodeSession> Sessions => _sessions.Values;
+
+    public IEnumerable<NodeInfo> Nodes =>
+        Sessions.Select(node => new NodeInfo(node.Member, node.Downtime, node.IsConnected) { Stall = StallOf(node.Name) });
+
+    /// <summary>The number of voters that store this leader's entries, but have no session with it.</summary>
+    public int OneWayVoters => _progress.Count(voter => voter.Value.IsStoring && Find(voter.Key) is not { IsConnected: true });
 
     /// <summary>Seeds the table with the voters, from the previous leader's last report if there is one.</summary>
     public void ExpectVoters(Report? last)
@@ -57,6 +67,7 @@ internal sealed class LivenessTracker(
             var placeholder = new NodeSession(expected, addresses, time);
             _sessions[name] = placeholder;
             placeholder.Dispose();
+            _progress[name] = new VoterProgress(TimeSpan.FromSeconds(member.StallSeconds));
         }
     }
 
@@ -89,8 +100,10 @@ internal sealed class LivenessTracker(
     }
 
     /// <summary>Describes all nodes, and forgets the workers that are gone. Call this once per report.</summary>
-    public List<Member> Describe()
+    /// <param name="interval">The time between reports. A clock would also count while this process is suspended.</param>
+    public List<Member> Describe(TimeSpan interval)
     {
+        MeasureProgress(interval);
         _lastIndexes.Enqueue(log.LastIndex);
         long expectedIndex = 0;
         if (_lastIndexes.Count > LagToleranceReports)
@@ -113,13 +126,31 @@ internal sealed class LivenessTracker(
                 continue;
             }
 
-            members.Add(new Member(member)
+            // A voter that was replaced while it ran learns that when it reconnects. One that is halted, or whose disk hangs,
+            // could not start over, and stays listed with its warning.
+            if (!isVoter && member is { IsVoter: true, Draining: false, IsStalled: false } && !log.IsChangingVoters)
+            {
+                session.Dispose();
+            }
+
+            TimeSpan stall = StallOf(name);
+            bool isStalled = stall >= VoterProgress.Timeout;
+            long dueIndex = isStalled ? log.LastIndex : expectedIndex;
+            var described = new Member(member)
             {
                 IsVoter = isVoter,
                 IsLeader = isSelf,
                 IsUnreachable = IsUnreachable(session, isVoter),
-                Lag = isVoter && !isSelf ? Math.Max(0, expectedIndex - member.LogIndex) : 0,
-            });
+                Lag = isVoter && !isSelf ? Math.Max(0, dueIndex - member.LogIndex) : 0,
+                StallSeconds = stall.TotalSeconds,
+            };
+            bool seemsHealthy = session.IsConnected && member is { Warnings.Count: 0, Failure: "" };
+            if (isStalled && seemsHealthy && raft.IsUnavailable(name))
+            {
+                described.Warnings.Add($"The leader cannot reach this voter. Check that {member.Address} is open to it.");
+            }
+
+            members.Add(described);
         }
 
         return members;
@@ -133,6 +164,23 @@ internal sealed class LivenessTracker(
         foreach (NodeSession session in Sessions)
         {
             session.Dispose();
+        }
+    }
+
+    private TimeSpan StallOf(string name) => _progress.GetValueOrDefault(name)?.Stall ?? TimeSpan.Zero;
+
+    private void MeasureProgress(TimeSpan elapsed)
+    {
+        string[] others = [.. voters.Names.Where(name => name != voters.Self)];
+        foreach (string name in _progress.Keys.Except(others))
+        {
+            _progress.TryRemove(name, out _);
+        }
+
+        foreach (string name in others)
+        {
+            bool isLoading = Find(name) is { IsConnected: true, Member.IsLoading: true };
+            _progress.GetOrAdd(name, _ => new VoterProgress(TimeSpan.Zero)).Advance(elapsed, raft.CountsOf(name), isLoading);
         }
     }
 

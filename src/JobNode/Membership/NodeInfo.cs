@@ -7,6 +7,9 @@ namespace JobNode.Membership;
 /// session is open.</summary>
 internal sealed record NodeInfo(Member Member, TimeSpan Downtime, bool IsConnected = true)
 {
+    /// <summary>A voter's <see cref="VoterProgress.Stall"/>.</summary>
+    public TimeSpan Stall { get; init; }
+
     /// <summary>Whether the node has missed several heartbeats.</summary>
     public bool IsUnreachable => Downtime > TimeSpan.FromSeconds(3);
 

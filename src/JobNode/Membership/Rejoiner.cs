@@ -70,6 +70,19 @@ internal sealed class Rejoiner(
             await FindLeaderAsync(stoppingToken);
             await Task.Delay(PollInterval, time, stoppingToken);
         }
+
+        // DotNext never again takes part in raft once it has applied this node's own removal.
+        bool wasVoter = false;
+        while (!lifetime.Stopping.IsCancellationRequested)
+        {
+            wasVoter |= voters.IsVoter;
+            if (wasVoter && !voters.IsVoter && discovery.Current is { } leader)
+            {
+                await OnRemovedAsync(leader, stoppingToken);
+            }
+
+            await Task.Delay(PollInterval, time, stoppingToken);
+        }
     }
 
     private void HaltOrFail()

@@ -7,7 +7,8 @@ namespace JobNode.Membership;
 
 /// <summary>
 /// Chooses the next change of the voters, from what the leader knows at one moment. No change leaves the voters without a live
-/// majority. A voter that may return is removed only if the cluster then ends up tolerating more failures.
+/// majority. A voter that may return is removed only if removals alone raise the fault tolerance, since any promotion may
+/// fail. So a replacement begins with the promotion: that makes the number of voters even, and the lost one worth removing.
 /// </summary>
 /// <param name="voters">The names of the voters.</param>
 /// <param name="nodes">All nodes, voters included.</param>
@@ -17,20 +18,20 @@ internal sealed class VoterPlanner(
     IReadOnlyCollection<string> voters, IReadOnlyCollection<NodeInfo> nodes, string leader, TimeSpan replaceAfter)
 {
     /// <summary>After this many failed promotions, a candidate yields to the others.</summary>
-    private const int AttemptsPerTurn = 3;
+    public const int AttemptsPerTurn = 3;
 
     private enum State
     {
         Live,
 
-        /// <summary>The voter is not answering, and is expected back.</summary>
+        /// <summary>The voter is not answering or not storing entries, and is expected back.</summary>
         Down,
 
         /// <summary>It is shutting down, or has. An orchestrator does not say whether for a restart or a scale-down.</summary>
         Stopped,
 
-        /// <summary>It has been down for longer than <c>--replace-after</c>.</summary>
-        Dead,
+        /// <summary>It has been down for longer than <c>--replace-after</c>, whether or not its process runs.</summary>
+        Lost,
 
         /// <summary>It has lost its log, so it can return only as a new node.</summary>
         Wiped,
@@ -46,7 +47,7 @@ internal sealed class VoterPlanner(
     public IReadOnlyCollection<string> BootstrapIds { get; init; } = [];
 
     /// <summary>Failed promotions, by node ID.</summary>
-    public IReadOnlyDictionary<string, int>? Failures { get; init; }
+    public IReadOnlyDictionary<string, FailedPromotion>? Failures { get; init; }
 
     /// <summary>The names of the voters that an operator wants removed.</summary>
     public IReadOnlyCollection<string> Unwanted { get; init; } = [];
@@ -57,12 +58,24 @@ internal sealed class VoterPlanner(
     /// <summary>The memory that a candidate needs for the queue.</summary>
     public long QueueBytes { get; init; }
 
+    /// <summary>The voter whose successor has just been promoted, or null. It goes even if it has recovered since.</summary>
+    public string? Superseded { get; init; }
+
+    /// <summary>The voter that a promotion would replace, or null.</summary>
+    public string? LostVoter => ByState[State.Lost].FirstOrDefault();
+
     private ILookup<string, NodeInfo> ByName => field ??= nodes.ToLookup(node => VoterName.Of(node.Member));
 
     private ILookup<State, string> ByState => field ??= voters.ToLookup(StateOf);
 
     /// <summary>The workers that can be promoted, best first.</summary>
     private NodeInfo[] Spares => field ??= FindSpares();
+
+    /// <summary>The spares that would not lower the cluster's room for jobs, best first.</summary>
+    private NodeInfo[] LargeSpares => field ??= [.. Spares.Where(spare => !LowersRoom(spare))];
+
+    /// <summary>The voters whose room counts. That of a lost one must not make its small successor look large enough.</summary>
+    private Member[] AnsweringVoters => field ??= [.. voters.Where(IsAnswering).Select(voter => Find(voter)!.Member)];
 
     private int Live => ByState[State.Live].Count();
 
@@ -87,7 +100,7 @@ internal sealed class VoterPlanner(
 
     /// <summary>
     /// Removing voters that are down can raise the fault tolerance: five with two down tolerate no further failure, but three
-    /// tolerate one. Spares take the place only of dead ones, or every restart would copy the queue to another node.
+    /// tolerate one. One that has only stopped stays if a promotion does as much, or restarts would copy the queue needlessly.
     /// </summary>
     private VoterChange? PlanUsefulRemoval()
     {
@@ -96,35 +109,49 @@ internal sealed class VoterPlanner(
             return null;
         }
 
-        string[] removable = [.. ByState[State.Dead], .. ByState[State.Stopped]];
-        int promotions = CountPromotions(voters.Count);
-        int toleranceOtherwise = RaftSettings.ToleranceOf(voters.Count + promotions, Live + promotions);
-        for (int removals = 1; removals <= removable.Length; removals++)
+        string[] lost = [.. ByState[State.Lost]];
+        int tolerance = RaftSettings.ToleranceOf(voters.Count, Live);
+        if (ToleranceWithout(lost.Length) > tolerance)
         {
-            int replacements = removals <= ByState[State.Dead].Count() ? CountPromotions(voters.Count - removals) : 0;
-            int size = voters.Count - removals + replacements;
-            if (size >= RaftSettings.BootstrapVoters && RaftSettings.ToleranceOf(size, Live + replacements) > toleranceOtherwise)
-            {
-                return Remove(removable[0]);
-            }
+            return Remove(lost[0]);
         }
 
-        return null;
+        if (voters.Count > RaftSettings.BootstrapVoters && ChooseSpares().Any(spare => TurnsOf(spare) == 0))
+        {
+            // The spare would become the fifth voter, or replace one of five.
+            tolerance = RaftSettings.ToleranceOf(RaftSettings.MaxVoters, Live + 1);
+        }
+
+        string[] removable = [.. lost, .. ByState[State.Stopped]];
+        return ToleranceWithout(removable.Length) > tolerance ? Remove(removable[0]) : null;
     }
 
-    private VoterChange? PlanPromotion() => CountPromotions(voters.Count) > 0 && HasMajority(voters.Count + 1, Live + 1)
-        ? new VoterChange(Spares[0].Member, RemovalReason: null)
+    /// <summary>The fault tolerance after up to this many removals of voters that are down. Three voters always stay.</summary>
+    private int ToleranceWithout(int removals)
+    {
+        int smallest = Math.Min(voters.Count, RaftSettings.BootstrapVoters);
+        return RaftSettings.ToleranceOf(Math.Max(smallest, voters.Count - removals), Live);
+    }
+
+    private VoterChange? PlanPromotion() => ChooseSpares() is [var best, ..] && HasMajority(voters.Count + 1, Live + 1)
+        ? new VoterChange(best.Member, RemovalReason: null)
         : null;
 
-    /// <summary>How many spares would join this many voters. A fifth always helps, because it needs no larger majority.</summary>
-    private int CountPromotions(int size)
+    /// <summary>Returns the spares among which the next voter is chosen, best first; none if there are enough voters.</summary>
+    private NodeInfo[] ChooseSpares()
     {
+        if (voters.Count < RaftSettings.BootstrapVoters || LostVoter is not null)
+        {
+            return Spares;
+        }
+
         // A machine that returns without its disk is a new node, and for a few seconds the old one still looks alive.
-        int machines = voters.SelectMany(voter => ByName[voter]).Where(voter => voter.IsWillingToVote).Concat(Spares)
+        int machines = voters.SelectMany(voter => ByName[voter]).Where(voter => voter.IsWillingToVote).Concat(LargeSpares)
             .DistinctBy(node => node.Member.Address).Count();
-        bool isLarge = size > RaftSettings.BootstrapVoters || machines >= RaftSettings.MaxVoters;
-        int target = isLarge ? RaftSettings.MaxVoters : RaftSettings.BootstrapVoters;
-        return Math.Clamp(target - size, 0, Spares.Length);
+
+        // A fifth voter always helps, because it needs no larger majority.
+        bool isLarge = voters.Count > RaftSettings.BootstrapVoters || machines >= RaftSettings.MaxVoters;
+        return isLarge && voters.Count < RaftSettings.MaxVoters ? LargeSpares : [];
     }
 
     private static bool HasMajority(int size, int live) => RaftSettings.ToleranceOf(size, live) >= 0;
@@ -132,7 +159,13 @@ internal sealed class VoterPlanner(
     private NodeInfo? Find(string name) => ByName[name].FirstOrDefault();
 
     private bool IsAnswering(string voter) =>
-        Find(voter) is { IsConnected: true, IsUnreachable: false } && !Unresponsive.Contains(voter);
+        Find(voter) is { IsConnected: true, IsUnreachable: false } node && node.Stall < VoterProgress.Timeout
+        && !Unresponsive.Contains(voter);
+
+    private bool LowersRoom(NodeInfo spare) => Candidates.LowersRoom(spare.Member, AnsweringVoters);
+
+    /// <summary>How often a spare has had to yield to the others.</summary>
+    private int TurnsOf(NodeInfo spare) => (Failures?.GetValueOrDefault(spare.Member.Id)?.Attempts ?? 0) / AttemptsPerTurn;
 
     private State StateOf(string voter) => Find(voter) switch
     {
@@ -143,7 +176,10 @@ internal sealed class VoterPlanner(
         var node when HasLostLog(voter, node) => State.Wiped,
         _ when Unwanted.Contains(voter) => State.Unwanted,
         { IsUnreachable: false, Member.IsLeaving: true } => State.Leaving,
-        var node when node.Downtime > replaceAfter => State.Dead,
+        var node when node.Downtime > replaceAfter || voter == Superseded => State.Lost,
+
+        // A voter whose log has forked may hold the only copy of some jobs, so an operator must decide.
+        { Member.Conflict: "" } node when node.Stall > replaceAfter => State.Lost,
         { Member.Draining: true } => State.Stopped,
         _ => IsAnswering(voter) ? State.Live : State.Down,
     };
@@ -166,10 +202,12 @@ internal sealed class VoterPlanner(
         Member[] known = [.. voters.SelectMany(voter => ByName[voter]).Select(voter => voter.Member)];
         return
         [
-            .. nodes.Where(node => node.IsWillingToVote && !voters.Contains(VoterName.Of(node.Member)))
+            // A node that still takes itself for a voter has been removed, and can return only as a new one.
+            .. nodes.Where(node => node.IsWillingToVote && !node.Member.IsVoter && !voters.Contains(VoterName.Of(node.Member)))
                 .Where(node => !HasAddressOfLiveVoter(node))
                 .Where(node => Candidates.FindDisqualification(node.Member, known, QueueBytes) is null)
-                .OrderBy(node => (Failures?.GetValueOrDefault(node.Member.Id) ?? 0) / AttemptsPerTurn)
+                .OrderBy(TurnsOf)
+                .ThenByDescending(node => LowersRoom(node) ? node.Member.QueueRoom : long.MaxValue)
                 .ThenBy(node => known.Count(voter => voter.Zone == node.Member.Zone))
                 .ThenBy(node => node.Member.Address, StringComparer.Ordinal),
         ];
@@ -189,10 +227,17 @@ internal sealed class VoterPlanner(
             State.Unwanted => "an operator asked for it",
             State.Leaving => "it is leaving",
             State.Stopped => "it has shut down, and the cluster is safer without it",
-            _ => $"it was unreachable for {HumanFormat.Count((long)node.Downtime.TotalSeconds, "second")}",
+            _ when node.Downtime > replaceAfter => $"it was unreachable for {SecondsOf(node.Downtime)}",
+            _ when node.Stall > replaceAfter => $"it has stored no entries for {SecondsOf(node.Stall)}",
+            _ => "it recovered only after its successor had caught up",
         });
+
+        static string SecondsOf(TimeSpan time) => HumanFormat.Count((long)time.TotalSeconds, "second");
     }
 }
+
+/// <summary>How often a worker's promotion has failed, and why it last did, with the remedy.</summary>
+internal sealed record FailedPromotion(int Attempts, string Reason);
 
 /// <summary>A removal if it has a reason; otherwise a promotion.</summary>
 internal sealed record VoterChange(Member Node, string? RemovalReason);

@@ -32,14 +32,12 @@ internal sealed partial class VoterReconciler(
 {
     private static readonly TimeSpan ReconcileInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan AdmissionTimeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan SlowFailure = TimeSpan.FromSeconds(5);
 
     /// <summary>How long a change may take to come into effect before that is reported.</summary>
     private static readonly TimeSpan ChangeTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
-
-    /// <summary>Failed promotions since the last successful one, by node ID.</summary>
-    private readonly Dictionary<string, int> _failures = [];
 
     /// <summary>The names of the voters that callers of <see cref="RemoveAsync"/> are waiting for, once per caller.</summary>
     private ImmutableList<string> _unwanted = [];
@@ -49,12 +47,18 @@ internal sealed partial class VoterReconciler(
 
     public async Task RunAsync(CancellationToken leading)
     {
-        _failures.Clear();
+        monitor.FailedPromotions = [];
         while (true)
         {
             await Task.Delay(ReconcileInterval, time, leading);
             await WaitForPreviousChangeAsync(leading);
-            await ReconcileAsync(leading);
+            if (await ReconcileAsync(superseded: null, leading) is { } superseded)
+            {
+                // Until that voter is removed, the quorum needs one more node, so the removal follows at once.
+                await WaitForPreviousChangeAsync(leading);
+                await ReconcileAsync(superseded, leading);
+            }
+
             await GreetIfVoterUnreachableAsync();
         }
     }
@@ -83,14 +87,15 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    private VoterChange? Plan() => new VoterPlanner(voters.Names, monitor.Nodes, voters.Self, options.ReplaceAfter)
+    private VoterPlanner CreatePlanner(string? superseded) => new(voters.Names, monitor.Nodes, voters.Self, options.ReplaceAfter)
     {
+        Superseded = superseded,
         BootstrapIds = [.. directory.BootstrapIds],
-        Failures = _failures,
+        Failures = monitor.FailedPromotions,
         Unwanted = _unwanted,
         Unresponsive = [.. voters.Names.Where(raft.IsUnavailable)],
         QueueBytes = jobs.Read(tables => tables.Footprint.Bytes),
-    }.Plan();
+    };
 
     /// <summary>Waits until the last configuration entry is applied, and DotNext has adopted it.</summary>
     private async Task WaitForPreviousChangeAsync(CancellationToken leading)
@@ -119,34 +124,44 @@ internal sealed partial class VoterReconciler(
         return isDone();
     }
 
-    private async Task ReconcileAsync(CancellationToken leading)
+    /// <returns>The name of the voter whose successor has been promoted, or null.</returns>
+    private async Task<string?> ReconcileAsync(string? superseded, CancellationToken leading)
     {
-        if (Plan() is not { } change)
+        VoterPlanner planner = CreatePlanner(superseded);
+        if (planner.Plan() is not { } change)
         {
-            return;
+            monitor.FailedPromotions = [];
+            return null;
         }
 
         // No timeout is needed: a stalled catch-up aborts itself, and the entry commits unless leadership is lost.
-        string address = change.Node.Address;
+        Member node = change.Node;
+        long startedAt = time.GetTimestamp();
         try
         {
             if (change.RemovalReason is { } reason)
             {
-                LogRemoval(logger, address, reason);
-                bool isRequested = change.Node.IsLeaving || _unwanted.Contains(VoterName.Of(change.Node));
-                Replaced = isRequested ? Replaced.Remove(address) : Replaced.Add(address);
-                await raft.RemoveVoterAsync(VoterName.Of(change.Node), leading);
+                LogRemoval(logger, node.Address, reason);
+                bool isRequested = node.IsLeaving || _unwanted.Contains(VoterName.Of(node));
+                Replaced = isRequested ? Replaced.Remove(node.Address) : Replaced.Add(node.Address);
+                await raft.RemoveVoterAsync(VoterName.Of(node), leading);
+                return null;
             }
-            else
-            {
-                await AddAsync(change.Node, leading);
-            }
+
+            bool isPromoted = await AddAsync(node, isReplacement: planner.LostVoter is not null, leading);
+            return isPromoted ? planner.LostVoter : null;
         }
         catch (Exception error) when (error is OperationCanceledException or LeaderLostException
             || RaftNode.IsRaftError(error) || ClusterNetwork.IsTransportError(error))
         {
             // The next round, or the next leader, will see whether the change took effect.
-            LogNotChanged(logger, address, (error as RpcException)?.Status.Detail ?? error.Message);
+            LogNotChanged(logger, node.Address, (error as RpcException)?.Status.Detail ?? error.Message);
+            if (change.RemovalReason is null && error is RpcException failure)
+            {
+                RecordFailure(node, startedAt, DescribeAdmissionFailure(node, failure.Status));
+            }
+
+            return null;
         }
         finally
         {
@@ -154,44 +169,62 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    private async Task AddAsync(Member node, CancellationToken leading)
+    private static string DescribeAdmissionFailure(Member node, Status status) =>
+        status.StatusCode == StatusCode.FailedPrecondition
+            ? $"{status.Detail.TrimEnd('.')}."
+            : $"it does not answer the leader's calls. Check that {node.Address} is its address and is open, and check its disk.";
+
+    /// <summary>An attempt that took long to fail ends the worker's turn at once, because another may be waiting.</summary>
+    private void RecordFailure(Member node, long startedAt, string reason)
     {
-        // Count the attempt as failed up front, so that exceptions are covered too.
-        _failures[node.Id] = _failures.GetValueOrDefault(node.Id) + 1;
+        int attempts = monitor.FailedPromotions.GetValueOrDefault(node.Id)?.Attempts ?? 0;
+        attempts += time.GetElapsedTime(startedAt) > SlowFailure ? VoterPlanner.AttemptsPerTurn : 1;
+        monitor.FailedPromotions = monitor.FailedPromotions.SetItem(node.Id, new FailedPromotion(attempts, reason));
+    }
+
+    /// <returns>Whether the node is a voter now.</returns>
+    private async Task<bool> AddAsync(Member node, bool isReplacement, CancellationToken leading)
+    {
         if (node.AwaitsAdmission)
         {
             // The promotion waits for a heartbeat that confirms this: a voter that reports an empty log is taken for wiped.
             await AdmitAsync(node, leading);
-            return;
+            return false;
         }
 
         voters.Learner = VoterName.Of(node);
 
         // DotNext considers a node caught up only if it has an entry of this leader's term.
         await proposer.ProposeAsync([], leading);
-        if (await CatchUpAndAddAsync(node, leading))
+        long startedAt = time.GetTimestamp();
+        if (await CatchUpAndAddAsync(node, isReplacement, leading))
         {
-            _failures.Clear();
-            return;
+            monitor.FailedPromotions = monitor.FailedPromotions.Remove(node.Id);
+            return true;
         }
 
         LogNotAdded(logger, node.Address);
+        string reason = $"it does not catch up with the log. Check its disk, and that {node.Address} is open to the leader.";
+        RecordFailure(node, startedAt, reason);
         if (raft.IsTermBehind)
         {
             // The node rejects our stale term, and DotNext ignores the terms of non-voters. Force an election to raise ours.
             await raft.ResignAsync(leading);
         }
+
+        return false;
     }
 
-    /// <summary>Catching up can take hours, so it is aborted if a removal becomes necessary: the quorum may depend on
-    /// that.</summary>
-    private async Task<bool> CatchUpAndAddAsync(Member node, CancellationToken leading)
+    /// <summary>Catching up can take hours, so it is aborted if a removal becomes necessary: the quorum may depend on that. It is
+    /// also aborted if the voter that was to be replaced has recovered.</summary>
+    private async Task<bool> CatchUpAndAddAsync(Member node, bool isReplacement, CancellationToken leading)
     {
         using var cts = CancellationTokenSource.CreateLinkedTokenSource(leading);
         Task<bool> adding = raft.AddVoterAsync(new Uri(node.VoterName), cts.Token);
         while (await Task.WhenAny(adding, Task.Delay(ReconcileInterval, time, CancellationToken.None)) != adding)
         {
-            if (Plan() is { RemovalReason: not null })
+            VoterPlanner planner = CreatePlanner(superseded: null);
+            if (planner.Plan() is { RemovalReason: not null } || (isReplacement && planner.LostVoter is null))
             {
                 await cts.CancelAsync();
             }

@@ -26,7 +26,7 @@ internal static class StatusFindings
             findings.Add(divergence);
         }
 
-        findings.AddRange(DescribeMissingVoters(status.Nodes));
+        findings.AddRange(DescribeMissingVoters(status.Nodes, maxNames));
         findings.AddRange(DescribeWarnings(status, maxNames));
 
         bool hasWork = status.Leader is not null && status.Queue.Pending + status.Queue.Running > 0;
@@ -118,26 +118,31 @@ internal static class StatusFindings
     }
 
     /// <summary>Says if the cluster has too few voters, and which workers cannot take a voter's place.</summary>
-    private static IEnumerable<string> DescribeMissingVoters(IReadOnlyList<MemberStatus> nodes)
+    private static IEnumerable<string> DescribeMissingVoters(IReadOnlyList<MemberStatus> nodes, int maxNames)
     {
         int voters = nodes.Count(node => node.Role != "worker");
         int wanted = RaftSettings.VotersFor(nodes.Count(node => node is { Alive: true, ComputeOnly: false, Draining: false }));
+        MemberStatus[] blocked = [.. nodes.Where(node => node is { Alive: true, CannotVote: not null })];
         if (voters < wanted)
         {
-            yield return $"The cluster has {HumanFormat.Count(voters, "voter")}, and should have {wanted}. A node becomes a "
-                + "voter once it has copied the jobs. If this lasts, the leader's log says why.";
+            string advice = blocked.Length > 0
+                ? ""
+                : " A node becomes a voter once it has copied the jobs. If this lasts, the leader's log says why.";
+            yield return $"The cluster has {HumanFormat.Count(voters, "voter")}, and should have {wanted}.{advice}";
         }
 
         // During a rolling upgrade, old workers cannot vote. That is no cause for concern until a voter is needed.
-        bool hasLostVoter = nodes.Any(node => node is { Alive: false, Draining: false, Role: not "worker" });
-        if (voters < wanted || hasLostVoter)
+        if (voters < wanted || nodes.Any(MayNeedReplacing))
         {
-            foreach (MemberStatus node in nodes.Where(node => node is { Alive: true, CannotVote: not null }))
+            foreach (IGrouping<string?, string> names in blocked.GroupBy(node => node.CannotVote, Verdict.NameOf))
             {
-                yield return $"{Verdict.NameOf(node)} cannot become a voter: {node.CannotVote}";
+                yield return $"{ListNames([.. names], maxNames)} cannot become a voter: {names.Key}";
             }
         }
     }
+
+    private static bool MayNeedReplacing(MemberStatus node) => node is { Draining: false, Role: not "worker" }
+        and ({ Alive: false } or { Stalled: true } or { Failure: not null } or { EntriesBehind: > 0 });
 
     /// <summary>Nodes that report the same warning share a finding.</summary>
     private static IEnumerable<string> DescribeWarnings(ClusterStatus status, int maxNames) => status.Nodes

@@ -320,6 +320,6 @@ internal sealed class StatusView(
     private static string? FindReasonNotToVote(Member member, Member[] voting, long queueBytes)
     {
         bool isCandidate = !member.IsVoter && !member.ComputeOnly;
-        return isCandidate ? Candidates.FindDisqualification(member, voting, queueBytes) : null;
+        return isCandidate ? Candidates.FindReasonNotToPromote(member, voting, queueBytes) : null;
     }
 }

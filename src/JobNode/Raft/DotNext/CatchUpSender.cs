@@ -22,6 +22,13 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
     /// <summary>After a failure, a heartbeat must succeed before the next large message is sent.</summary>
     private bool _isProbing;
 
+    /// <summary>The highest index that the node has acknowledged. Unlike the match index here, this is no estimate.</summary>
+    private long _storedIndex;
+    private long _stored;
+    private long _failed;
+
+    public ReplicationCounts Counts => new(Volatile.Read(ref _stored), Volatile.Read(ref _failed));
+
     /// <summary>Starts sending what the node lacks up to this index, unless its <see cref="PeerReplicator"/> is already doing
     /// so.</summary>
     /// <returns>The pending reply. It is <c>ReplicatedWithLeaderTerm</c> only if the node has all entries up to this
@@ -74,7 +81,17 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
             // index.
             _matchIndex = isLarge ? sentIndex : match;
             _isProbing = true;
-            Result<ReplicationStatus> result = await sending;
+            Result<ReplicationStatus> result;
+            try
+            {
+                result = await sending;
+            }
+            catch
+            {
+                Interlocked.Increment(ref _failed);
+                throw;
+            }
+
             _isProbing = false;
             result = Correct(result, isComplete: sentIndex == lastIndex, isSnapshot, process.Term);
             _matchIndex = result.Value.Result switch
@@ -83,6 +100,7 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
                 HeartbeatResult.Rejected => Math.Max(0, Math.Min(match - 1, result.Value.LastIndex)),
                 _ => match,
             };
+            Count(result.Value.Result, sentIndex, isComplete: sentIndex == lastIndex);
             return result;
         }
     }
@@ -103,6 +121,19 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
         }
 
         return sent;
+    }
+
+    private void Count(HeartbeatResult result, long sentIndex, bool isComplete)
+    {
+        if (result is not (HeartbeatResult.Replicated or HeartbeatResult.ReplicatedWithLeaderTerm))
+        {
+            Interlocked.Increment(ref _failed);
+        }
+        else if (isComplete || sentIndex > _storedIndex)
+        {
+            _storedIndex = sentIndex;
+            Interlocked.Increment(ref _stored);
+        }
     }
 
     /// <summary>An entry that is no longer in the log is taken to have the snapshot's term.</summary>

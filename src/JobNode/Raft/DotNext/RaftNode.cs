@@ -118,6 +118,9 @@ internal sealed class RaftNode
     public bool IsUnavailable(string voter) =>
         Members.Any(member => member.Status == ClusterMemberStatus.Unavailable && MemberNames.NameOf(member) == voter);
 
+    /// <inheritdoc cref="ReplicationRounds.CountsOf"/>
+    public ReplicationCounts CountsOf(string voter) => _rounds.CountsOf(voter);
+
     /// <summary>Tells DotNext's replication which entries are already being streamed, so that none is sent twice.</summary>
     /// <param name="findStream">Returns the stream to a voter in a term, or null.</param>
     public void CoordinateWith(Func<string, long, PeerReplicator?> findStream) => _rounds.FindStream = findStream;

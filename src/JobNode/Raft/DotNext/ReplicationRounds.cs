@@ -39,6 +39,15 @@ internal sealed class ReplicationRounds(
     /// <summary>The highest term seen in any reply.</summary>
     public long HighestTerm => Volatile.Read(ref _highestTerm);
 
+    /// <summary>Returns the outcomes of the messages to a voter in the current term.</summary>
+    public ReplicationCounts CountsOf(string name)
+    {
+        lock (_lock)
+        {
+            return _byName.TryGetValue(name, out Voter? voter) && voter.Term == log.Term ? voter.Sender.Counts : default;
+        }
+    }
+
     /// <summary>Replicates to one node as part of a round.</summary>
     /// <exception cref="MemberUnavailableException">The node is left out of this round.</exception>
     public async ValueTask<Result<ReplicationStatus>> SendAsync(
