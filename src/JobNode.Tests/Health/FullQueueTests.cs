@@ -3,6 +3,7 @@ using JobNode.Bench.Soak;
 using JobNode.Jobs.Sharing;
 using JobNode.Raft;
 using JobNode.Settings;
+using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -90,21 +91,12 @@ public sealed class FullQueueTests
     {
         bool isBroken = true;
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { EntriesPerSnapshot = 20 });
-        cluster.OnSync = (_, sync) =>
-        {
-            if (Volatile.Read(ref isBroken) && Path.GetFileName(sync.Path).StartsWith("snapshot-", StringComparison.Ordinal))
-            {
-                throw new IOException("No space left on device");
-            }
-        };
+        cluster.OnSync = (_, sync) => FailSnapshot(sync, Volatile.Read(ref isBroken));
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         string id = await cluster.EnqueueAsync(0);
         ReplicatedJobs jobs = cluster.JobsOf(0);
-        for (int i = 0; i < 20; i++)
-        {
-            await cluster.Get<Proposer>(0).ProposeAsync([], default);
-        }
+        await WriteEntriesAsync(cluster, leader: 0, count: 20);
 
         await UntilRefusedAsync(cluster, "could not write a snapshot");
         Assert.Contains((await cluster.StatusAsync(0)).Node.Warnings, warning => warning.EndsWith("No space left on device"));
@@ -114,6 +106,28 @@ public sealed class FullQueueTests
         await cluster.SkipUntilAsync(() => Task.FromResult(jobs.Snapshot is not null), () => "the snapshot is retried");
         await UntilAcceptedAsync(cluster);
         Assert.Same(jobs, cluster.JobsOf(0));
+    }
+
+    [Fact]
+    public async Task A_spare_replaces_a_follower_whose_snapshots_keep_failing()
+    {
+        await using var cluster = new ClusterUnderTest(4, adapt: (options, _) => options with
+        {
+            EntriesPerSnapshot = 20,
+            ReplaceAfter = TimeSpan.FromSeconds(10),
+        });
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        int broken = (leader + 1) % 3;
+        cluster.OnSync = (node, sync) => FailSnapshot(sync, node == broken);
+        await WriteEntriesAsync(cluster, leader, count: 20);
+        await UntilRefusedAsync(cluster, $"{cluster.OptionsOf(broken).Listen} could not write a snapshot");
+
+        await cluster.SkipUntilAsync(
+            async () => (await cluster.StatusAsync(leader)).Node.Refusal is null, () => "jobs are accepted again");
+
+        await cluster.UntilVotersAsync([.. Enumerable.Range(0, 4).Where(node => node != broken)]);
     }
 
     [Theory]
@@ -155,6 +169,22 @@ public sealed class FullQueueTests
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         return cluster;
+    }
+
+    private static void FailSnapshot(SyncRequest sync, bool isBroken)
+    {
+        if (isBroken && Path.GetFileName(sync.Path).StartsWith("snapshot-", StringComparison.Ordinal))
+        {
+            throw new IOException("No space left on device");
+        }
+    }
+
+    private static async Task WriteEntriesAsync(ClusterUnderTest cluster, int leader, int count)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            await cluster.Get<Proposer>(leader).ProposeAsync([], default);
+        }
     }
 
     private static async Task FillAsync(ClusterUnderTest cluster, int jobs, int iterations) =>

@@ -244,10 +244,10 @@ public sealed class AdmissionTests
     {
         Member[] voters =
             [.. Enumerable.Range(1, 5).Select(i => new Member { IsVoter = true, QueueRoom = i, DiskRoom = 10 * i })];
-        var report = new Report { Members = { voters, new Member { QueueRoom = 0, DiskRoom = 0, SnapshotFailure = "x" } } };
+        var report = new Report { Members = { voters, new Member { QueueRoom = 0, DiskRoom = 0, SnapshotFailureSeconds = 0 } } };
         Assert.Equal(new QueueRoom(1, 30), QueueRoom.Of(report));
 
-        voters[0].SnapshotFailure = "x";
+        voters[0].SnapshotFailureSeconds = 0;
         Assert.Equal(Shortage.Snapshot, QueueRoom.Of(report)!.Blocker);
 
         voters[0].IsUnreachable = true;

@@ -1,7 +1,9 @@
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Raft;
 
@@ -48,6 +50,29 @@ public sealed class SnapshotScheduleTests : IDisposable
 
         await using LogUnderTest reopened = await LogUnderTest.OpenAsync(_directory);
         Assert.Equal(lastIndex, reopened.Log.LastIndex);
+    }
+
+    [Fact]
+    public async Task Only_the_failure_of_a_snapshot_that_is_due_refuses_jobs()
+    {
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(_directory);
+        var time = new FakeTimeProvider();
+        var schedule = new SnapshotSchedule(log.Log, entriesPerSnapshot: 1, time);
+        bool TryBegin() => schedule.TryBegin(last: null, index: 1, queueBytes: 1 << 30);
+
+        schedule.Disk = new DiskSpace(FreeBytes: 0, MinFreeBytes: 0, JournalBytes: 1 << 30, SnapshotBytes: 0);
+        Assert.False(TryBegin());
+        schedule.Disk = schedule.Disk with { FreeBytes = 1 << 25 };
+        Assert.True(TryBegin());
+        schedule.OnFailed(new IOException("full"));
+        Assert.Null(schedule.Failure);
+
+        schedule.OnApplied(new JournalEntry(index: 1, term: 1, isConfiguration: false, []));
+        Assert.False(TryBegin());
+        time.Advance(TimeSpan.FromSeconds(1));
+        Assert.True(TryBegin());
+        schedule.OnFailed(new IOException("full"));
+        Assert.Equal("full", schedule.Failure?.Message);
     }
 
     [Fact]

@@ -82,42 +82,16 @@ internal sealed partial class NodeHealth(
         $"The log of {self.Api} has forked from the leader's, and may hold jobs that the other voters lack. So the cluster "
         + "accepts no jobs while that node runs. Keep its data, and see docs/operations.md#a-log-has-forked.";
 
-    public Member Describe() => new()
+    public Member Describe()
     {
-        Id = directory.NodeId,
-        Address = self.Cluster,
-        ApiAddress = self.Api,
-        Zone = options.Zone,
-        Version = BuildInfo.Version,
-        Protocol = LogProtocol.Current,
-        Threads = (uint)Threads,
-        ComputeOnly = options.ComputeOnly,
-        IsVoter = voters.IsVoter,
-        AwaitsAdmission = voters.IsEmpty,
-        Draining = lifetime.IsDraining,
-        IsLeaving = lifetime.IsLeaving,
-        DiskLow = disk.IsLow,
-        DiskRoom = disk.Space?.Room ?? long.MaxValue,
-        SnapshotFailure = snapshots.Failure ?? "",
-        MemoryLow = memory.IsLow,
-        MemoryLimit = memory.Limit,
-        QueueRoom = memory.Room,
-        IsStalled = stalls.CannotCommit || stalls.IsDiskHung || lifetime.HaltReason is not null,
-        IsLoading = !log.IsOpen && lifetime.HaltReason is null && lifetime.Failure is null,
-        LogIndex = log.LastIndex,
-        WriteSeconds = stalls.WriteLatency.TotalSeconds,
-        VoterName = directory.VoterName!.ToString(),
-        Failure = lifetime.Failure ?? "",
-        Warnings = { Warnings },
-        Conflict = log.Failure is ForkedLogException ? ForkConflict : rivals.OwnConflict ?? "",
-        SetAside = { data.SetAside.Select(folder => folder.Path) },
-        AuthFailures = { authFailures.Current },
-        StateDigests = { voters.IsVoter && lifetime.HaltReason is null ? jobs.RecentChecksums() : [] },
+        Member member = DescribeState();
+        if (snapshots.Failure is { } failure)
+        {
+            member.SnapshotFailureSeconds = time.GetElapsedTime(failure.Since).TotalSeconds;
+        }
 
-        // The index is read first, so that a change in between cannot make the configuration look stale.
-        AppliedIndex = voters.IsVoter ? log.AppliedIndex : 0,
-        Configuration = voters.IsVoter ? UnsafeByteOperations.UnsafeWrap(voters.Configuration.Bytes) : ByteString.Empty,
-    };
+        return member;
+    }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -169,6 +143,42 @@ internal sealed partial class NodeHealth(
         }
     }
 
+    private Member DescribeState() => new()
+    {
+        Id = directory.NodeId,
+        Address = self.Cluster,
+        ApiAddress = self.Api,
+        Zone = options.Zone,
+        Version = BuildInfo.Version,
+        Protocol = LogProtocol.Current,
+        Threads = (uint)Threads,
+        ComputeOnly = options.ComputeOnly,
+        IsVoter = voters.IsVoter,
+        AwaitsAdmission = voters.IsEmpty,
+        Draining = lifetime.IsDraining,
+        IsLeaving = lifetime.IsLeaving,
+        DiskLow = disk.IsLow,
+        DiskRoom = disk.Space?.Room ?? long.MaxValue,
+        MemoryLow = memory.IsLow,
+        MemoryLimit = memory.Limit,
+        QueueRoom = memory.Room,
+        IsStalled = stalls.CannotCommit || stalls.IsDiskHung || lifetime.HaltReason is not null,
+        IsLoading = !log.IsOpen && lifetime.HaltReason is null && lifetime.Failure is null,
+        LogIndex = log.LastIndex,
+        WriteSeconds = stalls.WriteLatency.TotalSeconds,
+        VoterName = directory.VoterName!.ToString(),
+        Failure = lifetime.Failure ?? "",
+        Warnings = { Warnings },
+        Conflict = log.Failure is ForkedLogException ? ForkConflict : rivals.OwnConflict ?? "",
+        SetAside = { data.SetAside.Select(folder => folder.Path) },
+        AuthFailures = { authFailures.Current },
+        StateDigests = { voters.IsVoter && lifetime.HaltReason is null ? jobs.RecentChecksums() : [] },
+
+        // The index is read first, so that a change in between cannot make the configuration look stale.
+        AppliedIndex = voters.IsVoter ? log.AppliedIndex : 0,
+        Configuration = voters.IsVoter ? UnsafeByteOperations.UnsafeWrap(voters.Configuration.Bytes) : ByteString.Empty,
+    };
+
     private void OnLogFailed(Exception error)
     {
         if (error is ForkedLogException)
@@ -216,7 +226,7 @@ internal sealed partial class NodeHealth(
 
         if (snapshots.Failure is { } failure)
         {
-            yield return $"A snapshot could not be written, so new jobs are refused until a retry succeeds: {failure}";
+            yield return $"A snapshot could not be written, so new jobs are refused until a retry succeeds: {failure.Message}";
         }
 
         if (IsDiskSlow)

@@ -29,9 +29,9 @@ internal static class Candidates
                 + $"{Math.Max(0, worker.QueueRoom) >> 20} MiB. Give it more memory.";
         }
 
-        if (worker.DiskLow)
+        if (worker.DiskLow || (worker.HasDiskRoom && worker.DiskRoom < SameSize * queueBytes))
         {
-            return "its disk is nearly full. Free some space.";
+            return "its disk is too full for the queue. Free some space.";
         }
 
         return worker.Failure.Length > 0 ? "it has just restarted after a failure. See its log." : null;
@@ -53,8 +53,9 @@ internal static class Candidates
 
         if (LowersRoom(worker, [.. voters.Where(QueueRoom.IsLiveVoter)]))
         {
-            return $"it has room for only {Math.Max(0, worker.QueueRoom) >> 20} MiB of jobs, less than the voters, so it is kept "
-                + "for replacing a lost one. Give it more memory, or start it with --compute-only.";
+            return $"it has room for only {RoomOf(worker) >> 20} MiB of jobs, less than the voters, so it is kept for replacing "
+                + $"a lost one. Give it more {(RoomOf(worker) < worker.QueueRoom ? "disk space" : "memory")}, or start it with "
+                + "--compute-only.";
         }
 
         return null;
@@ -72,7 +73,10 @@ internal static class Candidates
             return false;
         }
 
-        return Math.Max(0, worker.QueueRoom) < SameSize * known.Min(voter => voter.QueueRoom)
+        return RoomOf(worker) < SameSize * known.Min(RoomOf)
             || worker.MemoryLimit < SameSize * known.Min(voter => voter.MemoryLimit);
     }
+
+    /// <summary>The largest queue that both the memory and the disk of a node can hold.</summary>
+    public static long RoomOf(Member node) => Math.Clamp(node.QueueRoom, 0, node.HasDiskRoom ? node.DiskRoom : long.MaxValue);
 }

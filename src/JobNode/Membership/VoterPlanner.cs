@@ -180,6 +180,7 @@ internal sealed class VoterPlanner(
 
         // A voter whose log has forked may hold the only copy of some jobs, so an operator must decide.
         { Member.Conflict: "" } node when node.Stall > replaceAfter => State.Lost,
+        var node when node.Member.SnapshotFailureSeconds > replaceAfter.TotalSeconds => State.Lost,
         { Member.Draining: true } => State.Stopped,
         _ => IsAnswering(voter) ? State.Live : State.Down,
     };
@@ -207,7 +208,7 @@ internal sealed class VoterPlanner(
                 .Where(node => !HasAddressOfLiveVoter(node))
                 .Where(node => Candidates.FindDisqualification(node.Member, known, QueueBytes) is null)
                 .OrderBy(TurnsOf)
-                .ThenByDescending(node => LowersRoom(node) ? node.Member.QueueRoom : long.MaxValue)
+                .ThenByDescending(node => LowersRoom(node) ? Candidates.RoomOf(node.Member) : long.MaxValue)
                 .ThenBy(node => known.Count(voter => voter.Zone == node.Member.Zone))
                 .ThenBy(node => node.Member.Address, StringComparer.Ordinal),
         ];
@@ -229,6 +230,7 @@ internal sealed class VoterPlanner(
             State.Stopped => "it has shut down, and the cluster is safer without it",
             _ when node.Downtime > replaceAfter => $"it was unreachable for {SecondsOf(node.Downtime)}",
             _ when node.Stall > replaceAfter => $"it has stored no entries for {SecondsOf(node.Stall)}",
+            _ when node.Member.HasSnapshotFailureSeconds => "it cannot write its snapshot",
             _ => "it recovered only after its successor had caught up",
         });
 

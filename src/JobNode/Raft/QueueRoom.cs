@@ -66,7 +66,7 @@ internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortag
     /// <summary>What an unreachable voter last said about its memory or disk no longer limits anybody.</summary>
     public static bool IsLiveVoter(Member node) => node is { IsVoter: true, IsUnreachable: false };
 
-    public static bool HasFailedSnapshot(Member node) => IsLiveVoter(node) && node.SnapshotFailure.Length > 0;
+    public static bool HasFailedSnapshot(Member node) => IsLiveVoter(node) && node.HasSnapshotFailureSeconds;
 
     /// <summary>
     /// Says in a report which voters limit a full queue. They cannot tell themselves, since it never exceeds their room.

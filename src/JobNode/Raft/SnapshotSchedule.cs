@@ -22,16 +22,26 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
     private static readonly TimeSpan MaxRetryDelay = TimeSpan.FromSeconds(30);
 
     private volatile DiskSpace? _disk;
-    private volatile string? _failure;
-    private long _bytesSince;
-    private int _entriesSince;
+    private volatile SnapshotFailure? _failure;
+
+    /// <summary>The entries that have been applied: until now, until the current snapshot began, and until the last one did.
+    /// </summary>
+    private (long Count, long Bytes) _applied;
+    private (long Count, long Bytes) _begun;
+    private (long Count, long Bytes) _saved;
 
     /// <summary>The size of the queue in the last snapshot.</summary>
     private long _queueBytes;
 
     /// <summary>The first index of the segment that was begun for the next snapshot; 0 if there is none.</summary>
     private long _segmentStart;
+    private long _bytesBeforeSegment;
+
+    /// <summary>Whether the current snapshot is written only to free space on a tight disk.</summary>
+    private bool _isOptional;
     private long _failedAt;
+
+    /// <summary>Zero unless the last snapshot failed.</summary>
     private TimeSpan _retryDelay;
 
     /// <summary>The last measurement of the disk, or null before the first.</summary>
@@ -41,17 +51,18 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
         set => _disk = value;
     }
 
-    /// <summary>Why snapshots have been failing; null if the last one was written.</summary>
-    public string? Failure => _failure;
+    /// <summary>
+    /// Null unless a snapshot that is due keeps failing. One that was only meant to free space does not count, or a single nearly
+    /// full disk would make the whole cluster refuse jobs.
+    /// </summary>
+    public SnapshotFailure? Failure => _failure;
 
     /// <summary>Whether the last snapshot was begun on a tight disk, and so replaces all older segments of the journal.</summary>
     public bool FreesAllSegments { get; private set; }
 
-    public void OnApplied(JournalEntry entry)
-    {
-        _bytesSince += entry.Length;
-        _entriesSince++;
-    }
+    private long BytesSinceSaved => _applied.Bytes - _saved.Bytes;
+
+    public void OnApplied(JournalEntry entry) => _applied = (_applied.Count + 1, _applied.Bytes + entry.Length);
 
     /// <summary>Returns whether to write a snapshot now. The caller must then report the outcome.</summary>
     /// <param name="last">The newest snapshot, or null.</param>
@@ -59,8 +70,15 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
     /// <param name="queueBytes">The size of the queue.</param>
     public bool TryBegin(SnapshotFile? last, long index, long queueBytes)
     {
-        bool isTight = Disk?.IsTightFor(queueBytes) == true;
-        if (!IsDue(last, queueBytes, isTight))
+        if (_retryDelay > TimeSpan.Zero && time.GetElapsedTime(_failedAt) < _retryDelay)
+        {
+            return false;
+        }
+
+        // A disk that is completely full could not even begin a segment, and its journal would fail.
+        bool isTight = Disk is { HasJournalReserve: true } disk && disk.IsTightFor(queueBytes);
+        _isOptional = !IsDue(last, queueBytes);
+        if (_isOptional && !(isTight && FreesSpace(last, queueBytes)))
         {
             return false;
         }
@@ -69,6 +87,7 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
         if (isTight && _segmentStart == 0)
         {
             _segmentStart = log.BeginSegment();
+            _bytesBeforeSegment = _applied.Bytes;
         }
 
         if (index < _segmentStart)
@@ -77,53 +96,59 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
         }
 
         FreesAllSegments = _segmentStart > 0;
-        _segmentStart = 0;
-        _bytesSince = 0;
-        _entriesSince = 0;
+        _begun = _applied;
         return true;
     }
 
     /// <summary>Reports a snapshot that was written, loaded or received.</summary>
     public void OnSaved(long queueBytes)
     {
+        _saved = _begun;
+        _segmentStart = 0;
         _queueBytes = queueBytes;
+        _retryDelay = TimeSpan.Zero;
         _failure = null;
     }
 
     public void OnFailed(Exception error)
     {
+        // Each segment takes space, so the retries of an idle node share one.
+        if (_applied.Bytes - _bytesBeforeSegment >= MinFreedBytes)
+        {
+            _segmentStart = 0;
+        }
+
+        FreesAllSegments = false;
         _failedAt = time.GetTimestamp();
-        _retryDelay = _failure is null ? FirstRetryDelay : new TimeSpan(Math.Min(2 * _retryDelay.Ticks, MaxRetryDelay.Ticks));
-        _failure ??= error.Message;
+        _retryDelay = new TimeSpan(Math.Clamp(2 * _retryDelay.Ticks, FirstRetryDelay.Ticks, MaxRetryDelay.Ticks));
+        if (!_isOptional)
+        {
+            _failure ??= new SnapshotFailure(error.Message, _failedAt);
+        }
     }
 
-    private bool IsDue(SnapshotFile? last, long queueBytes, bool isTight)
+    private bool IsDue(SnapshotFile? last, long queueBytes)
     {
-        if (_failure is not null)
-        {
-            return time.GetElapsedTime(_failedAt) >= _retryDelay;
-        }
-
-        if (_entriesSince >= entriesPerSnapshot || last is { IsCorrupt: true })
+        if (_failure is not null || _applied.Count - _saved.Count >= entriesPerSnapshot || last is { IsCorrupt: true })
         {
             return true;
         }
 
-        long lastBytes = last?.File.Length ?? 0;
-        bool hasLogGrown = _bytesSince >= Math.Max(MinLogBytes, lastBytes);
-        bool hasStateShrunk = queueBytes < _queueBytes / 2 && lastBytes >= (isTight ? MinFreedBytes : MinLogBytes);
-        if (hasLogGrown || hasStateShrunk)
-        {
-            return true;
-        }
-
-        if (!isTight || Disk is not { } disk)
-        {
-            return false;
-        }
-
-        // The measurement may be from before the last compaction.
-        long journalBytes = FreesAllSegments ? _bytesSince : disk.JournalBytes;
-        return journalBytes >= Math.Max(MinFreedBytes, Math.Min(queueBytes, disk.MinFreeBytes) / 4);
+        return BytesSinceSaved >= Math.Max(MinLogBytes, last?.File.Length ?? 0) || HasShrunk(last, queueBytes, MinLogBytes);
     }
+
+    private bool FreesSpace(SnapshotFile? last, long queueBytes)
+    {
+        // The measurement may be from before the last compaction.
+        long journalBytes = FreesAllSegments ? BytesSinceSaved : Disk!.JournalBytes;
+        long worthwhile = Math.Max(MinFreedBytes, Math.Min(queueBytes, Disk!.MinFreeBytes) / 4);
+        return journalBytes >= worthwhile || HasShrunk(last, queueBytes, MinFreedBytes);
+    }
+
+    private bool HasShrunk(SnapshotFile? last, long queueBytes, long minFileBytes) =>
+        queueBytes < _queueBytes / 2 && last?.File.Length >= minFileBytes;
 }
+
+/// <param name="Message">The first error.</param>
+/// <param name="Since">Its timestamp.</param>
+internal sealed record SnapshotFailure(string Message, long Since);

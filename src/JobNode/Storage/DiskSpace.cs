@@ -14,6 +14,9 @@ internal sealed record DiskSpace(long FreeBytes, long MinFreeBytes, long Journal
 
     public bool IsBelowMinimum => FreeBytes < MinFreeBytes;
 
+    /// <summary>Whether a snapshot could even begin (<see cref="GuardJournal"/>).</summary>
+    public bool HasJournalReserve => FreeBytes > MinJournalReserve;
+
     /// <summary>
     /// The largest queue that this disk can keep. The last snapshot stays until the next is complete, so it must hold two. The
     /// node's own writes leave this figure unchanged, so an old measurement is as good as a new one.

@@ -274,7 +274,7 @@ internal sealed class StatusView(
         _ when leader is null && voters.IsEmpty && monitor.Report is null => "starting",
         _ when leader is null => "noQuorum",
         _ when IsStalled(leader) => "stalled",
-        { IsVoter: true } when health.IsDiskLow || me.SnapshotFailure.Length > 0 => "diskLow",
+        { IsVoter: true } when health.IsDiskLow || me.HasSnapshotFailureSeconds => "diskLow",
         _ when health.IsMemoryLow => "memoryLow",
         _ => "ready",
     };
