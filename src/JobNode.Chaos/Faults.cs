@@ -98,6 +98,7 @@ internal static class Faults
         new("transfer", FaultGroup.Process, TransferAsync),
         new("cut", FaultGroup.Network, PartitionAsync),
         new("cut-one-way", FaultGroup.Network, PartitionOneWayAsync),
+        new("port-blocked", FaultGroup.Exclusive, UselessVoterFaults.BlockPortAsync),
         new("isolate", FaultGroup.Network, context => DegradeAllAsync(context, "all hosts are isolated", LinkFault.Cut)),
         new("loss", FaultGroup.Network, context => DegradeAllAsync(
             context, "packet loss", new LinkFault { Loss = context.Random.Next(1, 20) / 100.0 })),
@@ -111,6 +112,7 @@ internal static class Faults
         new("clock", FaultGroup.Disk, ClockFaults.SkewAsync),
         new("disk-full-one", FaultGroup.Disk, context => DiskFaults.FillAsync(context, 1)),
         new("disk-full-two", FaultGroup.Disk, context => DiskFaults.FillAsync(context, 2)),
+        new("disk-stays-full", FaultGroup.Exclusive, UselessVoterFaults.KeepDiskFullAsync),
         new("sync-error", FaultGroup.Disk, DiskFaults.FailOneSyncAsync, LosesData: true),
         new("sync-errors", FaultGroup.Disk, DiskFaults.FailSyncsAsync, LosesData: true),
         new("sync-error-power", FaultGroup.Exclusive, DiskFaults.FailSyncsAndPowerAsync),

@@ -56,6 +56,8 @@ internal sealed class Host
 
     public string ClusterAddress { get; private set; }
 
+    public int ClusterPort => int.Parse(ClusterAddress.Split(':')[1]);
+
     public Disk Disk { get; }
 
     public string LogPath { get; }

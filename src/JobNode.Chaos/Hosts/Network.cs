@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Diagnostics;
 
 namespace JobNode.Chaos.Hosts;
@@ -17,6 +18,9 @@ internal sealed record LinkFault
 
     /// <summary>The bandwidth limit; 0 for none.</summary>
     public long BytesPerSecond { get; init; }
+
+    /// <summary>Restricts the fault to the TCP packets for this port; 0 for all packets.</summary>
+    public int Port { get; init; }
 }
 
 /// <summary>
@@ -82,21 +86,36 @@ internal sealed class Network
     }
 
     /// <summary>Drops all packets from one group of hosts to another.</summary>
-    public void CutOneWay(IEnumerable<Host> from, IEnumerable<Host> to)
-    {
-        foreach (Host sender in from)
-        {
-            foreach (Host receiver in to.Where(receiver => receiver != sender))
-            {
-                _links[sender.Number, receiver.Number] = LinkFault.Cut;
-            }
-        }
-    }
+    public void CutOneWay(IEnumerable<Host> from, IEnumerable<Host> to) => DegradeOneWay(from, to, _ => LinkFault.Cut);
+
+    /// <summary>Keeps one group of hosts from calling the cluster ports of another, as a firewall does. Calls in the opposite
+    /// direction still get their replies.</summary>
+    public void BlockCalls(IEnumerable<Host> from, IEnumerable<Host> to) =>
+        DegradeOneWay(from, to, receiver => LinkFault.Cut with { Port = receiver.ClusterPort });
 
     /// <summary>Returns how many bytes a host has been sent over throttled links.</summary>
     public long ThrottledBytes(Host to) => Interlocked.Read(ref _throttledBytes[to.Number]);
 
     public void Heal() => Array.Clear(_links);
+
+    private static bool IsForPort(ReadOnlySpan<byte> packet, int port)
+    {
+        const int ProtocolOffset = 9;
+        const int Tcp = 6;
+        int headerBytes = 4 * (packet[0] & 0xf);
+        return packet[ProtocolOffset] == Tcp && BinaryPrimitives.ReadUInt16BigEndian(packet[(headerBytes + 2)..]) == port;
+    }
+
+    private void DegradeOneWay(IEnumerable<Host> from, IEnumerable<Host> to, Func<Host, LinkFault> faultTo)
+    {
+        foreach (Host sender in from)
+        {
+            foreach (Host receiver in to.Where(receiver => receiver != sender))
+            {
+                _links[sender.Number, receiver.Number] = faultTo(receiver);
+            }
+        }
+    }
 
     private static void StartThread(string name, ThreadStart run) =>
         new Thread(run) { IsBackground = true, Name = name }.Start();
@@ -135,7 +154,7 @@ internal sealed class Network
 
             int to = buffer[LastByteOfDestination];
             LinkFault? fault = _links[from, to];
-            if (fault is null)
+            if (fault is null || (fault.Port != 0 && !IsForPort(buffer, fault.Port)))
             {
                 Deliver(to, buffer.AsSpan(0, length));
             }

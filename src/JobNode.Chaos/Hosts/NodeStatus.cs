@@ -11,6 +11,7 @@ namespace JobNode.Chaos.Hosts;
 /// <param name="Unfinished">Number of pending and running jobs.</param>
 /// <param name="Completed">Number of results waiting to be pulled.</param>
 /// <param name="Voters">The voters' cluster addresses.</param>
+/// <param name="Storing">Those of the voters that are reachable and keep up with the log.</param>
 /// <param name="Alive">Number of nodes that the leader can reach.</param>
 /// <param name="Warnings">The node's warnings.</param>
 /// <param name="Version">The node's version.</param>
@@ -25,6 +26,7 @@ internal sealed record NodeStatus(
     long Unfinished,
     long Completed,
     IReadOnlyList<string> Voters,
+    IReadOnlyList<string> Storing,
     int Alive,
     string Warnings,
     string Version,
@@ -51,10 +53,14 @@ internal sealed record NodeStatus(
             queue.GetProperty("completed").GetInt64(),
             [.. nodes.Where(member => member.GetProperty("role").GetString() != "worker")
                 .Select(member => member.GetProperty("address").GetString()!)],
+            [.. nodes.Where(IsStoring).Select(member => member.GetProperty("address").GetString()!)],
             nodes.Count(member => member.GetProperty("alive").GetBoolean()),
             string.Join(' ', node.GetProperty("warnings").EnumerateArray().Select(warning => warning.GetString())),
             node.GetProperty("version").GetString()!,
             root.GetProperty("term").GetInt64(),
             root.GetProperty("verdict").GetProperty("health").GetString() == "well");
     }
+
+    private static bool IsStoring(JsonElement member) => member.GetProperty("alive").GetBoolean()
+        && member.TryGetProperty("entriesBehind", out JsonElement behind) && behind.GetRawText() == "0";
 }
