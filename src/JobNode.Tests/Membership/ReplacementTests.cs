@@ -46,7 +46,7 @@ public sealed class ReplacementTests
         await using ClusterUnderTest cluster = Create(5);
         (int leader, int dead, int other) = await StartThreeAsync(cluster);
         cluster.Network.Hold = request =>
-            request.RequestUri!.Port == cluster.PortOf(Spare) && request.RequestUri.AbsolutePath.StartsWith(DotNextSetup.Path)
+            request.RequestUri!.Port == cluster.PortOf(Spare) && request.Headers.Contains(RaftHeaders.Type)
                 ? Task.FromException(new HttpRequestException("lost"))
                 : Task.CompletedTask;
         await cluster.StartAsync(Spare);

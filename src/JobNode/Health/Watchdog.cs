@@ -109,7 +109,7 @@ internal sealed partial class Watchdog(
         _applied = log.AppliedIndex;
         _applyStall = isStuck ? _applyStall + TickInterval : TimeSpan.Zero;
         _inboundStall = monitor.IsCutOffInbound ? _inboundStall + TickInterval : TimeSpan.Zero;
-        if (discovery.Current is not null && !discovery.IsSelf)
+        if (_futileHandovers > 0 && IsLeaderCallable())
         {
             _futileHandovers = 0;
         }
@@ -129,6 +129,17 @@ internal sealed partial class Watchdog(
             // call it, because it lacks the next leader's first entry.
             _steppingDown = transfer.StepDownAsync();
         }
+    }
+
+    /// <summary>Whether another voter has taken over, or most voters have reached this one after all.</summary>
+    private bool IsLeaderCallable()
+    {
+        if (!discovery.IsSelf)
+        {
+            return discovery.Current is not null;
+        }
+
+        return monitor.Nodes.Count(node => node is { IsConnected: true, Member.IsVoter: true }) > voters.Count / 2;
     }
 
     private string? FindReasonToStepDown()

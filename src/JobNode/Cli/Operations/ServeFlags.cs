@@ -38,7 +38,7 @@ internal sealed class ServeFlags(Verb verb)
         Flags.Switch("--compute-only", "Never become a voter. For ephemeral machines such as spot instances."));
 
     private readonly Option<TimeSpan?> _replaceAfter = verb.Define(Flags.Duration(
-        "--replace-after", "Replace a voter with a worker once it has been unreachable this long (default 2m)."));
+        "--replace-after", "Replace a voter with a worker once it has been down or stored nothing this long (default 2m)."));
 
     private readonly Option<int?> _threads = verb.Define(
         Flags.Number("--threads", "Hash threads (default: one per core; 0: compute nothing).", 0, 4096));
