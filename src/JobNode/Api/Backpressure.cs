@@ -72,7 +72,8 @@ internal sealed class Backpressure(
             Shortage.None => null,
             Shortage.Memory => ExplainMemory(cluster),
             Shortage.Disk => Problems.DiskLow(),
-            Shortage.Snapshot => Problems.SnapshotFailed(cluster?.Members.FirstOrDefault(QueueRoom.HasFailedSnapshot)),
+            Shortage.Snapshot =>
+                Problems.SnapshotFailed(cluster?.Members.FirstOrDefault(QueueRoom.HasFailedSnapshot)?.ApiAddress ?? "A voter"),
             Shortage.JobsMax => Problems.TooManyJobs(options.MaxJobs, isPerClient: false),
             _ => Problems.QueueFull(),
         };

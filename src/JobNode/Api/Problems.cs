@@ -256,8 +256,8 @@ internal static class Problems
         retryAfterSeconds: 30);
 
     /// <summary>This shares the type of <see cref="DiskLow"/>, which is its usual cause, so clients need no new case.</summary>
-    public static Problem SnapshotFailed(Member? voter) => new("disk-low", 507, "Disk space low",
-        $"{voter?.ApiAddress ?? "A voter"} could not write a snapshot, so new jobs are refused until a retry succeeds. "
+    public static Problem SnapshotFailed(string voter) => new("disk-low", 507, "Disk space low",
+        $"{voter} could not write a snapshot, so new jobs are refused until a retry succeeds. "
         + "Results can still be pulled. Repair what GET /status warns about, or stop that voter if it is one of several.",
         retryAfterSeconds: 30);
 

@@ -126,8 +126,8 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
     public bool IsFull(JobTables tables)
     {
         long room = Room.Bytes;
-        return tables.Footprint.Bytes + Math.Min(Footprint.MaxJobBytes, room / 100) > room
-            && history.FindAny(tables, maxJobs: 1, protocol()) is null;
+        long nextJob = Math.Clamp(room / 100, Footprint.MaxBytesOf(proofPoints: 0), Footprint.MaxJobBytes);
+        return tables.Footprint.Bytes + nextJob > room && history.FindAny(tables, maxJobs: 1, protocol()) is null;
     }
 
     private static long UnpulledOf(JobTables tables) => tables.Queues.Pending.Count + tables.Queues.Completed.Count;
