@@ -133,6 +133,18 @@ public sealed class AdmissionTests
     }
 
     [Fact]
+    public void The_key_of_another_client_does_not_make_a_confined_job_a_retry()
+    {
+        Propose(NameClients(), OfClient("ana", Enqueue(1)));
+        _admission.Room = new QueueRoom(0);
+        Assert.Equal(Code.Duplicate, Propose(OfClient("ana", Retry(1)))[0].Code);
+        Assert.Equal(Code.QueueFull, Propose(OfClient("ben", Retry(1)))[0].Code);
+
+        static Command OfClient(string name, Command command) =>
+            new() { Enqueue = new Job(command.Enqueue) { ClientName = name }, IsConfined = true };
+    }
+
+    [Fact]
     public void The_job_limit_of_the_node_that_took_a_request_counts_the_jobs_in_the_same_entry()
     {
         Command[] commands = [.. Enumerable.Range(1, 4).Select(id => Enqueue(id))];

@@ -38,7 +38,7 @@ internal readonly record struct Demand(int Command, int Row, Job? Settings, long
             for (int row = 0; row < (command.EnqueueFiles?.Count ?? 1); row++)
             {
                 JobRow job = command.EnqueueFiles?.RowAt(row) ?? JobRow.Of(settings);
-                if (IsKnown(tables, job, settings))
+                if (IsKnown(tables, job, command))
                 {
                     continue;
                 }
@@ -53,7 +53,7 @@ internal readonly record struct Demand(int Command, int Row, Job? Settings, long
     }
 
     /// <summary>Whether a job is a retry. A file with a known key may still be new, since it replaces a cancelled job.</summary>
-    private static bool IsKnown(JobTables tables, in JobRow job, Job settings)
+    private static bool IsKnown(JobTables tables, in JobRow job, Command command)
     {
         if (tables.Jobs.Records.Find(job.Id) >= 0)
         {
@@ -65,9 +65,11 @@ internal readonly record struct Demand(int Command, int Row, Job? Settings, long
             return false;
         }
 
+        Job settings = command.NewJobSettings!;
+        UInt128 key = command.IsConfined ? ConfinedKeys.KeyOf(tables, job.Key, settings.ClientName) : job.Key;
         bool isFile = settings.SourceKey != 0;
-        return tables.Jobs.FindByKey(job.Key) is { } known
+        return tables.Jobs.FindByKey(key) is { } known
             ? !isFile || known.State != JobState.Cancelled
-            : !isFile && tables.Jobs.Tombstones.Find(job.Key) is not null;
+            : !isFile && tables.Jobs.Tombstones.Find(key) is not null;
     }
 }
