@@ -58,7 +58,7 @@ public sealed class SnapshotTests
                 ApplyBurst();
             }
 
-            byte[] expected = Write(new JobSnapshot(machine.Tables));
+            UInt128 expected = machine.Tables.Checksum;
             using var frozen = new JobSnapshot(machine.Tables);
             using var written = new MemoryStream();
             frozen.Write(written, read =>
@@ -68,7 +68,7 @@ public sealed class SnapshotTests
                 read();
             });
 
-            Assert.True(expected.AsSpan().SequenceEqual(written.ToArray()), $"seed {seed}");
+            Assert.Equal(expected, JobSnapshot.Read(new MemoryStream(written.ToArray())).Checksum);
             Assert.Equal(0, frozen.SavedBytes);
 
             void ApplyBurst()
@@ -80,6 +80,30 @@ public sealed class SnapshotTests
                 }
             }
         }
+    }
+
+    [Fact]
+    public void The_jobs_that_have_changed_are_written_first_wherever_they_are()
+    {
+        const int Jobs = 20_000;
+        var machine = new JobStateMachine();
+        JobStateMachineTests.Fill(machine, Jobs);
+        using var frozen = new JobSnapshot(machine.Tables);
+        for (int id = Jobs; id > Jobs - 4_096; id--)
+        {
+            machine.Apply(new Command { Cancel = Number(id) }, 6);
+        }
+
+        int pagesWithOldValues = 0;
+        using var written = new MemoryStream();
+        frozen.Write(written, read =>
+        {
+            pagesWithOldValues += frozen.SavedBytes > 0 ? 1 : 0;
+            read();
+        });
+
+        Assert.Equal(2, pagesWithOldValues);
+        Assert.Equal(Jobs, JobSnapshot.Read(new MemoryStream(written.ToArray())).Queues.Pending.Count);
     }
 
     [Fact]

@@ -11,7 +11,7 @@ namespace JobNode.Raft;
 /// <param name="time">Measures the waits for a client.</param>
 internal sealed class FrozenStates(StateLock stateLock, long allowanceBytes, TimeProvider time)
 {
-    /// <summary>How long a download may delay the applier in all. After three seconds, the node would count as stalled.</summary>
+    /// <summary>How long a download may delay one entry. After three seconds, the node would count as stalled.</summary>
     public static readonly TimeSpan MaxClientDelay = TimeSpan.FromSeconds(2);
 
     private readonly List<State> _states = [];
@@ -34,19 +34,20 @@ internal sealed class FrozenStates(StateLock stateLock, long allowanceBytes, Tim
     /// <summary>Waits until the old values fit into the allowance. It abandons a download that takes too long for that.</summary>
     public async ValueTask WaitForWritersAsync()
     {
+        long? startedAt = null;
         while (_states.Count > 0 && FindWait() is ({ } released, var download))
         {
+            startedAt ??= time.GetTimestamp();
+            TimeSpan left = MaxClientDelay - time.GetElapsedTime(startedAt.Value);
             if (download is null)
             {
                 await released;
-                continue;
             }
-
-            long startedAt = time.GetTimestamp();
-            await released.WaitAsync(MaxClientDelay - download.Delay, time)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            download.Delay += time.GetElapsedTime(startedAt);
-            if (download.Delay >= MaxClientDelay)
+            else if (left > TimeSpan.Zero)
+            {
+                await released.WaitAsync(left, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+            else
             {
                 download.Dispose();
             }
@@ -83,9 +84,6 @@ internal sealed class FrozenStates(StateLock stateLock, long allowanceBytes, Tim
 
         /// <summary>Whether it is written straight to a client, which may be arbitrarily slow.</summary>
         public bool IsDownload { get; set; }
-
-        /// <summary>How long the applier has waited for this download.</summary>
-        public TimeSpan Delay { get; set; }
 
         /// <exception cref="DownloadAbandonedException">The applier has stopped waiting for this download.</exception>
         public void Write(Stream destination) => Write(destination, beforePage: null);

@@ -302,9 +302,8 @@ internal static class ClusterEndpoints
 
         async Task<FileStream?> TryCreateSpoolAsync()
         {
-            // The disk must also have room for a snapshot that begins meanwhile.
             long queueBytes = jobs.Read(tables => tables.Footprint.Bytes);
-            bool fits = disk.Space?.IsTightFor(2 * queueBytes) == false && queueBytes < ResourceLimits.FileBytes;
+            bool fits = disk.Space?.IsTightFor(queueBytes) == false && queueBytes < ResourceLimits.FileBytes;
             return fits ? await DedicatedThread.RunAsync(() => Spool.TryCreate(options.DataDirectory)) : null;
         }
 

@@ -31,6 +31,9 @@ internal sealed class FrozenTable<T>(Table<T> table, ulong[] unchanged, List<Fro
 
     public long SavedBytes => (long)(_saved?.Count ?? 0) * SavedItemBytes;
 
+    /// <summary>The slots whose old values it holds.</summary>
+    public IReadOnlyCollection<int> SavedSlots => Saved.Keys;
+
     private Dictionary<int, T> Saved => _saved ?? throw new ObjectDisposedException(nameof(FrozenTable<>));
 
     /// <summary>Returns the default value if the slot was free, or its item has been taken.</summary>

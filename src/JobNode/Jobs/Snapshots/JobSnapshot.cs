@@ -144,25 +144,38 @@ internal sealed class JobSnapshot : IDisposable
         where T : struct, ITableItem
     {
         var page = new List<TRow>();
-        for (int first = 0; first < items.SlotCount; first += PageSlots)
+        int next = 0;
+        while (next < items.SlotCount)
         {
             page.Clear();
-            _readExclusively(() => TakePage(first));
+            _readExclusively(TakePage);
             foreach (TRow row in page)
             {
                 yield return row;
             }
         }
 
-        void TakePage(int first)
+        // The order of the items does not matter, so old values go first, which frees their memory.
+        void TakePage()
         {
-            for (int slot = first; slot < Math.Min(first + PageSlots, items.SlotCount); slot++)
+            if (items.SavedSlots.Count >= PageSlots)
             {
-                T item = items.Take(slot);
-                if (item.Key != UInt128.Zero)
-                {
-                    page.Add(join(slot, item));
-                }
+                Array.ForEach([.. items.SavedSlots.Take(PageSlots)], Take);
+                return;
+            }
+
+            for (int end = Math.Min(next + PageSlots, items.SlotCount); next < end; next++)
+            {
+                Take(next);
+            }
+        }
+
+        void Take(int slot)
+        {
+            T item = items.Take(slot);
+            if (item.Key != UInt128.Zero)
+            {
+                page.Add(join(slot, item));
             }
         }
     }
