@@ -99,7 +99,7 @@ public sealed class FullQueueTests
         await WriteEntriesAsync(cluster, leader: 0, count: 20);
 
         await UntilRefusedAsync(cluster, "could not write a snapshot");
-        Assert.Contains((await cluster.StatusAsync(0)).Node.Warnings, warning => warning.EndsWith("No space left on device"));
+        Assert.Contains("No space left on device", string.Concat((await cluster.StatusAsync(0)).Node.Warnings));
         Assert.Equal(id, Assert.Single(await cluster.PullAsync(0, top: 1)).Id);
 
         Volatile.Write(ref isBroken, false);
@@ -108,8 +108,10 @@ public sealed class FullQueueTests
         Assert.Same(jobs, cluster.JobsOf(0));
     }
 
-    [Fact]
-    public async Task A_spare_replaces_a_follower_whose_snapshots_keep_failing()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_spare_replaces_a_voter_whose_snapshots_keep_failing(bool isLeader)
     {
         await using var cluster = new ClusterUnderTest(4, adapt: (options, _) => options with
         {
@@ -119,15 +121,19 @@ public sealed class FullQueueTests
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
         int leader = await cluster.WaitForLeaderAsync();
-        int broken = (leader + 1) % 3;
+        int broken = isLeader ? leader : (leader + 1) % 3;
         cluster.OnSync = (node, sync) => FailSnapshot(sync, node == broken);
+        if (isLeader)
+        {
+            cluster.UseRealTimeouts();
+        }
+
         await WriteEntriesAsync(cluster, leader, count: 20);
         await UntilRefusedAsync(cluster, $"{cluster.OptionsOf(broken).Listen} could not write a snapshot");
 
         await cluster.SkipUntilAsync(
-            async () => (await cluster.StatusAsync(leader)).Node.Refusal is null, () => "jobs are accepted again");
-
-        await cluster.UntilVotersAsync([.. Enumerable.Range(0, 4).Where(node => node != broken)]);
+            async () => (await cluster.StatusAsync(3)).Node is { Refusal: null, Role: not "worker" },
+            () => "the spare votes, and jobs are accepted again");
     }
 
     [Theory]

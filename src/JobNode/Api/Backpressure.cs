@@ -116,17 +116,19 @@ internal sealed class Backpressure(
 
     private Problem ExplainMemory(Report? cluster)
     {
-        Member? voter = FindFullVoter(cluster);
-        if (voter is null && memory.IsLow && !voterSet.IsVoter)
+        if (FindFullVoter(cluster) is { } full)
+        {
+            return Problems.MemoryLow(full.ApiAddress, QueueMemory.Explain(cluster!, full.MemoryLimit));
+        }
+
+        if (memory.IsLow && !voterSet.IsVoter)
         {
             return Problems.MemoryLow(self.Api, "Send them to another node, or give this one more memory.");
         }
 
-        // The report names the voter only a second after the first refusal.
-        voter ??= cluster?.Members.Where(member => QueueRoom.IsLiveVoter(member) && member.HasQueueRoom)
-            .MinBy(member => member.QueueRoom);
-        return voter is null
-            ? Problems.MemoryLow(self.Api, "Pull results, cancel jobs, or give the voters more memory.")
-            : Problems.MemoryLow(voter.ApiAddress, QueueMemory.Explain(cluster!, voter.MemoryLimit));
+        // The report is from before the queue was full, so its counts would mislead.
+        Member? smallest =
+            cluster?.Members.Where(node => QueueRoom.IsLiveVoter(node) && node.HasQueueRoom).MinBy(node => node.QueueRoom);
+        return Problems.MemoryLow(smallest?.ApiAddress ?? self.Api, "Pull results, cancel jobs, or give the voters more memory.");
     }
 }

@@ -5,7 +5,8 @@ using JobNode.Storage;
 namespace JobNode.Health;
 
 /// <summary>Measures the disk of the data directory, and says whether it is too full for new jobs.</summary>
-internal sealed class DiskBudget(DataDirectory directory, ReplicatedJobs jobs, SnapshotSchedule snapshots, NodeOptions options)
+internal sealed class DiskBudget(
+    DataDirectory directory, ReplicatedJobs jobs, SnapshotSchedule snapshots, VoterSet voters, NodeOptions options)
 {
     /// <summary>The last measurement, or null before the first.</summary>
     public DiskSpace? Space => snapshots.Disk;
@@ -28,7 +29,10 @@ internal sealed class DiskBudget(DataDirectory directory, ReplicatedJobs jobs, S
         }
 
         snapshots.Disk = space;
-        IsLow = !options.ComputeOnly && (space.IsBelowMinimum || jobs.Read(tables => tables.Footprint.Bytes) > space.Room);
+
+        // A spare that has copied the queue must not disqualify itself by that.
+        bool isOutgrown = voters.IsVoter && jobs.Read(tables => tables.Footprint.Bytes) > space.Room;
+        IsLow = !options.ComputeOnly && (space.IsBelowMinimum || isOutgrown);
     }
 
     /// <summary>Says what the disk lacks.</summary>

@@ -1,5 +1,6 @@
 using JobNode.Forwarding;
 using JobNode.Membership;
+using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
@@ -30,6 +31,8 @@ internal sealed partial class Watchdog(
 {
     /// <summary>Bounds <see cref="InboundTimeout"/> to about three minutes.</summary>
     private const int MaxDoublings = 5;
+
+    private const int SnapshotGraceSeconds = 5;
 
     private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
@@ -149,12 +152,26 @@ internal sealed partial class Watchdog(
             return "its disk does not complete writes";
         }
 
+        if (IsAloneWithFailingSnapshot())
+        {
+            return "it cannot write its snapshot, and only a follower can be replaced";
+        }
+
         if (_inboundStall >= InboundTimeout)
         {
             return "most voters cannot call it. Check that its cluster port is open to them";
         }
 
         return _applyStall >= stalls.Timeout ? "it is not applying pending commands" : null;
+    }
+
+    /// <summary>The voters write their snapshots at about the same entry, so the others get time to report a failure too.
+    /// </summary>
+    private bool IsAloneWithFailingSnapshot()
+    {
+        Member? self = monitor.Report?.Members.FirstOrDefault(node => VoterName.Of(node) == voters.Self);
+        return self?.SnapshotFailureSeconds > SnapshotGraceSeconds
+            && monitor.Nodes.Any(node => node is { IsUnreachable: false, HasUnhealthyDisk: false, Member.IsVoter: true });
     }
 
     private async Task SyncAsync()

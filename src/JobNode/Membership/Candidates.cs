@@ -29,7 +29,8 @@ internal static class Candidates
                 + $"{Math.Max(0, worker.QueueRoom) >> 20} MiB. Give it more memory.";
         }
 
-        if (worker.DiskLow || (worker.HasDiskRoom && worker.DiskRoom < SameSize * queueBytes))
+        bool hasSmallerDisk = worker.HasDiskRoom && voters.All(voter => worker.DiskRoom < SameSize * voter.DiskRoom);
+        if (worker.DiskLow || (worker.DiskRoom < queueBytes && hasSmallerDisk))
         {
             return "its disk is too full for the queue. Free some space.";
         }

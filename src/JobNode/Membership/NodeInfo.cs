@@ -14,8 +14,8 @@ internal sealed record NodeInfo(Member Member, TimeSpan Downtime, bool IsConnect
     public bool IsUnreachable => Downtime > TimeSpan.FromSeconds(3);
 
     /// <summary>Whether the node would slow down or stall the cluster as its leader.</summary>
-    public bool HasUnhealthyDisk =>
-        Member.DiskLow || Member.IsStalled || Member.WriteSeconds > Journal.SlowWriteLatency.TotalSeconds;
+    public bool HasUnhealthyDisk => Member.DiskLow || Member.IsStalled || Member.HasSnapshotFailureSeconds
+        || Member.WriteSeconds > Journal.SlowWriteLatency.TotalSeconds;
 
     public bool IsWillingToVote =>
         IsConnected && !IsUnreachable && Member is { ComputeOnly: false, IsLeaving: false, Draining: false };

@@ -22,7 +22,7 @@ internal static class QueueMemory
             sentences.Add($"The queue takes {report.QueueBytes >> 20} MiB.");
         }
 
-        AddIfAny(unfinished, "unfinished job", "cancelling makes room at once");
+        AddIfAny(unfinished, "unfinished job", "cancelling makes room at once, except for the last job of each batch");
         AddIfAny(report.Completed, "unpulled result", "pulling makes room ten minutes later");
         AddIfAny(report.Pulled, "pulled job", "each is evicted ten minutes after its pull");
         AddIfAny(report.Cancelled, "cancelled job", "each is evicted within ten minutes");
