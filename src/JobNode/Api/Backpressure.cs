@@ -71,9 +71,9 @@ internal sealed class Backpressure(
         {
             Shortage.None => null,
             Shortage.Memory => ExplainMemory(cluster),
-            Shortage.Disk => Problems.DiskLow(),
+            Shortage.Disk => Problems.DiskLow(failedVoter: null),
             Shortage.Snapshot =>
-                Problems.SnapshotFailed(cluster?.Members.FirstOrDefault(QueueRoom.HasFailedSnapshot)?.ApiAddress ?? "A voter"),
+                Problems.DiskLow(cluster?.Members.FirstOrDefault(QueueRoom.HasFailedSnapshot)?.ApiAddress ?? "A voter"),
             Shortage.JobsMax => Problems.TooManyJobs(options.MaxJobs, isPerClient: false),
             _ => Problems.QueueFull(),
         };

@@ -250,16 +250,17 @@ internal static class Problems
         $"{node} has reached its memory limit (--max-memory), so new jobs are refused. {explanation}",
         retryAfterSeconds: 30);
 
-    public static Problem DiskLow() => new("disk-low", 507, "Disk space low",
-        "Most voters are short of disk space, so the cluster accepts no new jobs, but results can still be pulled. Free some "
-        + "space on the nodes that GET /status warns about, or try again later.",
-        retryAfterSeconds: 30);
-
-    /// <summary>This shares the type of <see cref="DiskLow"/>, which is its usual cause, so clients need no new case.</summary>
-    public static Problem SnapshotFailed(string voter) => new("disk-low", 507, "Disk space low",
-        $"{voter} could not write a snapshot, so new jobs are refused until a retry succeeds. "
-        + "Results can still be pulled. Repair what GET /status warns about, or stop that voter if it is one of several.",
-        retryAfterSeconds: 30);
+    /// <param name="failedVoter">The voter that could not write its snapshot, if that is the cause. Clients need no other type
+    /// for that, and it usually is a lack of space too.</param>
+    public static Problem DiskLow(string? failedVoter)
+    {
+        string detail = failedVoter is null
+            ? "Most voters are short of disk space, so the cluster accepts no new jobs, but results can still be pulled. Free "
+                + "some space on the nodes that GET /status warns about, or try again later."
+            : $"{failedVoter} could not write a snapshot, so new jobs are refused until a retry succeeds. Results can still be "
+                + "pulled. Repair what GET /status warns about, or stop that voter if it is one of several.";
+        return new("disk-low", 507, "Disk space low", detail, retryAfterSeconds: 30);
+    }
 
     /// <summary>Writes a problem for an error status that the framework would send without a body.</summary>
     public static Task WriteForStatusAsync(HttpContext http)
