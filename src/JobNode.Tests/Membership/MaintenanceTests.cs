@@ -119,4 +119,21 @@ public sealed class MaintenanceTests
         string? found = Candidates.FindDisqualification(worker, [new() { Protocol = 9, MemoryLimit = 1_000 }], queueBytes: 700);
         Assert.Matches(reason ?? "^$", found ?? "");
     }
+
+    [Theory]
+    [InlineData(800, 1_000L, null)]
+    [InlineData(600, 1_000L, "disk is too full")]
+    [InlineData(600, 610L, null)] // The queue has outgrown the voter's disk, and this one is like it.
+    [InlineData(600, null, null)] // Up to 0.23, a voter does not report the room on its disk.
+    public void A_worker_needs_disk_space_for_the_queue_unless_the_voters_lack_it_too(long room, long? ofVoter, string? reason)
+    {
+        var voter = new Member();
+        if (ofVoter is { } voterRoom)
+        {
+            voter.DiskRoom = voterRoom;
+        }
+
+        string? found = Candidates.FindDisqualification(new Member { DiskRoom = room }, [voter], queueBytes: 700);
+        Assert.Matches(reason ?? "^$", found ?? "");
+    }
 }
