@@ -22,6 +22,9 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
 
     public Cancellations Cancellations { get; } = new();
 
+    /// <summary>The jobs that are pending or completed, and may thus still be pulled.</summary>
+    public int UnpulledCount => Pending.Count + Completed.Count;
+
     public SequenceQueue QueueOf(in JobRecord job) => job.State == JobState.Pending ? Pending.QueueOf(job) : QueueOf(job.State);
 
     /// <returns>The job's sequence number.</returns>

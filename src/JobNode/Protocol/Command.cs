@@ -10,13 +10,16 @@ internal sealed partial class Command
 
     public bool AddsSender => (BeginSending ?? BeginRun ?? AddSender) is not null;
 
-    /// <summary>Counts commands towards the limit of an entry or a message. Each of many files counts as one.</summary>
+    /// <summary>One, or the number of files. An enqueue thus weighs as much as it has jobs.</summary>
+    public int Weight => EnqueueFiles?.Count ?? 1;
+
+    /// <summary>Counts commands towards the limit of an entry or a message.</summary>
     public static int WeightOf(IReadOnlyList<Command> commands)
     {
         int weight = 0;
         for (int i = 0; i < commands.Count; i++)
         {
-            weight += commands[i].EnqueueFiles?.Count ?? 1;
+            weight += commands[i].Weight;
         }
 
         return weight;

@@ -34,7 +34,7 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
     {
         long bytes = 0;
         long weight = 0;
-        long unpulled = UnpulledOf(tables);
+        long unpulled = tables.Queues.UnpulledCount;
         for (int i = 0; i < commands.Count; i++)
         {
             if (commands[i].NewJobSettings is not { } settings)
@@ -43,7 +43,7 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
                 continue;
             }
 
-            int jobs = commands[i].EnqueueFiles?.Count ?? 1;
+            int jobs = commands[i].Weight;
             int points = Footprint.ProofPointsOf(commands[i]);
             bytes += jobs * Footprint.MaxBytesOf(points);
             weight += jobs * (1L + points + Limits.BatchWeight);
@@ -54,16 +54,26 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
             }
         }
 
+        if (bytes == 0)
+        {
+            return true;
+        }
+
         bool hasCapacity = tables.Capacity.Load + weight <= tables.Capacity.Unreserved(maxJobs);
-        return bytes == 0 || (hasCapacity && tables.Footprint.Bytes + bytes <= Room.Bytes);
+        return hasCapacity && tables.Footprint.Bytes + bytes <= Room.Bytes;
     }
 
     /// <summary>Returns an eviction to log before the commands, or null if they need none or none would help.</summary>
     public Command? MakeRoom(JobTables tables, IReadOnlyList<Command> commands)
     {
         QueueRoom room = Room;
+        if (room.Bytes == 0)
+        {
+            return null;
+        }
+
         Demand[] demands = [.. Demand.Of(tables, commands)];
-        if (demands.Length == 0 || room.Bytes == 0)
+        if (demands.Length == 0)
         {
             return null;
         }
@@ -82,7 +92,7 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
         QueueRoom room = Room;
         var admitted = new AdmittedCommands(commands);
         long bytes = tables.Footprint.Bytes;
-        long unpulled = UnpulledOf(tables);
+        long unpulled = tables.Queues.UnpulledCount;
         foreach (Demand demand in Demand.Of(tables, commands))
         {
             if (admitted.TryRefuseAfterEarlier(demand))
@@ -129,8 +139,6 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
         long nextJob = Math.Clamp(room / 100, Footprint.MaxBytesOf(proofPoints: 0), Footprint.MaxJobBytes);
         return tables.Footprint.Bytes + nextJob > room && history.FindAny(tables, maxJobs: 1, protocol()) is null;
     }
-
-    private static long UnpulledOf(JobTables tables) => tables.Queues.Pending.Count + tables.Queues.Completed.Count;
 
     /// <summary>How many evicted jobs free this much, even if each leaves a tombstone.</summary>
     private static long ToJobs(long bytes) =>

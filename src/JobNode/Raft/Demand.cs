@@ -35,7 +35,7 @@ internal readonly record struct Demand(int Command, int Row, Job? Settings, long
             (string Client, UInt128 Batch) part = (Clients.NameOf(settings), settings.BatchKey.ToUInt128());
             bool hasBatch = part.Batch != UInt128.Zero;
             bool lacksPart = hasBatch && !tables.Batches.HasJobsOf(part.Client, part.Batch);
-            for (int row = 0; row < (command.EnqueueFiles?.Count ?? 1); row++)
+            for (int row = 0; row < command.Weight; row++)
             {
                 JobRow job = command.EnqueueFiles?.RowAt(row) ?? JobRow.Of(settings);
                 if (IsKnown(tables, job, command))

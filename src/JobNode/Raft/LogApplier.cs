@@ -64,7 +64,7 @@ internal sealed class LogApplier(
                 await DedicatedThread.RunAsync(() =>
                 {
                     snapshot.DeleteOlder();
-                    log.DeleteBefore(snapshot.Index + 1, keepsSpare: !snapshots.FreesAllSegments);
+                    log.DeleteBefore(snapshot.Index + 1, keepsPrevious: !snapshots.FreesAllSegments);
                 });
             }
         }

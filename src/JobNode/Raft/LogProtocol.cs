@@ -85,7 +85,7 @@ internal static class LogProtocol
     /// </summary>
     public static Version? MarkerFor(uint protocol) => protocol > Oldest ? VersionOf(Math.Max(protocol, VersionMarkers)) : null;
 
-    /// <summary>Returns a frozen copy of a state, whose header names the version that it needs.</summary>
+    /// <summary>Returns a point-in-time view of a state, whose header names the version that it needs.</summary>
     /// <param name="tables">The state.</param>
     /// <param name="origin">Further fields of the header.</param>
     public static JobSnapshot ToSnapshot(JobTables tables, SnapshotHeader? origin = null) =>

@@ -35,7 +35,7 @@ internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortag
             return null;
         }
 
-        int mayBeFull = (report.Members.Count(member => member.IsVoter) - 1) / 2;
+        int mayBeFull = MinorityOf(report.Members.Count(member => member.IsVoter));
         long disk = live.Where(voter => voter.HasDiskRoom).Select(voter => voter.DiskRoom).Order().Skip(mayBeFull)
             .FirstOrDefault(long.MaxValue);
         return new QueueRoom(memory, disk, FindBlocker(report));
@@ -55,7 +55,7 @@ internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortag
             hasFailedSnapshot |= HasFailedSnapshot(node);
         }
 
-        if (withLowDisk > (voters - 1) / 2)
+        if (withLowDisk > MinorityOf(voters))
         {
             return Shortage.Disk;
         }
@@ -73,12 +73,25 @@ internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortag
     /// </summary>
     public void MarkLimitingVoters(Report report)
     {
+        if (Blocker != Shortage.None)
+        {
+            return;
+        }
+
         foreach (Member voter in report.Members.Where(IsLiveVoter))
         {
-            voter.MemoryLow |= Shortage == Shortage.Memory && voter.HasQueueRoom && voter.QueueRoom <= Memory;
-            voter.DiskLow |= Shortage == Shortage.Disk && voter.HasDiskRoom && voter.DiskRoom <= Disk && Blocker == Shortage.None;
+            if (Shortage == Shortage.Memory)
+            {
+                voter.MemoryLow |= voter.HasQueueRoom && voter.QueueRoom <= Memory;
+            }
+            else
+            {
+                voter.DiskLow |= voter.HasDiskRoom && voter.DiskRoom <= Disk;
+            }
         }
     }
+
+    private static int MinorityOf(int voters) => (voters - 1) / 2;
 
     /// <summary>Up to 0.19, a node says only whether it has run out.</summary>
     private static long? MemoryOf(Member voter) => voter switch

@@ -455,10 +455,10 @@ internal sealed class RaftLog : IDisposable
 
     /// <summary>Compacts the log. A snapshot must cover all entries before this index.</summary>
     /// <inheritdoc cref="JournalSegments.DeleteBefore" path="/param"/>
-    public void DeleteBefore(long index, bool keepsSpare = true)
+    public void DeleteBefore(long index, bool keepsPrevious = true)
     {
         Assert(index <= AppliedIndex + 1, "only applied entries are compacted");
-        long first = OpenJournal.DeleteBefore(index, keepsSpare);
+        long first = OpenJournal.DeleteBefore(index, keepsPrevious);
         lock (_lock)
         {
             _entries.RemoveBefore(Math.Min(first, index));

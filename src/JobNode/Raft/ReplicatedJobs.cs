@@ -9,12 +9,12 @@ using JobNode.Storage;
 
 namespace JobNode.Raft;
 
-/// <summary>Hosts the job state machine: applies committed entries, serves reads, and writes snapshots of a frozen copy in the
-/// background.</summary>
+/// <summary>Hosts the job state machine: applies committed entries, serves reads, and writes snapshots in the background.
+/// </summary>
 /// <param name="directory">The directory for snapshots.</param>
 /// <param name="downgrades">Marks the data before a snapshot is saved that older versions cannot read.</param>
 /// <param name="schedule">Says when to write one.</param>
-/// <param name="frozen">Holds the frozen copies.</param>
+/// <param name="frozen">Holds the snapshots and backups that are being written.</param>
 /// <param name="stateLock">Guards the state machine, <see cref="AppliedIndex"/> and the checksums. Queries run under it.</param>
 /// <param name="room">The first value of <see cref="Room"/>.</param>
 internal sealed class ReplicatedJobs(
@@ -152,7 +152,7 @@ internal sealed class ReplicatedJobs(
         }
     }
 
-    /// <summary>Returns a frozen copy of the state, which the caller can serialize without the lock, and disposes.</summary>
+    /// <summary>Returns a point-in-time view of the state, which the caller writes and disposes.</summary>
     /// <param name="clusterId">For a backup, the cluster that its header names.</param>
     public (FrozenStates.State State, long Index) Freeze(string? clusterId = null)
     {

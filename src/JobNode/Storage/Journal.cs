@@ -251,11 +251,11 @@ internal sealed class Journal : IDisposable
     public void RollAtNextWrite() => _isRollDue = true;
 
     /// <inheritdoc cref="JournalSegments.DeleteBefore"/>
-    public long DeleteBefore(long index, bool keepsSpare = true)
+    public long DeleteBefore(long index, bool keepsPrevious = true)
     {
         lock (_diskLock)
         {
-            return _segments.DeleteBefore(index, keepsSpare);
+            return _segments.DeleteBefore(index, keepsPrevious);
         }
     }
 

@@ -59,12 +59,12 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
 
     /// <summary>Deletes old segments whose entries all precede <paramref name="index"/>.</summary>
     /// <param name="index">The first index to keep.</param>
-    /// <param name="keepsSpare">Whether to keep two segments, so that a slightly lagging follower needs no snapshot.</param>
+    /// <param name="keepsPrevious">Whether to keep two segments, so that a slightly lagging follower needs no snapshot.</param>
     /// <returns>The first remaining index.</returns>
-    public long DeleteBefore(long index, bool keepsSpare)
+    public long DeleteBefore(long index, bool keepsPrevious)
     {
         // A segment may hold only votes, and then says nothing about where its predecessor ends.
-        while (_segments.Count > (keepsSpare ? 2 : 1) && _segments.Skip(1).Any(later => later.FirstIndex <= index))
+        while (_segments.Count > (keepsPrevious ? 2 : 1) && _segments.Skip(1).Any(later => later.FirstIndex <= index))
         {
             _segments[0].Delete();
             _segments.RemoveAt(0);

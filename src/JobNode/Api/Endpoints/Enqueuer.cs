@@ -72,7 +72,7 @@ internal sealed class Enqueuer(
         int next = 0;
         for (int i = 0; i < commands.Length; i++)
         {
-            int jobCount = commands[i].EnqueueFiles?.Count ?? 1;
+            int jobCount = commands[i].Weight;
             for (int index = 0; index < jobCount; index++)
             {
                 results[next + index] = ToResult(commands[i], outcomes[i], index);

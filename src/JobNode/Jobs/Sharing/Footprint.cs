@@ -38,8 +38,7 @@ internal sealed class Footprint(JobTables tables)
         get
         {
             long points = tables.Jobs.Weight - tables.Jobs.Count;
-            long unpulled = tables.Queues.Pending.Count + tables.Queues.Completed.Count;
-            return SettledBytes + (points * Table<ProofPoint>.ItemBytes) + (unpulled * DeliveryBytes);
+            return SettledBytes + (points * Table<ProofPoint>.ItemBytes) + (tables.Queues.UnpulledCount * DeliveryBytes);
         }
     }
 
