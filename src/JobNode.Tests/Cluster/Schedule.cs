@@ -274,11 +274,14 @@ internal sealed class Schedule : IAsyncDisposable
     {
         await UntilAllVoteAsync();
         await _cluster.StopAsync(node);
-        await using (var foreign = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { ClusterListen = _cluster.OptionsOf(node).ClusterListen }))
+        await using (var foreign = new ClusterUnderTest(1))
         {
+            // It accepts no jobs once this cluster has called it, so it gets its job before it takes the address.
             await foreign.StartAsync();
             string own = await foreign.EnqueueAsync(0, body: "foreign");
+            await foreign.StopAsync(0);
+            foreign.Change(0, options => options with { ClusterListen = _cluster.OptionsOf(node).ClusterListen });
+            await foreign.StartAsync();
             await HoldFaultAsync();
             _accepted.Add(await _cluster.EnqueueAsync((node + 1) % _cluster.Count, body: $"own {Injected.Count}"));
 
