@@ -30,6 +30,9 @@ internal sealed class AutoscaledCluster
 
     public double NodeRate { get; init; } = 100e6;
 
+    /// <summary>How much faster a chain runs alone than with all lanes busy.</summary>
+    public double ChainSpeedup { get; init; } = 1;
+
     public int DrainTarget { get; init; } = 600;
 
     public int LaunchDelay { get; init; } = 120;
@@ -95,12 +98,14 @@ internal sealed class AutoscaledCluster
         }
     }
 
-    /// <summary>The jobs with the least work left run. A real chain also speeds up beside idle lanes.</summary>
+    /// <summary>The jobs with the least work left run.</summary>
     private void Compute()
     {
-        foreach (Chain chain in _chains.Take(Math.Min(Nodes, FedNodes) * LanesPerNode))
+        int lanes = Math.Min(Nodes, FedNodes) * LanesPerNode;
+        double speedup = Math.Clamp((double)lanes / _chains.Count, 1, ChainSpeedup);
+        foreach (Chain chain in _chains.Take(lanes))
         {
-            chain.Left -= NodeRate / LanesPerNode;
+            chain.Left -= speedup * NodeRate / LanesPerNode;
         }
 
         Chain[] ended = [.. _chains.TakeWhile(chain => chain.Left <= 0)];
@@ -120,7 +125,7 @@ internal sealed class AutoscaledCluster
             Threads = 2,
             Lanes = LanesPerNode,
             FullRate = NodeRate,
-            ChainRate = NodeRate / LanesPerNode,
+            ChainRate = ChainSpeedup * NodeRate / LanesPerNode,
         })];
         var report = new Report
         {

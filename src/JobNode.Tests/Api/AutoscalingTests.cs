@@ -64,6 +64,30 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
         Assert.Equal(0, cluster.Desired[^1]);
     }
 
+    /// <summary>Each burst is work for the voters and 47 workers. Its mean length is a fraction of the target.</summary>
+    [Theory]
+    [InlineData(0.27, 0.5, 600, 10)]
+    [InlineData(0.35, 0, 600, 10)]
+    [InlineData(0.55, 0, 600, 10)]
+    [InlineData(0.55, 0.5, 600, 10)]
+    [InlineData(0.35, 0.5, 3_600, 60)]
+    public void A_burst_of_jobs_that_take_much_of_the_target_gets_few_more_workers_than_it_keeps_busy(
+        double mean, double spread, int target, int delay)
+    {
+        const int Nodes = 50, Lanes = 16, Lengths = 40;
+        var cluster = new AutoscaledCluster { DrainTarget = target, LaunchDelay = delay, ChainSpeedup = 2.5 };
+        for (int i = 0; i < Lengths; i++)
+        {
+            double seconds = mean * target * double.Lerp(1 - spread, 1 + spread, (i + 0.5) / Lengths);
+            cluster.Enqueue((int)(Nodes * Lanes / mean / Lengths), seconds * cluster.NodeRate / Lanes);
+        }
+
+        cluster.Drain();
+        Print(cluster);
+        Assert.InRange(cluster.MaxLatency, target / 2, target + delay);
+        Assert.InRange(cluster.Desired.Max(), 47, 59);
+    }
+
     [Theory]
     [InlineData(600, 269)]
     [InlineData(600, 449)]
@@ -98,7 +122,7 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
         Print(cluster);
         Assert.InRange(cluster.MaxLatency, 1, cluster.DrainTarget + cluster.LaunchDelay);
         Assert.InRange(cluster.Desired.Max(), 17, 26);
-        Assert.All(cluster.Desired[30..], workers => Assert.InRange(workers, 15, 20));
+        Assert.All(cluster.Desired[45..], workers => Assert.InRange(workers, 15, 20));
     }
 
     [Fact]

@@ -75,8 +75,7 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         Demand? demand = _demand;
         if (demand?.DrainTarget != drainTarget)
         {
-            // Lanes come free at different times, so the last job may end up to a round later than the average one.
-            double rateToKeep = RateToFinish(drainTarget, minTimeLeft: TimeSpan.Zero, spareRounds: 1);
+            double rateToKeep = RateToFinish(drainTarget, minTimeLeft: TimeSpan.Zero, lanes => lanes.ToKeep());
             demand = new Demand(drainTarget, WorkWithin(drainTarget), rateToKeep);
             _demand = demand;
         }
@@ -91,7 +90,7 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     /// left: as a deadline nears, the rate to meet it grows without bound, but new workers would come too late.
     /// </summary>
     public double WorkWithin(TimeSpan drainTarget) =>
-        RateToFinish(drainTarget, minTimeLeft: drainTarget / 2, spareRounds: 0) * drainTarget.TotalSeconds;
+        RateToFinish(drainTarget, minTimeLeft: drainTarget / 2, lanes => lanes.ToAdd()) * drainTarget.TotalSeconds;
 
     /// <summary>Scans the next pending jobs of the batches for the latest ETA in each.</summary>
     /// <returns>False once the scan is complete.</returns>
@@ -121,23 +120,29 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
 
     /// <summary>
     /// The iterations of <see cref="HashFunction.Baseline"/> per second that finish each job within the drain target of its
-    /// enqueue. A job that fits n whole times into its time left needs 1/n of a lane, and no job can use more than one.
+    /// enqueue.
     /// </summary>
-    private double RateToFinish(TimeSpan drainTarget, TimeSpan minTimeLeft, int spareRounds)
+    private double RateToFinish(TimeSpan drainTarget, TimeSpan minTimeLeft, Func<LaneDemand, double> countLanes)
     {
         double clusters = 0;
-        foreach (JobGroup group in backlog.Groups)
+        foreach (ClusterThroughput cluster in Throughputs.Where(cluster => cluster.FullRate > 0))
         {
-            if (group.Left > 0 && Throughputs[group.Function.Index] is { FullRate: > 0 } cluster)
-            {
-                double age = Math.Max(0, backlog.TimeMs - group.EnqueuedMs) / 1e3;
-                double secondsLeft = Math.Max(minTimeLeft.TotalSeconds, drainTarget.TotalSeconds - age);
-                double rounds = Math.Floor(secondsLeft * cluster.FullRate / cluster.Lanes / group.Left);
-                clusters += group.Jobs / Math.Max(1, rounds - spareRounds) / cluster.Lanes;
-            }
+            double laneRate = cluster.FullRate / cluster.Lanes;
+            var demand = new LaneDemand(
+                backlog.Groups
+                    .Where(group => group.Left > 0 && group.Function == cluster.Function)
+                    .Select(group => (group.Jobs, group.Left / laneRate / SecondsLeft(group))),
+                cluster);
+            clusters += countLanes(demand) / cluster.Lanes;
         }
 
         return clusters * Throughputs[HashFunction.Baseline.Index].FullRate;
+
+        double SecondsLeft(JobGroup group)
+        {
+            double age = Math.Max(0, backlog.TimeMs - group.EnqueuedMs) / 1e3;
+            return Math.Max(minTimeLeft.TotalSeconds, drainTarget.TotalSeconds - age);
+        }
     }
 
     /// <summary>Smooths the ETAs of a newer run against this one (<see cref="JobEta.Smooth"/>).</summary>
