@@ -13,29 +13,26 @@ internal sealed partial class EtaService(
     /// <summary>Seconds of idle time per second of work, which limits the service to 3% of a core.</summary>
     private const double IdleFactor = 30;
 
-    /// <summary>A queue is steady while its length changes by at most this fraction.</summary>
-    private const double SteadyFraction = 0.05;
+    /// <summary>The factor after a change that may make the estimates wrong by weeks, such as a cancellation.</summary>
+    private const double IdleFactorAfterChange = 4;
 
     private static readonly TimeSpan MinInterval = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan SteadyInterval = TimeSpan.FromSeconds(30);
 
     /// <summary>The delay between batches, which lets other threads take the state lock.</summary>
     private static readonly TimeSpan YieldDelay = TimeSpan.FromMilliseconds(1);
 
     private readonly JobOverhead _overhead = new();
 
-    /// <summary>Whether the estimate of a job, batch or client has been read since the last refresh.</summary>
-    private volatile bool _isWatched;
-
     /// <summary>Estimates when a pending job starts and ends, in seconds from now.</summary>
-    public JobEta OfJob(in JobRecord job) => Consult()?.OfJob(job, Now) ?? JobEta.Unknown;
+    public JobEta OfJob(in JobRecord job) => scheduler.Eta?.OfJob(job, Now) ?? JobEta.Unknown;
 
     /// <summary>Estimates the seconds until a batch, or one client's part of it, completes.</summary>
     public double? OfBatch(UInt128 key, int? clientNumber) =>
-        (Consult()?.OfBatch(key, Now, clientNumber) ?? JobEta.Unknown).SecondsToEnd;
+        (scheduler.Eta?.OfBatch(key, Now, clientNumber) ?? JobEta.Unknown).SecondsToEnd;
 
     /// <summary>Estimates the seconds until all of a client's jobs complete.</summary>
-    public double? OfClient(int clientNumber) => (Consult()?.OfClient(clientNumber, Now) ?? JobEta.Unknown).SecondsToEnd;
+    public double? OfClient(int clientNumber) =>
+        (scheduler.Eta?.OfClient(clientNumber, Now) ?? JobEta.Unknown).SecondsToEnd;
 
     public async Task RunAsync(CancellationToken leading)
     {
@@ -43,7 +40,7 @@ internal sealed partial class EtaService(
         {
             while (true)
             {
-                Load load = await scheduler.QueryAsync(Load.Of, leading);
+                Premises premises = await ReadPremisesAsync(leading);
                 TimeSpan work = TimeSpan.Zero;
                 try
                 {
@@ -56,7 +53,7 @@ internal sealed partial class EtaService(
                     LogFailed(logger, error);
                 }
 
-                await IdleAsync(work * IdleFactor, load, leading);
+                await IdleAsync(work, premises, leading);
             }
         }
         finally
@@ -108,39 +105,30 @@ internal sealed partial class EtaService(
         }
     }
 
-    private EtaSnapshot? Consult()
-    {
-        _isWatched = true;
-        return scheduler.Eta;
-    }
-
-    /// <summary>
-    /// Waits out the idle time, but returns early if the number of available runners changes. A large cluster waits longer while
-    /// its queue is steady and only the estimate for all of it is read.
-    /// </summary>
-    private async Task IdleAsync(TimeSpan idle, Load before, CancellationToken leading)
+    private async Task IdleAsync(TimeSpan work, Premises before, CancellationToken leading)
     {
         TimeSpan begin = Now;
-        _isWatched = false;
-        while (true)
+        double factor;
+        do
         {
             await Task.Delay(MinInterval, time, leading);
-            Load load = await scheduler.QueryAsync(Load.Of, leading);
-            bool isSteady = Math.Abs(load.Jobs - before.Jobs) <= SteadyFraction * before.Jobs;
-            bool canWait = load.IsLarge && isSteady && !_isWatched && Now - begin < SteadyInterval;
-            if (load.Nodes != before.Nodes || (Now - begin >= idle && !canWait))
-            {
-                return;
-            }
+            factor = await ReadPremisesAsync(leading) == before ? IdleFactor : IdleFactorAfterChange;
         }
+        while (Now - begin < work * factor);
+    }
+
+    private async Task<Premises> ReadPremisesAsync(CancellationToken leading)
+    {
+        int nodes = await scheduler.QueryAsync(dispatcher => dispatcher.Runners.Count(runner => runner.AcceptsJobs), leading);
+        return jobs.Read(tables => new Premises(nodes, tables.Queues.Cancelled.Next, tables.Queues.Pending.PausedCount));
     }
 
     [LoggerMessage(1, LogLevel.Error, "Failed to compute ETAs", EventName = "LogFailed")]
     private static partial void LogFailed(ILogger logger, Exception error);
 
-    private readonly record struct Load(int Nodes, int Jobs, bool IsLarge)
-    {
-        public static Load Of(Dispatcher dispatcher) =>
-            new(dispatcher.Runners.Count(runner => runner.AcceptsJobs), dispatcher.Jobs.Runnable, dispatcher.Pacing.IsBatching);
-    }
+    /// <summary>What the simulation takes to be constant.</summary>
+    /// <param name="Nodes">The runners that accept jobs.</param>
+    /// <param name="Cancellations">The jobs that have ever been canceled.</param>
+    /// <param name="Paused">The jobs that are paused.</param>
+    private readonly record struct Premises(int Nodes, ulong Cancellations, int Paused);
 }
