@@ -6,23 +6,51 @@ namespace JobNode.Tests.Cluster;
 /// <summary>One direction of the link between two nodes, shared by all their connections.</summary>
 internal sealed class Bandwidth
 {
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+
     private readonly Lock _lock = new();
     private readonly long _startedAt = Stopwatch.GetTimestamp();
     private TimeSpan _busyUntil;
     private long _bytes;
 
-    /// <summary>Null if unlimited.</summary>
+    /// <summary>Null if unlimited. At 0, the link is silent, and its connections stay open.</summary>
     public long? BytesPerSecond { get; set; }
 
     /// <summary>Total bytes sent.</summary>
     public long Bytes => Interlocked.Read(ref _bytes);
 
+    /// <summary>Waits until the bytes have crossed the link.</summary>
+    public async Task CarryAsync(int bytes, CancellationToken token)
+    {
+        while (BytesPerSecond == 0)
+        {
+            await RealTime.DelayAsync(PollInterval, token);
+        }
+
+        await RealTime.DelayAsync(Reserve(bytes), token);
+    }
+
+    /// <inheritdoc cref="CarryAsync"/>
+    public void Carry(int bytes)
+    {
+        while (BytesPerSecond == 0)
+        {
+            RealTime.Sleep(PollInterval);
+        }
+
+        TimeSpan delay = Reserve(bytes);
+        if (delay > TimeSpan.Zero)
+        {
+            RealTime.Sleep(delay);
+        }
+    }
+
     /// <summary>Queues bytes behind those in flight.</summary>
     /// <returns>The time until they arrive.</returns>
-    public TimeSpan Reserve(int bytes)
+    private TimeSpan Reserve(int bytes)
     {
         Interlocked.Add(ref _bytes, bytes);
-        if (BytesPerSecond is not { } rate)
+        if (BytesPerSecond is not (> 0 and long rate))
         {
             return TimeSpan.Zero;
         }
@@ -58,14 +86,14 @@ internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth re
     public override int Read(byte[] buffer, int offset, int count)
     {
         int read = inner.Read(buffer, offset, PacketOf(count, received));
-        Sleep(received.Reserve(read));
+        received.Carry(read);
         return read;
     }
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
         int read = await inner.ReadAsync(buffer[..PacketOf(buffer.Length, received)], cancellationToken);
-        await RealTime.DelayAsync(received.Reserve(read), cancellationToken);
+        await received.CarryAsync(read, cancellationToken);
         return read;
     }
 
@@ -74,7 +102,7 @@ internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth re
         for (int packet; count > 0; offset += packet, count -= packet)
         {
             packet = PacketOf(count, sent);
-            Sleep(sent.Reserve(packet));
+            sent.Carry(packet);
             inner.Write(buffer, offset, packet);
         }
     }
@@ -84,7 +112,7 @@ internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth re
         for (int packet; !buffer.IsEmpty; buffer = buffer[packet..])
         {
             packet = PacketOf(buffer.Length, sent);
-            await RealTime.DelayAsync(sent.Reserve(packet), cancellationToken);
+            await sent.CarryAsync(packet, cancellationToken);
             await inner.WriteAsync(buffer[..packet], cancellationToken);
         }
     }
@@ -104,12 +132,4 @@ internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth re
     }
 
     private static int PacketOf(int bytes, Bandwidth link) => link.BytesPerSecond is null ? bytes : Math.Min(bytes, PacketBytes);
-
-    private static void Sleep(TimeSpan time)
-    {
-        if (time > TimeSpan.Zero)
-        {
-            RealTime.Sleep(time);
-        }
-    }
 }

@@ -168,7 +168,7 @@ internal sealed class LeaderDiscovery(
 
     /// <summary>Asks all known nodes for the leader, and trusts those of this cluster. A node that belongs to no cluster yet
     /// falls back to its other <c>--peers</c>, but only if none of the trusted nodes replies.</summary>
-    private async Task ProbeAsync(CancellationToken token)
+    public async Task ProbeAsync(CancellationToken token)
     {
         var unverified = new List<GreetReply>();
         bool hasOwnReplied = false;

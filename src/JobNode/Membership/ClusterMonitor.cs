@@ -34,7 +34,8 @@ internal sealed partial class ClusterMonitor(
     TimeProvider time,
     ILogger<ClusterMonitor> logger) : ILeaderService
 {
-    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
+    public static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
+
     private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(1);
 
     private readonly RejectionLog _rejections = new(logger, time);

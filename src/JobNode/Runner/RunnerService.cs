@@ -18,6 +18,7 @@ namespace JobNode.Runner;
 internal sealed partial class RunnerService(
     ClusterMonitor monitor,
     LeaderClient leaderClient,
+    LeaderWatch leaderWatch,
     SchedulerService scheduler,
     HashPool pool,
     KernelCatalog kernel,
@@ -103,7 +104,13 @@ internal sealed partial class RunnerService(
     private async Task WorkForAsync(Leader leader, CancellationToken token)
     {
         using var session = new RunnerSession(pool, MeasureAndDescribe, report => OnReport(leader.Address, report), time);
-        await session.RunAsync(Connect, _leaving.Task, token);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(token);
+        Task[] tasks =
+            [session.RunAsync(Connect, _leaving.Task, stop.Token), leaderWatch.WaitForSuccessorAsync(leader, stop.Token)];
+        Task first = await Task.WhenAny(tasks);
+        await stop.CancelAsync();
+        await Task.WhenAll(tasks).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await first;
         if (session.WasRemoved)
         {
             await rejoiner.OnRemovedAsync(leader.Address, token);

@@ -10,5 +10,6 @@ internal static class RunnerServices
         .AddSingleton(kernel)
         .AddSingleton(provider => new HashPool(
             provider.GetRequiredService<NodeHealth>().Threads, kernel, provider.GetRequiredService<ILogger<HashPool>>()))
+        .AddSingleton<LeaderWatch>()
         .AddHostedSingleton<RunnerService>();
 }

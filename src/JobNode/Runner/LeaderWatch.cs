@@ -1,0 +1,44 @@
+using JobNode.Forwarding;
+using JobNode.Membership;
+
+namespace JobNode.Runner;
+
+/// <summary>
+/// Notices that a silent leader has been replaced. A frozen process closes no connection, and a keep-alive ping would take
+/// seconds longer than the election.
+/// </summary>
+internal sealed class LeaderWatch(LeaderDiscovery discovery, ClusterMonitor monitor, TimeProvider time)
+{
+    private static readonly TimeSpan MaxSilence = 1.25 * ClusterMonitor.ReportInterval;
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>A busy leader may report late, and a thousand workers must not add much to its load.</summary>
+    private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Returns once a report is overdue and another node leads. Raft tells a voter, but a worker has to ask.</summary>
+    public async Task WaitForSuccessorAsync(Leader leader, CancellationToken token)
+    {
+        await Task.Delay(MaxSilence, time, token);
+        long probedAt = 0;
+        while (true)
+        {
+            TimeSpan untilOverdue = MaxSilence - monitor.SinceReport;
+            if (untilOverdue <= TimeSpan.Zero)
+            {
+                if (discovery.Current is { } current && current != leader.Address)
+                {
+                    return;
+                }
+
+                if (discovery.MayFollow && time.GetElapsedTime(probedAt) >= ProbeInterval)
+                {
+                    // The probe is not awaited, because it waits for the silent leader too.
+                    probedAt = time.GetTimestamp();
+                    _ = discovery.ProbeAsync(token);
+                }
+            }
+
+            await Task.Delay(untilOverdue > PollInterval ? untilOverdue : PollInterval, time, token);
+        }
+    }
+}
