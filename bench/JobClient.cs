@@ -30,14 +30,14 @@ internal sealed class JobClient(HttpMessageHandler handler, params IReadOnlyList
     }
 
     /// <summary>Enqueues one small job per iteration count, all in one request.</summary>
-    public Task EnqueueAsync(IReadOnlyCollection<ulong> iterations) =>
-        EnqueueBatchAsync(0, EncodeBatch(iterations.Select((count, job) => ($"{job}", count))), iterations.Count);
+    public Task EnqueueAsync(IReadOnlyCollection<ulong> iterations, string query = "") =>
+        EnqueueBatchAsync(0, EncodeBatch(iterations.Select((count, job) => ($"{job}", count))), iterations.Count, query);
 
     /// <summary>Posts a body from <see cref="EncodeBatch"/>, and throws unless all its jobs are accepted.</summary>
-    public async Task EnqueueBatchAsync(int clientIndex, byte[] batch, int jobs)
+    public async Task EnqueueBatchAsync(int clientIndex, byte[] batch, int jobs, string query = "")
     {
         using var content = new ByteArrayContent(batch) { Headers = { ContentType = new("application/x-ndjson") } };
-        using HttpResponseMessage response = await _http.PostAsync(UriOf(clientIndex, "/jobs"), content);
+        using HttpResponseMessage response = await _http.PostAsync(UriOf(clientIndex, $"/jobs{query}"), content);
         string text = await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
         if (text.AsSpan().Count("{\"id\":") != jobs)
         {

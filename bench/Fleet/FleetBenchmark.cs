@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using JobNode.Api;
+using JobNode.Hashing;
 using JobNode.Tests.Processes;
 
 namespace JobNode.Bench.Fleet;
@@ -19,6 +20,8 @@ internal sealed class FleetBenchmark(BenchRun run)
         new(Workers: 200, Cores: 64, Iterations: 1e11),
         new(Workers: 64, Cores: 64, Iterations: 1e8),
         new(Workers: 1_000, Cores: 2, Iterations: 1e7),
+        new(Workers: 100, Cores: 16, Iterations: 1e7, HasBothFunctions: true),
+        new(Workers: 530, Cores: 1, Iterations: 2.2e6),
         new(Workers: 100, Cores: 16, Iterations: 1e6),
         new(Workers: 64, Cores: 64, Iterations: 1e8, HasFailover: true),
         new(Workers: 100, Cores: 16, Iterations: 1e5),
@@ -38,6 +41,7 @@ internal sealed class FleetBenchmark(BenchRun run)
 
         The leader is the only voter, except in the row "failover". There, the leader of three voters is killed as the
         measurement begins, and a second client then sends a job for every lane. The last row asks for more than a leader can do.
+        With "both functions", half of the jobs use SHA-256, and have four times the iterations at four times the speed.
         """,
         async (target, directory, emit) =>
         {
@@ -120,19 +124,25 @@ internal sealed class FleetBenchmark(BenchRun run)
     {
         using var client = new JobClient(SimulatedFleet.CreateHandler(from), leader);
         var random = new Random(1);
+        HashFunction[] functions = row.HasBothFunctions ? [.. HashFunction.All] : [HashFunction.Baseline];
         for (int sent = 0; sent < jobs; sent += JobsPerRequest)
         {
-            await client.EnqueueAsync([.. Enumerable.Range(0, Math.Min(JobsPerRequest, jobs - sent))
-                .Select(_ => (ulong)(row.Iterations * (0.5 + random.NextDouble())))]);
+            HashFunction function = functions[sent / JobsPerRequest % functions.Length];
+            await client.EnqueueAsync(
+                [.. Enumerable.Range(0, Math.Min(JobsPerRequest, jobs - sent))
+                    .Select(_ => (ulong)(function.IterationsPerUnit * row.Iterations * (0.5 + random.NextDouble())))],
+                $"?hash={function.Name}");
         }
     }
 
-    private sealed record Row(int Workers, int Cores, double Iterations, bool HasFailover = false)
+    private sealed record Row(int Workers, int Cores, double Iterations, bool HasFailover = false, bool HasBothFunctions = false)
     {
         public int Lanes => Workers * Cores * SimulatedFleet.LanesPerCore;
 
         public double JobsPerSecond => Workers * Cores * SimulatedFleet.CoreRate / Iterations;
 
-        public override string ToString() => $"{Workers} × {Cores}, {Iterations:0e0}{(HasFailover ? ", failover" : "")}";
+        public override string ToString() =>
+            $"{Workers} × {Cores}, {Iterations:0.#e0}{(HasFailover ? ", failover" : "")}"
+            + (HasBothFunctions ? ", both functions" : "");
     }
 }

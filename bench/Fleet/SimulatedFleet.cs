@@ -16,7 +16,6 @@ internal sealed class SimulatedFleet : IAsyncDisposable
 
     /// <summary>Iterations per second.</summary>
     public const double CoreRate = 50e6;
-    private const double ChainRate = 8e6;
 
     private static readonly TimeSpan StepInterval = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
@@ -24,7 +23,6 @@ internal sealed class SimulatedFleet : IAsyncDisposable
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly CancellationTokenSource _stop = new();
     private readonly IReadOnlyList<IPEndPoint> _voters;
-    private readonly int _cores;
     private readonly TimedJobs[] _workers;
 
     /// <summary>For each worker, the index of the voter whose report it has received last.</summary>
@@ -37,10 +35,9 @@ internal sealed class SimulatedFleet : IAsyncDisposable
     public SimulatedFleet(int workers, int cores, IReadOnlyList<IPEndPoint> voters)
     {
         _voters = voters;
-        _cores = cores;
         _leaders = new int?[workers];
         _workers = [.. Enumerable.Range(0, workers).Select(
-            _ => new TimedJobs(cores * LanesPerCore, CoreRate / LanesPerCore, () => _clock.Elapsed.TotalSeconds))];
+            _ => new TimedJobs(cores, LanesPerCore, CoreRate / LanesPerCore, () => _clock.Elapsed.TotalSeconds))];
         _tasks = [KeepTimeAsync(), .. Enumerable.Range(0, workers).Select(WorkAsync)];
     }
 
@@ -133,22 +130,13 @@ internal sealed class SimulatedFleet : IAsyncDisposable
 
     private Member Describe(int number)
     {
-        TimedJobs worker = _workers[number];
-        worker.PublishProgress();
-        return new Member
-        {
-            Id = $"{number:x16}",
-            Address = $"worker{number}:5001",
-            ApiAddress = $"worker{number}:5000",
-            Protocol = LogProtocol.Current,
-            ComputeOnly = true,
-            Threads = (uint)_cores,
-            Lanes = (uint)(_cores * LanesPerCore),
-            LanesBusy = (uint)worker.LanesBusy,
-            FullRate = _cores * CoreRate,
-            ChainRate = ChainRate,
-            Rate = worker.LanesBusy * CoreRate / LanesPerCore,
-        };
+        Member member = _workers[number].Describe();
+        member.Id = $"{number:x16}";
+        member.Address = $"worker{number}:5001";
+        member.ApiAddress = $"worker{number}:5000";
+        member.Protocol = LogProtocol.Current;
+        member.ComputeOnly = true;
+        return member;
     }
 }
 

@@ -74,14 +74,16 @@ public sealed class CheapChainTests
     }
 
     [Theory]
-    [InlineData(0, "", true, "agree on another")]
-    [InlineData(0, "&batch=b&source=folder", true, "agree on another")]
-    [InlineData(0, "", false, "reference implementation")]
-    [InlineData(1, "", true, "agree on another")]
+    [InlineData(3, 0, "", true)]
+    [InlineData(3, 0, "&batch=b&source=folder", true)]
+    [InlineData(3, 0, "", false)]
+    [InlineData(3, 1, "", true)]
+    [InlineData(2, 0, "", true)]
+    [InlineData(2, 1, "", true)]
     public async Task A_faulty_receiver_or_witness_is_quarantined_and_its_results_are_not_stored(
-        int faulty, string query, bool hasWitnesses, string reason)
+        int nodes, int faulty, string query, bool hasWitnesses)
     {
-        await using ClusterUnderTest cluster = await StartAsync(nodes: 3, threads: 1, verifyShare: 0.5, faulty);
+        await using ClusterUnderTest cluster = await StartAsync(nodes, threads: 1, verifyShare: 0.5, faulty);
         cluster.Network.BrokenPath = hasWitnesses ? null : "/jobnode.Nodes/Recompute";
 
         // A faulty witness is found once it is the first to be asked.
@@ -93,7 +95,7 @@ public sealed class CheapChainTests
 
         Quarantine quarantine = Assert.Single(FindQuarantined(cluster));
         Assert.Equal(cluster.Get<DataDirectory>(faulty).NodeId, quarantine.Node);
-        Assert.Contains(reason, quarantine.Reason);
+        Assert.Contains(hasWitnesses ? "agree on another" : "reference implementation computes", quarantine.Reason);
         await AssertResultsAsync(cluster, sent);
     }
 

@@ -14,7 +14,7 @@ public sealed class RunnerSessionTests
     public async Task The_first_result_is_sent_at_once_and_those_that_the_pace_holds_back_go_with_the_farewell()
     {
         double now = 0;
-        var jobs = new TimedJobs(lanes: 3, laneRate: 1, () => now);
+        var jobs = new TimedJobs(cores: 1, lanesPerCore: 3, laneRate: 1, () => now);
         var toLeader = new LocalStream<FromRunner>();
         var toRunner = new LocalStream<FromLeader>();
         var assigned = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -11,7 +11,7 @@ public sealed class DispatcherTests
     private const ulong Long = 100_000_000;
 
     private readonly JobStateMachine _machine = new();
-    private readonly Dispatcher _dispatcher = new(0, new Random(1));
+    private Dispatcher _dispatcher = new(0, new Random(1));
     private Decisions _decisions = new();
 
     [Fact]
@@ -400,7 +400,7 @@ public sealed class DispatcherTests
     public void Results_of_a_runner_in_quarantine_are_ignored_and_it_gets_no_work()
     {
         RunnerState faulty = Join("a", threads: 1, lanes: 1);
-        faulty.IsQuarantined = true;
+        _dispatcher.SetQuarantined(new HashSet<string> { "a" });
         Enqueue(1, Long);
         _dispatcher.Finish(faulty, [new ChainState { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(0) }]);
         Assign();
@@ -421,12 +421,37 @@ public sealed class DispatcherTests
         Assign();
         good.Outbox.Take();
 
-        _dispatcher.Quarantine(Join("a", threads: 1, lanes: 1));
+        _dispatcher.SetQuarantined(new HashSet<string> { "a" });
         Advance(good, 1, 3_000_000);
         Assign();
         Assert.Equal(1UL, Assert.Single(_decisions.Commands).Recall.Done);
         FromLeader message = good.Outbox.Take()!;
         Assert.Equal((1, 1UL), (Number(Assert.Single(message.Dropped)), Assert.Single(message.Assigned).Done));
+    }
+
+    [Fact]
+    public void A_witness_that_is_wrong_gets_no_work_even_if_it_rejoins_before_the_log_has_quarantined_it()
+    {
+        (RunnerState witness, ComputedPiece piece, Ruling ruling) = FailSpotCheck();
+        _dispatcher.Leave(witness);
+        _dispatcher.Arbitrate(piece, ruling);
+        _dispatcher.SetQuarantined(new HashSet<string> { "another" });
+        witness = Join("witness", threads: 9, lanes: 9);
+        Enqueue(9, Long);
+        Assign();
+        Assert.Equal("witness", Assert.Single(_decisions.Faulty).Node.Id);
+        Assert.Single(_decisions.Results);
+        Assert.Empty(witness.Jobs);
+    }
+
+    [Fact]
+    public void A_confirmed_piece_does_not_save_a_chain_that_its_faulty_witness_has_contributed_to()
+    {
+        (_, ComputedPiece piece, Ruling ruling) = FailSpotCheck(doneByWitness: 2_000_000);
+        _dispatcher.Arbitrate(piece, ruling);
+        Assign();
+        Assert.Empty(_decisions.Results);
+        Assert.Equal(1UL, Assert.Single(piece.By.Jobs).Done);
     }
 
     [Fact]
@@ -526,6 +551,25 @@ public sealed class DispatcherTests
         }
 
         _decisions = _dispatcher.Decide(rebalance: false);
+    }
+
+    /// <summary>A sound node finishes a job, and its witness computes a wrong digest.</summary>
+    private (RunnerState Witness, ComputedPiece Piece, Ruling Ruling) FailSpotCheck(ulong doneByWitness = 0)
+    {
+        _dispatcher = new Dispatcher(verifyFraction: 1, new Random(1));
+        Enqueue(1, Long);
+        Assign();
+        RunnerState witness = Join("witness", threads: 1, lanes: 1);
+        Advance(witness, 1, doneByWitness);
+        witness.IsStraggler = true;
+        RunnerState sound = Join("sound", threads: 1, lanes: 1);
+        Assign();
+        _dispatcher.Finish(sound, [new ChainState { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(2) }]);
+        ChainState check = Assert.Single(witness.Outbox.Take()!.Assigned);
+        _dispatcher.Finish(witness, [new ChainState { Id = check.Id, Digest = RandomCommands.Digest(3) }]);
+        Assign();
+        (ComputedPiece piece, Dispute dispute) = Assert.Single(_decisions.Disputes);
+        return (witness, piece, dispute.Settle(reference: piece.End));
     }
 
     private void Rebalance() => _decisions = _dispatcher.Decide(rebalance: true);

@@ -1,163 +1,269 @@
+using Google.Protobuf;
 using JobNode.Bench.Fleet;
+using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// The real dispatcher, state machine and runners' bookkeeping in simulated time, in steps of one tick. Unlike in
-/// <see cref="SimulatedCluster"/>, every message waits as long as <see cref="Pacing"/> allows.
+/// The real dispatcher, state machine and runner sessions in simulated time. Unlike in <see cref="SimulatedCluster"/>, every
+/// message waits as long as <see cref="Pacing"/> demands. Times are in seconds.
 /// </summary>
-internal sealed class PacedCluster
+internal sealed class PacedCluster(int seed = 1, double verifyShare = 0)
 {
     public const double LaneRate = 3e6;
 
-    private const int TicksPerHeartbeat = 5;
+    private const int StepsPerTick = 5;
 
-    private readonly JobStateMachine _machine = new();
-    private readonly List<Worker> _workers = [];
-    private readonly int _lanes;
-    private int _tick;
+    private static readonly TimeSpan Step = SchedulingPolicy.Tick / StepsPerTick;
 
-    public PacedCluster(int workers, int lanes)
-    {
-        _lanes = lanes;
-        Apply([new Command { NameClients = new NameClients() }]);
-        _workers.AddRange(Enumerable.Range(0, workers).Select(_ => new Worker(new TimedJobs(lanes, LaneRate, () => Now))));
-        ElectLeader();
-    }
+    private readonly Random _random = new(seed);
+    private readonly JobStateMachine _machine = CreateMachine();
 
-    public Dispatcher Dispatcher { get; private set; } = null!;
+    /// <summary>The failed spot checks, with the steps at which the leader will have recomputed them.</summary>
+    private readonly Queue<(long Step, ComputedPiece Piece, Dispute Dispute)> _disputes = new();
+
+    /// <summary>The workers that will connect, by the step.</summary>
+    private readonly PriorityQueue<PacedWorker, long> _connecting = new();
+    private long _steps;
+    private int _joined;
+
+    public Dispatcher Dispatcher { get; private set; } = new(verifyShare, new Random(seed));
 
     public JobTables Tables => _machine.Tables;
 
-    /// <summary>Stands for an overloaded leader: it handles only one in this many ticks.</summary>
+    public List<PacedWorker> Workers { get; } = [];
+
+    /// <summary>All jobs, in the order of their IDs.</summary>
+    public List<PacedJob> Jobs { get; } = [];
+
+    /// <summary>Stands for an overloaded leader: it handles only one in this many steps.</summary>
     public int Slowdown { get; set; } = 1;
 
     public long ProgressReports { get; private set; }
 
-    /// <summary>The work that is computed but not in the log, in seconds per lane.</summary>
-    public double UnsavedSeconds =>
-        (BusySeconds - ((Enqueued - (double)Tables.Queues.Pending.IterationsLeft) / LaneRate)) / Lanes;
+    public double Now => _steps * Step.TotalSeconds;
 
-    private double Enqueued { get; set; }
+    public int Lanes => Workers.Sum(worker => worker.Jobs.Lanes);
 
-    private double Now => _tick * SchedulingPolicy.Tick.TotalSeconds;
+    public double BusySeconds => Workers.Sum(worker => worker.Jobs.BusySeconds);
 
-    private int Lanes => _workers.Count * _lanes;
-
-    private double BusySeconds => _workers.Sum(worker => worker.Jobs.BusySeconds);
-
-    public void ElectLeader()
+    public void Join(int workers, int lanesPerCore, int cores = 1)
     {
-        Dispatcher = new Dispatcher(0, new Random(1));
-        foreach ((int number, Worker worker) in _workers.Index())
+        for (int i = 0; i < workers; i++)
         {
-            FromRunner hello = worker.Jobs.CreateHello(new Member
+            var jobs = new TimedJobs(cores, lanesPerCore, LaneRate, () => Now)
             {
-                Id = $"{number}",
-                Threads = 1,
-                Lanes = (uint)_lanes,
-                FullRate = _lanes * LaneRate,
-                ChainRate = LaneRate,
-            });
-            worker.State = new RunnerState(hello.Node);
-            worker.Pace = Pacing.None.ToMessage();
-            Dispatcher.Join(worker.State, hello.Assigned, FindPending);
-            Dispatcher.Finish(worker.State, hello.Finished);
+                OnWork = (chain, seconds) => Find(chain.Id)?.Seconds += seconds,
+            };
+            Workers.Add(new PacedWorker($"{_joined++}", jobs));
+            ConnectSoon(Workers[^1]);
         }
     }
 
-    public void Enqueue(int jobs, double seconds, string client = "a", uint priority = 0)
+    public void Crash(PacedWorker worker)
     {
-        Enqueued += jobs * seconds * LaneRate;
-        Apply(Enumerable.Range(Tables.Jobs.Count, jobs).Select(number => new Command
+        if (worker.State is { } runner)
         {
-            Enqueue = new Job
+            Dispatcher.Leave(runner);
+        }
+
+        worker.Disconnect();
+        _connecting.Remove(worker, out _, out _);
+        Workers.Remove(worker);
+    }
+
+    public void ElectLeader()
+    {
+        Dispatcher = new Dispatcher(verifyShare, _random);
+        ReadQuarantined();
+        _disputes.Clear();
+        _connecting.Clear();
+        foreach (PacedWorker worker in Workers)
+        {
+            worker.Disconnect();
+            ConnectSoon(worker);
+        }
+    }
+
+    /// <param name="jobs">The number of equal jobs.</param>
+    /// <param name="seconds">The time that each takes in a lane.</param>
+    /// <param name="client">The client's name.</param>
+    /// <param name="priority">The priority, which is global.</param>
+    /// <param name="hash">The function.</param>
+    public PacedJob[] Enqueue(int jobs, double seconds, string client = "a", uint priority = 0, HashKind hash = HashKind.Sha512)
+    {
+        PacedJob[] added = [.. Enumerable.Range(Jobs.Count, jobs).Select(number => new PacedJob(SimulatedCluster.IdOf(number)))];
+        Jobs.AddRange(added);
+        ByteString digest = default(Digest512).ToBytes();
+        Apply(added.Select(job => new Command
+        {
+            EnqueueWithHash = new Job
             {
-                Id = SimulatedCluster.IdOf(number).ToBytes(),
-                Digest = default(Digest512).ToBytes(),
-                Iterations = (ulong)(seconds * LaneRate),
+                Id = job.Id.ToBytes(),
+                Digest = digest,
+                Iterations = (ulong)(seconds * LaneRate * HashFunction.Of(hash).IterationsPerUnit),
                 ClientName = client,
                 Priority = priority,
+                IsGlobalPriority = priority > 0,
+                Hash = hash,
             },
         }));
+        return added;
     }
+
+    /// <summary>Stands for <c>CheapChainChecks</c>: a witness checks a job that the receiving node has computed.</summary>
+    public PacedJob EnqueueComputed(PacedWorker receiver, PacedWorker witness)
+    {
+        Answer AnswerOf(PacedWorker node) => new(
+            new Member { Id = node.Id }, Digest512.From(node.Compute(default(Digest512).ToBytes()).Span), node == receiver);
+
+        var dispute = new Dispute("a short job", default, AnswerOf(receiver), AnswerOf(witness));
+        Ruling ruling = dispute.Settle(reference: default);
+        Apply(ruling.Faulty.Select(node => new Command { Quarantine = new Quarantine { Node = node.Id } }));
+        PacedJob job = Enqueue(1, seconds: 1e-6)[0];
+        if (ruling.IsConfirmed)
+        {
+            Complete([new JobResult(job.Id, dispute.Result.Digest, null!)]);
+        }
+
+        return job;
+    }
+
+    public void Change(ChangeKind kind, IEnumerable<PacedJob> jobs, uint priority = 0) => Apply(jobs
+        .Select(job => job.Id.ToBytes())
+        .Chunk(Limits.MaxJobsPerCommand)
+        .Select(ids => new Command { Change = new Change { Kind = kind, Jobs = { ids }, Priority = priority } }));
 
     /// <returns>The fraction of the lanes that were busy.</returns>
     public double Run(double seconds)
     {
         double before = BusySeconds;
-        for (int ticks = (int)Math.Round(seconds / SchedulingPolicy.Tick.TotalSeconds); ticks > 0; ticks--)
+        for (int steps = (int)Math.Round(seconds / Step.TotalSeconds); steps > 0; steps--)
         {
-            _tick++;
-            _workers.ForEach(worker => worker.Jobs.Advance());
-            if (_tick % Slowdown == 0)
+            _steps++;
+            while (_connecting.TryPeek(out _, out long due) && due <= _steps)
             {
-                // Messages cross in flight, so the leader answers a result only in the next round.
-                _workers.ForEach(Exchange);
-                Dispatch();
+                _connecting.Dequeue().Connect();
+            }
+
+            Workers.ForEach(worker => worker.Advance(Step));
+            if (_steps % Slowdown == 0)
+            {
+                Workers.ForEach(Receive);
+                Dispatch(isTick: _steps % StepsPerTick == 0);
             }
         }
 
         return (BusySeconds - before) / seconds / Lanes;
     }
 
-    private void Exchange(Worker worker)
+    private static JobStateMachine CreateMachine()
     {
-        if (_tick % TicksPerHeartbeat == 0)
-        {
-            worker.Jobs.PublishProgress();
-            IReadOnlyList<ChainState> progress = worker.Jobs.TakeProgress(worker.Pace.HeartbeatsPerReport);
-            ProgressReports += progress.Count;
-            Dispatcher.Advance(worker.State, progress, isFinal: false);
-        }
-
-        if (Now - worker.ExchangedAt < worker.Pace.ResultIntervalMs / 1e3)
-        {
-            return;
-        }
-
-        worker.ExchangedAt = Now;
-        FromRunner results = worker.Jobs.TakeFinished();
-        while (worker.State.Outbox.Take() is { } message)
-        {
-            worker.Pace = message.Pace ?? worker.Pace;
-            worker.Jobs.Acknowledge(message.Acked);
-            worker.Jobs.Drop(message.Dropped);
-            worker.Jobs.Add(message.Assigned);
-        }
-
-        Dispatcher.Advance(worker.State, results.Progress, isFinal: true);
-        Dispatcher.Finish(worker.State, results.Finished);
+        var machine = new JobStateMachine();
+        machine.Apply(new Entry { TimeMs = 1, Commands = { new Command { NameClients = new NameClients() } } });
+        return machine;
     }
 
-    private void Dispatch()
+    /// <summary>Workers connect at different times, so their heartbeats are spread too.</summary>
+    private void ConnectSoon(PacedWorker worker) => _connecting.Enqueue(worker, _steps + _random.Next(2 * StepsPerTick));
+
+    private void Receive(PacedWorker worker)
     {
+        while (worker.ToLeader.TryDequeue(out FromRunner? message))
+        {
+            if (worker.State is null)
+            {
+                worker.State = new RunnerState(message.Node);
+                Dispatcher.Join(worker.State, message.Assigned, FindPending);
+            }
+
+            worker.State.Member = message.Node ?? worker.State.Member;
+            ProgressReports += message.Progress.Count;
+            Dispatcher.Advance(worker.State, message.Progress, isFinal: message.Node is null);
+            Dispatcher.Finish(worker.State, message.Finished);
+        }
+    }
+
+    /// <summary>A pass of <see cref="DispatchLoop"/>, with a log that commits at once.</summary>
+    private void Dispatch(bool isTick)
+    {
+        while (_disputes.TryPeek(out (long Step, ComputedPiece Piece, Dispute Dispute) next) && next.Step <= _steps)
+        {
+            _disputes.Dequeue();
+            Dispatcher.Arbitrate(next.Piece, next.Dispute.Settle(reference: next.Dispute.Piece.Digest));
+        }
+
         while (!Dispatcher.Jobs.Refill(Tables))
         {
         }
 
-        Decisions decisions = Dispatcher.Decide(rebalance: true);
-        Apply([.. decisions.Commands, .. decisions.Results.Select(result => result.ToCommand())]);
+        Decisions decisions = Dispatcher.Decide(rebalance: isTick);
+        decisions.Disputes.ForEach(failed => _disputes.Enqueue((_steps + StepsPerTick, failed.Piece, failed.Dispute)));
+        Apply(decisions.Faulty.Select(faulty => new Command { Quarantine = new Quarantine { Node = faulty.Node.Id } }));
+        Apply(decisions.Commands);
+        Complete(decisions.Results);
         decisions.Results.ForEach(result => result.By.OnResultCommitted(result.Id));
-        Dispatcher.Saturation.Sample(Slowdown * SchedulingPolicy.Tick, Dispatcher.Runners, Dispatcher.Jobs.Runnable);
+        TimeSpan now = _steps * Step;
+        foreach (PacedWorker worker in Workers)
+        {
+            bool isDue = now - worker.State?.Outbox.SentAt >= Dispatcher.Pacing.MessageInterval;
+            while (isDue && worker.State!.Outbox.Take(urgentOnly: !isTick) is { } message)
+            {
+                Assert.False(message.Assigned.Count > 0 && Tables.Quarantines.Contains(worker.Id), "a faulty node gets work");
+                worker.State.Outbox.SentAt = now;
+                worker.Receive(message);
+            }
+        }
+
+        if (isTick)
+        {
+            Dispatcher.Saturation.Sample(Math.Max(Slowdown, StepsPerTick) * Step, Dispatcher.Runners, Dispatcher.Jobs);
+        }
     }
 
-    private void Apply(IEnumerable<Command> commands) => _machine.Apply(new Entry { TimeMs = 1, Commands = { commands } })
-        .Events.ForEach(change => Dispatcher.OnChanged(change, FindPending));
+    private void Complete(List<JobResult> results)
+    {
+        foreach (JobResult result in results.Where(result => FindPending(result.Id) is not null))
+        {
+            Find(result.Id)!.Result = result.Digest;
+        }
+
+        Apply(results.Select(result => result.ToCommand()));
+    }
+
+    private void Apply(IEnumerable<Command> commands)
+    {
+        foreach (JobEvent change in commands.Chunk(Limits.MaxJobsPerCommand)
+            .SelectMany(chunk => _machine.Apply(new Entry { TimeMs = 1, Commands = { chunk } }).Events))
+        {
+            Dispatcher.OnChanged(change, FindPending);
+            if (change.Kind == JobEventKind.QuarantineChanged)
+            {
+                ReadQuarantined();
+            }
+        }
+    }
+
+    private void ReadQuarantined() => Dispatcher.SetQuarantined(Tables.Quarantines.All.Select(known => known.Node).ToHashSet());
+
+    /// <returns>Null for the ID of a spot check or a restarted chain.</returns>
+    private PacedJob? Find(JobId id) => id.Value <= (UInt128)Jobs.Count ? Jobs[(int)id.Value - 1] : null;
 
     private JobRecord? FindPending(JobId id) => Tables.Jobs.Find(id) is { State: JobState.Pending } job ? job : null;
+}
 
-    private sealed class Worker(TimedJobs jobs)
-    {
-        public TimedJobs Jobs => jobs;
+internal sealed class PacedJob(JobId id)
+{
+    public JobId Id => id;
 
-        public RunnerState State { get; set; } = null!;
+    /// <summary>The lane time that it has had, as of the last heartbeats.</summary>
+    public double Seconds { get; set; }
 
-        public Pace Pace { get; set; } = null!;
+    public Digest512? Result { get; set; }
 
-        public double ExchangedAt { get; set; }
-    }
+    public bool IsWrong => Result is { } result && result != default;
 }

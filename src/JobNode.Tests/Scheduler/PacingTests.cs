@@ -26,7 +26,7 @@ public sealed class PacingTests
     [InlineData(3)]
     public void Lanes_do_not_wait_for_batched_messages_and_no_job_runs_twice(double jobSeconds)
     {
-        var cluster = new PacedCluster(workers: 128, lanes: 4);
+        PacedCluster cluster = Start(workers: 128, lanes: 4);
         cluster.Enqueue(14_000 + (int)(512 * 12 / jobSeconds), jobSeconds);
         cluster.Run(2);
 
@@ -37,21 +37,31 @@ public sealed class PacingTests
 
         cluster.Run((30 * jobSeconds) + 5);
         Assert.Equal(0, cluster.Tables.Queues.Pending.Count);
-        Assert.Equal(0, cluster.UnsavedSeconds, tolerance: 0.001);
+        Assert.Equal(jobSeconds, cluster.BusySeconds / cluster.Jobs.Count, tolerance: 0.01 * jobSeconds);
+    }
+
+    [Fact]
+    public void A_lane_gets_several_successors_if_its_jobs_are_shorter_than_the_wait_for_the_leader()
+    {
+        PacedCluster cluster = Start(workers: 530, lanes: 4);
+        cluster.Enqueue(100_000, 1.1e6 / PacedCluster.LaneRate);
+        cluster.Run(3);
+        Assert.InRange(cluster.Run(3), 0.99, 1.001);
+        Assert.Equal(TimeSpan.FromMilliseconds(512), cluster.Dispatcher.Pacing.MessageInterval);
     }
 
     [Fact]
     public void While_no_job_starts_or_ends_the_leader_does_little_and_a_crash_still_costs_ten_seconds()
     {
         const int Lanes = 25 * 1_000;
-        var cluster = new PacedCluster(workers: 25, lanes: 1_000);
+        PacedCluster cluster = Start(workers: 25, lanes: 1_000);
         cluster.Enqueue(Lanes + 5_000, Endless);
         cluster.Run(2);
         long reports = cluster.ProgressReports;
         for (int second = 0; second < 20; second++)
         {
             cluster.Run(1);
-            Assert.InRange(cluster.UnsavedSeconds, 0, SchedulingPolicy.CheckpointSeconds);
+            Assert.InRange(MeasureUnsavedSeconds(cluster), 0, SchedulingPolicy.CheckpointSeconds);
         }
 
         Assert.InRange(cluster.ProgressReports - reports, 4 * Lanes, 5 * Lanes);
@@ -63,7 +73,7 @@ public sealed class PacingTests
     [Fact]
     public void A_late_client_gets_half_of_the_lanes_and_a_priority_job_gets_one()
     {
-        var cluster = new PacedCluster(workers: 64, lanes: 100);
+        PacedCluster cluster = Start(workers: 64, lanes: 100);
         cluster.Enqueue(10_000, Endless);
         cluster.Run(3);
         cluster.Enqueue(10_000, Endless, client: "late");
@@ -78,7 +88,8 @@ public sealed class PacingTests
     [Fact]
     public void A_leader_that_cannot_keep_up_knows_how_many_lanes_it_feeds_until_it_recovers()
     {
-        var cluster = new PacedCluster(workers: 4, lanes: 4) { Slowdown = 10 };
+        PacedCluster cluster = Start(workers: 4, lanes: 4);
+        cluster.Slowdown = 100;
         cluster.Enqueue(1_000, seconds: 0.8);
         double busy = cluster.Run(17);
         Assert.InRange(busy, 0.2, 0.6);
@@ -93,7 +104,7 @@ public sealed class PacingTests
     [Fact]
     public void Lanes_that_are_idle_for_lack_of_jobs_are_not_blamed_on_the_leader()
     {
-        var cluster = new PacedCluster(workers: 4, lanes: 4);
+        PacedCluster cluster = Start(workers: 4, lanes: 4);
         cluster.Enqueue(3, Endless);
         cluster.Run(17);
         Assert.Equal(0, cluster.Dispatcher.Saturation.FedShare);
@@ -108,5 +119,20 @@ public sealed class PacingTests
         var state = new ChainState { Id = id, Digest = digest, Done = 3, Iterations = 4, HasProof = true, Hash = job.Hash };
         Assert.Equal(job.ToByteArray(), state.ToByteArray());
         Assert.Null(Job.Descriptor.FindFieldByNumber(ChainState.IsStandbyFieldNumber));
+    }
+
+    private static PacedCluster Start(int workers, int lanes)
+    {
+        var cluster = new PacedCluster();
+        cluster.Join(workers, lanes);
+        return cluster;
+    }
+
+    /// <summary>The work on endless jobs that is computed but not in the log, in seconds per lane.</summary>
+    private static double MeasureUnsavedSeconds(PacedCluster cluster)
+    {
+        double left = (double)cluster.Tables.Queues.Pending.IterationsLeft / PacedCluster.LaneRate;
+        double saved = (cluster.Jobs.Count * Endless) - left;
+        return (cluster.BusySeconds - saved) / cluster.Lanes;
     }
 }

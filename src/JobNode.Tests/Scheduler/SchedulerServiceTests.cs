@@ -103,6 +103,36 @@ public sealed class SchedulerServiceTests
     }
 
     [Fact]
+    public async Task Voters_and_workers_leave_a_silent_leader_without_a_keep_alive_ping()
+    {
+        await using var cluster = new ClusterUnderTest(4, adapt: (options, i) => options with { ComputeOnly = i == 3 });
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        int frozen = await cluster.WaitForLeaderAsync();
+        int[] others = [.. cluster.Running.Where(node => node != frozen)];
+        await UntilRunnersAsync([frozen], 4);
+
+        // These nodes have started without pings.
+        cluster.UseRealTimeouts();
+        Array.ForEach(others, node => cluster.Network.Limit(cluster.PortOf(frozen), cluster.PortOf(node), bytesPerSecond: 0));
+        try
+        {
+            await UntilRunnersAsync(others, 3);
+        }
+        finally
+        {
+            cluster.Network.Heal();
+        }
+
+        Task UntilRunnersAsync(int[] leaders, int count) => ClusterUnderTest.UntilAsync(
+            async () => (await Task.WhenAll(leaders.Select(CountRunnersAsync))).Contains(count),
+            () => $"the leader has {count} runners");
+
+        Task<int> CountRunnersAsync(int node) =>
+            cluster.Get<SchedulerService>(node).QueryAsync(dispatcher => dispatcher.Runners.Count, default);
+    }
+
+    [Fact]
     public async Task A_dead_worker_is_no_longer_listed_once_it_is_removed()
     {
         await using var cluster = new ClusterUnderTest(2, adapt: (options, i) => options with
@@ -219,7 +249,8 @@ public sealed class SchedulerServiceTests
         var scheduler = cluster.Get<SchedulerService>(0);
         var leaving = new TaskCompletionSource();
         int seconds = 0;
-        TimedJobs[] workers = [.. Enumerable.Range(0, 16).Select(_ => new TimedJobs(lanes: 16, laneRate: 1e7, () => seconds))];
+        TimedJobs[] workers =
+            [.. Enumerable.Range(0, 16).Select(_ => new TimedJobs(cores: 1, lanesPerCore: 16, laneRate: 1e7, () => seconds))];
         Task sessions = Task.WhenAll(workers.Select(WorkAsync));
         await ClusterUnderTest.UntilAsync(IsBatchingAsync, () => "the leader batches its messages");
 

@@ -33,6 +33,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     public void StartLeader()
     {
         _dispatcher = new Dispatcher(verifyShare, _random);
+        _dispatcher.SetQuarantined(Quarantined.ToHashSet());
         foreach ((string node, ModelRunner runner) in _runners)
         {
             Join(node, runner.WrongEvery);
@@ -58,7 +59,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
 
         runner.WrongEvery = wrongEvery;
-        runner.State = new RunnerState(runner.Member) { IsQuarantined = Quarantined.Contains(node) };
+        runner.State = new RunnerState(runner.Member);
         _dispatcher.Join(runner.State, [.. runner.Jobs.Values.Select(job => job.Clone())], FindPending);
         _dispatcher.Finish(runner.State, [.. runner.Unacked.Values.Select(job => job.Clone())]);
     }
@@ -170,7 +171,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         {
             // A runner may hold an extra job if its result crossed a reassignment of that job in flight.
             bool IsWanted(JobId id) => runner.State!.SpotChecks.ContainsKey(id)
-                || _dispatcher.FindRunning(id) is { IsFinished: false };
+                || _dispatcher.FindRunning(id) is { Stage: not Stage.Finished };
             Assert.DoesNotContain(runner.State!.LongJobs, job => Tables.Jobs.Find(job.Id) is { IsPaused: true });
             Assert.Equal(
                 runner.State!.Jobs.Select(job => job.ChainId).Concat(runner.State.SpotChecks.Keys).Order(),
@@ -208,8 +209,8 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     /// <summary>Returns the end digest that a correct runner would compute for the piece.</summary>
     private static Digest512 Recompute(ComputedPiece piece)
     {
-        Digest512 digest = piece.Start;
-        BitConverter.TryWriteBytes(digest.Bytes[8..], piece.EndDone);
+        Digest512 digest = piece.Chain.Digest;
+        BitConverter.TryWriteBytes(digest.Bytes[8..], piece.Chain.Iterations);
         return digest;
     }
 
@@ -228,14 +229,14 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             AssertNoLaneIsIdle();
         }
 
-        foreach ((RunnerState runner, string reason) in decisions.Faulty)
+        foreach ((Member node, string reason) in decisions.Faulty)
         {
-            Quarantined.Add(runner.Member.Id);
-            Propose([new Command { Quarantine = new Quarantine { Node = runner.Member.Id, Reason = reason } }]);
+            Quarantined.Add(node.Id);
+            Propose([new Command { Quarantine = new Quarantine { Node = node.Id, Reason = reason } }]);
         }
 
         Propose(decisions.Commands);
-        decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Recompute(dispute.Piece)));
+        decisions.Disputes.ForEach(failed => _dispatcher.Arbitrate(failed.Piece, failed.Dispute.Settle(Recompute(failed.Piece))));
         decisions.Results.ForEach(result => _log.Enqueue((result.ToCommand(), result.By)));
         SendOutboxes();
         DispatchedJob[] assigned = [.. _dispatcher.Runners.SelectMany(runner => runner.Jobs)];

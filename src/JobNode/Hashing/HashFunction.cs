@@ -136,7 +136,7 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
     }
 
     /// <summary>The reference of a chain: repeatedly replaces a digest with its hash, which takes a single block.</summary>
-    public void Advance(Span<ulong> chain, int steps)
+    public void Advance(Span<ulong> chain, long steps)
     {
         Span<ulong> block = ToBlock(chain);
         for (; steps > 0; steps--)

@@ -48,7 +48,7 @@ internal sealed class Checkpoints
         }
 
         _hasChanged = false;
-        _stopped.RemoveWhere(job => job.Runner is not null || job.IsFinished || job.SinceCheckpoint == 0);
+        _stopped.RemoveWhere(job => job.Stage is Stage.Assigned or Stage.Finished || job.SinceCheckpoint == 0);
         double unsaved = _stopped.Sum(job => (double)job.SinceCheckpoint / job.Function.IterationsPerUnit);
         double limit = SchedulingPolicy.PreemptedCheckpointSeconds * runners.Sum(runner => runner.Member.FullRate);
         if (unsaved > limit)

@@ -23,7 +23,10 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue
     public bool IsShort => shares.IsShort;
 
     /// <summary>The number of the client's assigned jobs.</summary>
-    public int Assigned { get; private set; }
+    public int Assigned { get; set; }
+
+    /// <summary>The lanes that the client's long jobs claim (<see cref="Lookahead"/>).</summary>
+    public double Lanes { get; private set; }
 
     /// <summary>The client's loaded jobs that have made progress since their last checkpoint.</summary>
     public IReadOnlyCollection<DispatchedJob> Unsaved => _unsaved;
@@ -60,10 +63,10 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue
 
     public void OnChanged() => shares.OnChanged(this);
 
-    /// <summary>Counts a job as assigned (delta = 1) or no longer assigned (delta = -1).</summary>
-    public void UpdateAssigned(int delta)
+    /// <param name="lanes">Negative to give lanes up.</param>
+    public void ClaimLanes(double lanes)
     {
-        Assigned += delta;
+        Lanes += lanes;
         OnChanged();
     }
 

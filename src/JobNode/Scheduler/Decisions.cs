@@ -13,10 +13,10 @@ internal sealed class Decisions
     public List<JobResult> Results { get; } = [];
 
     /// <summary>Failed spot checks, to recompute and pass to <see cref="Dispatcher.Arbitrate"/>.</summary>
-    public List<Dispute> Disputes { get; } = [];
+    public List<(ComputedPiece Piece, Dispute Dispute)> Disputes { get; } = [];
 
-    /// <summary>Runners to quarantine for computing a wrong result.</summary>
-    public List<(RunnerState Runner, string Reason)> Faulty { get; } = [];
+    /// <summary>Nodes to quarantine for computing a wrong result.</summary>
+    public List<(Member Node, string Reason)> Faulty { get; } = [];
 }
 
 /// <summary>A result on its way into the log. As a message, it would be six objects for the garbage collector to trace.</summary>

@@ -84,6 +84,7 @@ internal sealed partial class DispatchLoop(
             _ => _reconnected.TrySetResult(), null, ExpectedRunners.GracePeriod, Timeout.InfiniteTimeSpan);
         try
         {
+            ReadQuarantined();
             while (await _actions.Reader.WaitToReadAsync(leading))
             {
                 RunPass();
@@ -116,8 +117,7 @@ internal sealed partial class DispatchLoop(
             dispatcher.OnChanged(change, FindPending);
             if (change.Kind == JobEventKind.QuarantineChanged)
             {
-                HashSet<string> nodes = jobs.Read(tables => tables.Quarantines.All.Select(known => known.Node).ToHashSet());
-                dispatcher.Quarantine(nodes);
+                ReadQuarantined();
             }
         }
     });
@@ -141,7 +141,6 @@ internal sealed partial class DispatchLoop(
             }
 
             _runners.Add(session, runner);
-            runner.IsQuarantined = jobs.Read(tables => tables.Quarantines.Contains(hello.Node.Id));
             dispatcher.Join(runner, hello.Assigned, FindPending);
             dispatcher.Finish(runner, hello.Finished);
             return true;
@@ -245,7 +244,7 @@ internal sealed partial class DispatchLoop(
 
         if (isTick)
         {
-            dispatcher.Saturation.Sample(now - _tickedAt, dispatcher.Runners, dispatcher.Jobs.Runnable);
+            dispatcher.Saturation.Sample(now - _tickedAt, dispatcher.Runners, dispatcher.Jobs);
             _tickedAt = now;
             CheckReconnected();
         }
@@ -276,14 +275,14 @@ internal sealed partial class DispatchLoop(
 
     private void Execute(Decisions decisions)
     {
-        foreach ((RunnerState runner, string reason) in decisions.Faulty)
+        foreach ((Member node, string reason) in decisions.Faulty)
         {
-            LogFaulty(logger, runner.Member.Address, reason);
-            decisions.Commands.Add(new Command { Quarantine = new Quarantine { Node = runner.Member.Id, Reason = reason } });
+            LogFaulty(logger, node.Address, reason);
+            decisions.Commands.Add(new Command { Quarantine = new Quarantine { Node = node.Id, Reason = reason } });
         }
 
         Propose(decisions.Commands);
-        decisions.Disputes.ForEach(dispute => _ = ArbitrateAsync(dispute));
+        decisions.Disputes.ForEach(failed => _ = ArbitrateAsync(failed.Piece, failed.Dispute));
         foreach (JobResult[] results in decisions.Results.Chunk(CommandsPerProposal))
         {
             _ = CommitResultsAsync(results);
@@ -299,11 +298,10 @@ internal sealed partial class DispatchLoop(
         }
     }
 
-    /// <summary>Recomputes the piece on a dedicated thread, because that can take a second.</summary>
-    private async Task ArbitrateAsync(Dispute dispute)
+    private async Task ArbitrateAsync(ComputedPiece piece, Dispute dispute)
     {
-        Digest512 expected = await DedicatedThread.RunAsync(dispute.Piece.Recompute);
-        Post(dispatcher => dispatcher.Arbitrate(dispute, expected));
+        Digest512 reference = await DedicatedThread.RunAsync(dispute.Recompute);
+        Post(dispatcher => dispatcher.Arbitrate(piece, dispute.Settle(reference)));
     }
 
     private async Task CommitResultsAsync(JobResult[] results)
@@ -329,6 +327,9 @@ internal sealed partial class DispatchLoop(
 
         Post(_ => Array.ForEach(results, result => result.By.OnResultCommitted(result.Id)));
     }
+
+    private void ReadQuarantined() =>
+        dispatcher.SetQuarantined(jobs.Read(tables => tables.Quarantines.All.Select(known => known.Node).ToHashSet()));
 
     private JobRecord? FindPending(JobId id) =>
         jobs.Read(tables => tables.Jobs.Find(id)) is { State: JobState.Pending } job ? job : null;

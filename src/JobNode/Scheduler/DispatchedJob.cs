@@ -6,88 +6,64 @@ using JobNode.Protocol;
 namespace JobNode.Scheduler;
 
 /// <summary>The dispatcher's state for one pending job.</summary>
-internal sealed class DispatchedJob
+internal sealed class DispatchedJob(in JobRecord pending, ClientQueues owner)
 {
-    private (Digest512 Digest, ulong Done) _origin;
+    private readonly (Digest512 Digest, ulong Done) _origin = (pending.Digest, pending.Done);
     private string[] _computedBy = [];
-    private RunnerState? _lastComputedBy;
     private ulong _doneWhenAssigned;
     private RunQueue? _readyQueue;
 
-    public JobId Id { get; private set; }
+    public JobId Id { get; } = new(pending.Id);
 
     /// <summary>
     /// The ID that runners see. A restart assigns a new one, so late reports about the discarded chain are ignored.
     /// </summary>
-    public JobId ChainId { get; private set; }
+    public JobId ChainId { get; private set; } = new(pending.Id);
 
-    public ulong Iterations { get; private set; }
+    public Stage Stage { get; private set; }
+
+    /// <summary>The runner that the <see cref="Stage"/> refers to; null while the job is queued.</summary>
+    public RunnerState? Runner { get; private set; }
+
+    public ulong Iterations { get; } = pending.Iterations;
 
     /// <summary>The queues of the job's client, for its function and length.</summary>
-    public ClientQueues Owner { get; private set; } = null!;
+    public ClientQueues Owner => owner;
 
     public HashFunction Function => Owner.Function;
 
     /// <summary>Priority within the client's own jobs.</summary>
-    public int Priority { get; private set; }
+    public int Priority { get; private set; } = pending.Priority;
 
     /// <summary>Priority across clients; 0 unless the job's priority is global.</summary>
-    public int Rank { get; private set; }
+    public int Rank { get; private set; } = pending.GlobalPriority;
 
-    public bool IsPaused { get; private set; }
+    public bool IsPaused { get; private set; } = pending.IsPaused;
 
-    public Digest512 Digest { get; private set; }
+    public Digest512 Digest { get; private set; } = pending.Digest;
 
-    public ulong Done { get; private set; }
+    public ulong Done { get; private set; } = pending.Done;
 
     /// <summary>Iterations done at the last proposed checkpoint.</summary>
-    public ulong Checkpointed { get; private set; }
+    public ulong Checkpointed { get; private set; } = pending.Done;
 
     /// <summary>Iterations done since the last checkpoint.</summary>
     public ulong SinceCheckpoint => Done - Checkpointed;
 
     /// <summary>Maximum iterations between checkpoints, so that a proof has enough pieces to fill all lanes.</summary>
-    public ulong CheckpointInterval { get; private set; }
+    public ulong CheckpointInterval { get; } =
+        pending.HasProof ? pending.Iterations / (ulong)pending.MaxProofPoints : ulong.MaxValue;
 
-    public bool HasProof { get; private set; }
+    public bool HasProof { get; } = pending.HasProof;
 
-    /// <summary>The job's position among those of its runner. <see cref="AssignedJobs"/> owns this.</summary>
-    public int Slot { get; set; }
-
-    /// <summary>Where the job is on its runner. <see cref="Lookahead"/> owns this.</summary>
-    public LanePhase Phase { get; set; }
-
-    /// <summary>The job's entry among those that may be preempted, or null. <see cref="Preemption"/> owns this.</summary>
-    public Preemption.Candidate? Candidacy { get; set; }
-
-    /// <summary>The node of the last recorded assignment, or null. <see cref="AssignmentHistory"/> owns this.</summary>
+    /// <summary>The node of the last assignment in the <see cref="AssignmentHistory"/>, or null.</summary>
     public string? RecordedNode { get; set; }
-
-    /// <summary>The assigned runner, or null.</summary>
-    public RunnerState? Runner { get; private set; }
-
-    /// <summary>While a revocation is pending, the runner that still owes its final progress; otherwise null.</summary>
-    public RunnerState? RevokedFrom { get; private set; }
 
     /// <summary>Iterations done when this leader loaded the job.</summary>
     public ulong InitialDone => _origin.Done;
 
-    /// <summary>Whether the assignment to <see cref="Runner"/> has yet to be sent.</summary>
-    public bool IsUnsent { get; set; }
-
-    /// <summary>The runner that computed the result, or null.</summary>
-    public RunnerState? FinishedBy { get; private set; }
-
-    public bool IsFinished => FinishedBy is not null;
-
     /// <summary>The result is valid only if the job is finished.</summary>
-    public JobResult Result => new(Id, Digest, FinishedBy!);
-
-    /// <summary>The piece that must pass a spot check before the result is proposed, or null.</summary>
-    public ComputedPiece? Piece { get; set; }
-
-    /// <summary>The number of pieces that <see cref="Piece"/> was sampled from.</summary>
-    public int Pieces { get; set; }
+    public JobResult Result => new(Id, Digest, Runner!);
 
     public bool IsShort => Owner.IsShort;
 
@@ -97,7 +73,7 @@ internal sealed class DispatchedJob
     public bool HasUsedSlice => !IsShort && Done - _doneWhenAssigned >= SchedulingPolicy.SliceOf(Function);
 
     /// <summary>Sequence number in the replicated queue for its client and priority.</summary>
-    public ulong Sequence { get; private set; }
+    public ulong Sequence { get; private set; } = pending.Sequence;
 
     /// <summary>Whether <see cref="Aging"/> has moved the job to the front of its <see cref="RunQueue"/>.</summary>
     public bool IsOverdue { get; private set; }
@@ -120,44 +96,13 @@ internal sealed class DispatchedJob
     /// <summary>The tick at which the migration cooldown ends.</summary>
     public long PinnedUntil { get; set; }
 
-    /// <summary>Initializes a new object, or one whose job has been evicted (<see cref="LoadedJobs.Recycle"/>).</summary>
-    public void Load(in JobRecord job, ClientQueues owner)
-    {
-        Owner = owner;
-        Id = new(job.Id);
-        ChainId = new(job.Id);
-        Iterations = job.Iterations;
-        Priority = job.Priority;
-        Rank = job.GlobalPriority;
-        IsPaused = job.IsPaused;
-        CheckpointInterval = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
-        HasProof = job.HasProof;
-        Sequence = job.Sequence;
-        IsOverdue = false;
-        PinnedUntil = 0;
-        RecordedNode = null;
-        _origin = (job.Digest, job.Done);
-        ResetProgress();
-    }
-
-    public void AssignTo(RunnerState? runner)
-    {
-        int before = Runner is null ? 0 : 1;
-        int after = runner is null ? 0 : 1;
-        Owner.UpdateAssigned(after - before);
-        Owner.Shares.Preemption.Remove(this);
-        Runner = runner;
-        IsUnsent = false;
-        _doneWhenAssigned = Done;
-    }
-
     /// <summary>Applies a client's change: pause, resume or a new priority.</summary>
-    public void Update(JobRecord pending)
+    public void Update(JobRecord changed)
     {
-        Priority = pending.Priority;
-        Rank = pending.GlobalPriority;
-        IsPaused = pending.IsPaused;
-        Sequence = pending.Sequence;
+        Priority = changed.Priority;
+        Rank = changed.GlobalPriority;
+        IsPaused = changed.IsPaused;
+        Sequence = changed.Sequence;
         Owner.Shares.Preemption.Refresh(this);
     }
 
@@ -174,7 +119,7 @@ internal sealed class DispatchedJob
     /// <summary>Adds the job to its run queue, unless it is paused.</summary>
     public void MakeReady()
     {
-        Invariant.That(!IsFinished && Runner is null, "a ready job is unfinished and unassigned");
+        Invariant.That(Stage != Stage.Finished, "a ready job is unfinished");
         Withdraw();
         if (!IsPaused)
         {
@@ -184,60 +129,52 @@ internal sealed class DispatchedJob
         }
     }
 
-    /// <summary>Removes the job from its run queue and clears any pending revocation.</summary>
-    public void Withdraw()
+    /// <summary>Takes the job from its runner or its run queue.</summary>
+    public void Withdraw() => Enter(Stage.Queued, runner: null);
+
+    /// <summary>Records that a runner has the job, without sending it.</summary>
+    public void AssignTo(RunnerState runner)
     {
-        _readyQueue?.Remove(this);
-        _readyQueue = null;
-        RevokedFrom?.Revoked.Remove(this);
-        RevokedFrom = null;
+        _doneWhenAssigned = Done;
+        Enter(Stage.Assigned, runner);
     }
 
-    public void MarkRevoked(RunnerState runner, long tick)
+    public void AwaitFinalProgress(long tick)
     {
-        RevokedFrom = runner;
         RevokedAt = tick;
-        runner.Revoked.Add(this);
+        Enter(Stage.Revoking, Runner);
     }
 
-    /// <returns>False if the report is stale or covers the whole chain.</returns>
-    public bool Advance(ChainState message, RunnerState by)
+    /// <summary>Whether a report is neither stale nor covers the whole chain.</summary>
+    public bool IsProgress(ChainState message) => message.Done > Done && message.Done < Iterations;
+
+    public void Advance(Digest512 digest, ulong done, RunnerState by)
     {
-        if (message.Done <= Done || message.Done >= Iterations)
+        Queue.OnProgress(this, done - Done);
+        Owner.AddUnsaved(this, done - Done);
+        Digest = digest;
+        Done = done;
+        if (done == Iterations)
         {
-            return false;
+            Enter(Stage.Finished, by);
         }
-
-        OnProgress(message.Done - Done);
-        Digest = Digest512.From(message.Digest.Span);
-        Done = message.Done;
-        if (by != _lastComputedBy)
+        else if (!_computedBy.Contains(by.Member.Id))
         {
-            _lastComputedBy = by;
-            _computedBy = _computedBy.Length == 0 ? [by.Member.Id] : [.. _computedBy.Union([by.Member.Id])];
+            _computedBy = [.. _computedBy, by.Member.Id];
         }
-
-        return true;
     }
 
-    public void Finish(Digest512 result, RunnerState by)
-    {
-        Withdraw();
-        OnProgress(Left);
-        Digest = result;
-        Done = Iterations;
-        FinishedBy = by;
-    }
+    /// <summary>Whether the node holds the job or has computed any part of it.</summary>
+    public bool DependsOn(string node) => Runner?.Member.Id == node || _computedBy.Contains(node);
 
-    /// <summary>Whether the runner holds the job or has computed any part of it.</summary>
-    public bool DependsOn(RunnerState runner) =>
-        Runner == runner || RevokedFrom == runner || FinishedBy == runner || _computedBy.Contains(runner.Member.Id);
-
-    /// <summary>Rolls the job back to the state in which this leader loaded it.</summary>
+    /// <summary>Rolls a withdrawn job back to the state in which this leader loaded it.</summary>
     public void Restart()
     {
         ChainId = JobId.Create(DateTimeOffset.UnixEpoch);
-        ResetProgress();
+        Digest = _origin.Digest;
+        Done = _origin.Done;
+        Checkpointed = Done;
+        _computedBy = [];
     }
 
     /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
@@ -251,21 +188,48 @@ internal sealed class DispatchedJob
     /// <summary>Returns the current progress as a message, under either <see cref="Id"/> or <see cref="ChainId"/>.</summary>
     public ChainState ToMessage(JobId id) => new ChainPiece(Digest, Done, Iterations, Function.Kind).ToMessage(id);
 
-    private void ResetProgress()
+    /// <summary>Every change of the stage passes through here, so the job is in exactly the collections of its stage.</summary>
+    private void Enter(Stage stage, RunnerState? runner)
     {
-        Digest = _origin.Digest;
-        Done = _origin.Done;
-        Checkpointed = Done;
-        FinishedBy = null;
-        Piece = null;
-        Pieces = 0;
-        _computedBy = [];
-        _lastComputedBy = null;
-    }
+        _readyQueue?.Remove(this);
+        _readyQueue = null;
+        if (Stage == Stage.Assigned)
+        {
+            Runner!.Remove(this);
+            Owner.Assigned--;
+            Owner.Shares.Preemption.Remove(this);
+        }
+        else if (Stage == Stage.Revoking)
+        {
+            Runner!.Revoked.Remove(this);
+        }
 
-    private void OnProgress(ulong iterations)
-    {
-        Queue.OnProgress(this, iterations);
-        Owner.AddUnsaved(this, iterations);
+        Stage = stage;
+        Runner = runner;
+        if (stage == Stage.Assigned)
+        {
+            runner!.Add(this);
+            Owner.Assigned++;
+        }
+        else if (stage == Stage.Revoking)
+        {
+            runner!.Revoked.Add(this);
+        }
     }
+}
+
+/// <summary>Where a <see cref="DispatchedJob"/> is.</summary>
+internal enum Stage : byte
+{
+    /// <summary>The job waits for a runner, or is paused.</summary>
+    Queued,
+
+    /// <summary>The runner holds the job, or will get it with the next message.</summary>
+    Assigned,
+
+    /// <summary>The runner was told to drop the job, and still owes its final progress.</summary>
+    Revoking,
+
+    /// <summary>The runner has reported the result, which is being checked or committed.</summary>
+    Finished,
 }

@@ -11,6 +11,11 @@ namespace JobNode.Scheduler;
 internal sealed class Dispatcher(double verifyFraction, Random random)
 {
     private readonly Checkpoints _checkpoints = new();
+
+    /// <summary>The nodes that this leader has found faulty, until the log has quarantined them.</summary>
+    private readonly HashSet<string> _convicted = [];
+
+    private IReadOnlySet<string> _quarantined = new HashSet<string>();
     private Decisions _decisions = new();
     private long _tick;
 
@@ -24,6 +29,8 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     public AssignmentHistory History { get; } = new();
 
+    public SpotChecks SpotChecks => field ??= new SpotChecks(verifyFraction, random, Runners);
+
     private Placement[] Placements => field ??= [.. HashFunction.All.Select(function => new Placement(Runners, function))];
 
     /// <summary>
@@ -32,6 +39,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     public void Join(RunnerState runner, IEnumerable<ChainState> assigned, Func<JobId, JobRecord?> findPending)
     {
         Runners.Add(runner);
+        runner.IsQuarantined = IsQuarantined(runner.Member.Id);
         runner.SetPacing(Pacing);
         InvalidatePlacements();
         foreach (ChainState message in assigned)
@@ -46,7 +54,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             if (job is null || !MayKeep(runner, job, message))
             {
                 runner.Outbox.Drop(id);
-                if (job is { IsFinished: false, Runner: null, RevokedFrom: null })
+                if (job?.Stage == Stage.Queued)
                 {
                     job.MakeReady();
                 }
@@ -54,10 +62,13 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 continue;
             }
 
-            job.Runner?.Revoke(job);
-            job.Withdraw();
-            job.Advance(message, runner);
-            runner.Add(job);
+            TellRunnerToDrop(job);
+            if (job.IsProgress(message))
+            {
+                job.Advance(Digest512.From(message.Digest.Span), message.Done, runner);
+            }
+
+            job.AssignTo(runner);
             OnAdvanced(job);
         }
     }
@@ -67,16 +78,10 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         Runners.Remove(runner);
         InvalidatePlacements();
-        foreach (DispatchedJob job in runner.Jobs.ToArray())
+        foreach (DispatchedJob job in runner.Jobs.Concat(runner.Revoked).ToArray())
         {
-            runner.Remove(job);
             job.MakeReady();
             _checkpoints.OnStopped(job);
-        }
-
-        foreach (DispatchedJob job in runner.Revoked.ToArray())
-        {
-            job.MakeReady();
         }
 
         ReassignChecks(runner);
@@ -122,13 +127,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
         if (change.Kind == JobEventKind.Finished)
         {
-            // A spot check or a dispute may outlive its job.
-            bool mayBeChecked = job.Piece is not null || job.ChainId != job.Id;
             Evict(job);
-            if (!mayBeChecked)
-            {
-                Jobs.Recycle(job);
-            }
         }
         else if (change.Kind == JobEventKind.Recalled
             && findPending(change.Id) is { } pending
@@ -152,26 +151,20 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             JobId id = JobId.From(message.Id);
             if (Jobs.Find(id) is not { } job
                 || job.ChainId != id
-                || job.IsFinished
                 || runner.IsQuarantined
+                || job.Stage == Stage.Finished
                 || (job.Runner is not null && job.Runner != runner))
             {
                 continue;
             }
 
-            Digest512 start = job.Digest;
-            ulong startDone = job.Done;
-            if (job.Advance(message, runner))
+            if (job.IsProgress(message))
             {
-                Saturation.OnWork(runner.LanesOf(job.Function), job.Done - startDone);
+                Advance(runner, job, Digest512.From(message.Digest.Span), message.Done);
                 OnAdvanced(job);
-                if (SampleNextPiece(job, runner))
-                {
-                    job.Piece = new ComputedPiece(job, start, startDone, job.Digest, job.Done, runner);
-                }
             }
 
-            if (isFinal && job.RevokedFrom == runner)
+            if (isFinal && job.Stage == Stage.Revoking)
             {
                 job.MakeReady();
             }
@@ -194,7 +187,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 }
                 else
                 {
-                    _decisions.Disputes.Add(new Dispute(piece, runner, result));
+                    _decisions.Disputes.Add((piece, piece.ToDispute(runner, result)));
                 }
             }
             else if (runner.IsQuarantined || (job is not null && job.ChainId != id))
@@ -206,9 +199,9 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 // An earlier leader assigned this job. The state machine decides whether the result is still needed.
                 _decisions.Results.Add(new JobResult(id, result, runner));
             }
-            else if (job.IsFinished)
+            else if (job.Stage == Stage.Finished)
             {
-                if (job.FinishedBy != runner)
+                if (job.Runner != runner)
                 {
                     runner.Outbox.Drop(id);
                 }
@@ -220,68 +213,38 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Quarantines the given nodes and releases all others.</summary>
-    public void Quarantine(IReadOnlySet<string> nodes)
+    /// <summary>Sets the nodes that the log has quarantined, and releases all others.</summary>
+    public void SetQuarantined(IReadOnlySet<string> nodes)
     {
-        foreach (RunnerState runner in Runners)
-        {
-            bool isQuarantined = nodes.Contains(runner.Member.Id);
-            if (isQuarantined && !runner.IsQuarantined)
-            {
-                Quarantine(runner);
-            }
-
-            runner.IsQuarantined = isQuarantined;
-        }
+        string[] added = [.. nodes.Where(node => !IsQuarantined(node))];
+        _quarantined = nodes;
+        _convicted.ExceptWith(nodes);
+        OnQuarantineChanged(added);
     }
 
-    /// <summary>
-    /// Revokes all of a runner's jobs and spot checks. Every chain that it has contributed to is rolled back to the state in
-    /// which this leader loaded it.
-    /// </summary>
-    public void Quarantine(RunnerState runner)
+    /// <summary>Carries out the ruling on a failed spot check.</summary>
+    public void Arbitrate(ComputedPiece piece, Ruling ruling)
     {
-        runner.IsQuarantined = true;
-        _decisions.Results.RemoveAll(result => result.By == runner);
-        foreach (DispatchedJob job in Jobs.All.Where(job => job.DependsOn(runner)).ToArray())
-        {
-            Restart(job);
-        }
+        Member[] added = [.. ruling.Faulty.Where(node => !IsQuarantined(node.Id))];
+        _decisions.Faulty.AddRange(added.Select(node => (node, ruling.Reason)));
+        _convicted.UnionWith(added.Select(node => node.Id));
 
-        ReassignChecks(runner);
-    }
-
-    /// <summary>
-    /// Resolves a dispute with the leader's own digest. If that matches neither runner's, neither is quarantined.
-    /// </summary>
-    public void Arbitrate(Dispute dispute, Digest512 expected)
-    {
-        (ComputedPiece piece, RunnerState other, Digest512 otherEnd) = dispute;
-        bool isRight = expected == piece.End;
-        if (isRight)
+        // This comes first, because a faulty witness may have computed another piece of the same job.
+        OnQuarantineChanged(Array.ConvertAll(added, node => node.Id));
+        if (ruling.IsConfirmed)
         {
             Accept(piece);
         }
-        else if (piece.IsCurrent)
+        else if (SpotChecks.IsCurrent(piece))
         {
             Restart(piece.Job);
-        }
-
-        if (isRight || expected == otherEnd)
-        {
-            RunnerState wrong = isRight ? other : piece.By;
-            RunnerState right = isRight ? piece.By : other;
-            Quarantine(wrong);
-            _decisions.Faulty.Add((
-                wrong,
-                $"Its result for job {piece.Job.Id} was wrong: {right.Member.ApiAddress} and the leader agree on another."));
         }
     }
 
     /// <summary>Whether a joining runner may keep a job for which it reports this state.</summary>
     private static bool MayKeep(RunnerState runner, DispatchedJob job, ChainState held)
     {
-        if (job.IsFinished || job.IsPaused || job.ChainId != JobId.From(held.Id) || runner.IsQuarantined)
+        if (job.Stage == Stage.Finished || job.IsPaused || job.ChainId != JobId.From(held.Id) || runner.IsQuarantined)
         {
             return false;
         }
@@ -289,28 +252,51 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         if (held.Done == job.Done)
         {
             // On a tie in progress, the runner that is already assigned keeps the job.
-            return job.Runner is null && held.Digest == job.Digest.ToBytes();
+            return job.Stage != Stage.Assigned && held.Digest == job.Digest.ToBytes();
         }
 
         return held.Done > job.Done;
     }
 
+    /// <summary>If the job is assigned, tells its runner to drop it.</summary>
+    /// <returns>Whether the runner will report its final progress.</returns>
+    private static bool TellRunnerToDrop(DispatchedJob job) => job.Stage == Stage.Assigned && job.Runner!.Outbox.Revoke(job);
+
+    private bool IsQuarantined(string node) => _quarantined.Contains(node) || _convicted.Contains(node);
+
+    /// <summary>
+    /// Revokes the jobs and spot checks of newly quarantined nodes. Every chain that they have contributed to is rolled back to
+    /// the state in which this leader loaded it.
+    /// </summary>
+    private void OnQuarantineChanged(string[] added)
+    {
+        Runners.ForEach(runner => runner.IsQuarantined = IsQuarantined(runner.Member.Id));
+        foreach (string node in added)
+        {
+            DispatchedJob[] suspect = [.. Jobs.All.Where(job => job.DependsOn(node))];
+            HashSet<JobId> ids = [.. suspect.Select(job => job.Id)];
+            _decisions.Results.RemoveAll(result => result.By.Member.Id == node || ids.Contains(result.Id));
+            Array.ForEach(suspect, Restart);
+            Runners.FindAll(runner => runner.Member.Id == node).ForEach(ReassignChecks);
+        }
+    }
+
+    private void Advance(RunnerState runner, DispatchedJob job, Digest512 digest, ulong done)
+    {
+        Saturation.OnWork(runner.LanesOf(job.Function), done - job.Done);
+        SpotChecks.Sample(job, runner, digest, done);
+        job.Advance(digest, done, runner);
+    }
+
     /// <summary>Takes the first result of a job, which may come from a runner that it is no longer assigned to.</summary>
     private void Finish(RunnerState runner, DispatchedJob job, Digest512 result)
     {
-        Saturation.OnWork(runner.LanesOf(job.Function), job.Left);
-        if (SampleNextPiece(job, runner))
+        if (job.Runner != runner)
         {
-            job.Piece = new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, runner);
+            TellRunnerToDrop(job);
         }
 
-        if (job.Runner == runner)
-        {
-            runner.Remove(job);
-        }
-
-        job.Runner?.Revoke(job);
-        job.Finish(result, runner);
+        Advance(runner, job, result, job.Iterations);
         AcceptOrCheck(job);
     }
 
@@ -319,7 +305,8 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     private void BeginTick()
     {
         _tick++;
-        Pacing = Pacing.For(Runners.Count, Jobs.Runnable, Runners.Sum(runner => runner.LongJobCount));
+        int started = Runners.SelectMany(runner => runner.Lanes).Sum(lanes => lanes.Lookahead.Started);
+        Pacing = Pacing.For(Runners.Count, Jobs.Runnable, started);
         foreach (RunnerState runner in Runners)
         {
             runner.SetPacing(Pacing);
@@ -378,13 +365,14 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     private void ShareCpuTime()
     {
         // The loaded jobs are scanned only if functions compete.
-        bool isMixed = HashFunction.All.Count(function => Runners.Exists(runner => runner.LanesOf(function).HasJobs)) > 1;
+        bool isMixed = HashFunction.All.Count(
+            function => Runners.Exists(runner => runner.LanesOf(function).JobCount > 0)) > 1;
         double[] shares = isMixed ? MeasureShares() : FunctionShares.Equal;
         Runners.ForEach(runner => runner.SetShares(shares));
     }
 
     private double[] MeasureShares() => FunctionShares.Of(Jobs.All
-        .Where(job => !job.IsPaused && !job.IsFinished)
+        .Where(job => !job.IsPaused && job.Stage != Stage.Finished)
         .Select(job => (job.Owner.Number, job.Rank, job.Priority, job.Function)));
 
     private void ExpireRevocations()
@@ -399,14 +387,15 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <summary>Does all that depends on a job's progress, so that no tick has to visit the running jobs.</summary>
     private void OnAdvanced(DispatchedJob job)
     {
-        if (job.IsPaused || (job.Runner is not null && Checkpoints.IsDue(job, job.Runner)))
+        RunnerState? runner = job.Stage == Stage.Assigned ? job.Runner : null;
+        if (job.IsPaused || (runner is not null && Checkpoints.IsDue(job, runner)))
         {
             _decisions.Commands.Add(job.Checkpoint());
         }
 
-        if (job.Runner is { } runner)
+        if (runner is not null)
         {
-            runner.LanesOf(job.Function).Lookahead.Watch(job);
+            runner.LanesOf(job.Function).Lookahead.OnAdvanced(job);
             job.Owner.Shares.Preemption.Consider(job);
         }
         else
@@ -420,10 +409,9 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// </summary>
     private void Revoke(DispatchedJob job)
     {
-        RunnerState runner = job.Runner!;
-        if (runner.Revoke(job))
+        if (TellRunnerToDrop(job))
         {
-            job.MarkRevoked(runner, _tick);
+            job.AwaitFinalProgress(_tick);
         }
         else
         {
@@ -446,17 +434,17 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
 
         job.Update(pending);
-        if (job.IsFinished || job.RevokedFrom is not null)
+        if (job.Stage is Stage.Revoking or Stage.Finished)
         {
             return;
         }
 
-        if (job is { Runner: null, IsPaused: true, IsUnstarted: true })
+        if (job is { Stage: Stage.Queued, IsPaused: true, IsUnstarted: true })
         {
             // Another job is loaded in its place, so a large pause would otherwise load the whole queue.
             Evict(job);
         }
-        else if (job.Runner is null)
+        else if (job.Stage == Stage.Queued)
         {
             job.MakeReady();
         }
@@ -475,66 +463,41 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         Jobs.Remove(job);
         _checkpoints.Forget(job);
-        job.Runner?.Revoke(job);
+        bool isChecked = SpotChecks.Forget(job);
+        if (job.Stage == Stage.Finished && (isChecked || job.ChainId != job.Id))
+        {
+            // Its runner would otherwise keep a result that was never proposed, or was proposed under another ID.
+            job.Runner!.Outbox.Acknowledge(job.ChainId);
+        }
+
+        TellRunnerToDrop(job);
         job.Withdraw();
-        job.Piece = null;
     }
 
     private void Restart(DispatchedJob job)
     {
-        job.FinishedBy?.Outbox.Drop(job.ChainId);
+        if (job.Stage == Stage.Finished)
+        {
+            job.Runner!.Outbox.Drop(job.ChainId);
+        }
+
         Evict(job);
         Jobs.Restart(job);
         _decisions.Commands.Add(new Command { Recall = job.ToMessage(job.Id) });
         job.MakeReady();
     }
 
-    /// <summary>
-    /// Picks the piece for a job's spot check, uniformly by reservoir sampling. For a fraction of jobs (<c>--verify</c>),
-    /// another node recomputes that piece before the result is proposed. On a mismatch, the leader recomputes it with the
-    /// reference implementation and quarantines the runner that was wrong.
-    /// </summary>
-    /// <returns>Whether the piece that the runner has just reported becomes <see cref="DispatchedJob.Piece"/>.</returns>
-    private bool SampleNextPiece(DispatchedJob job, RunnerState by)
-    {
-        if (job.Runner != by && job.RevokedFrom != by)
-        {
-            return false;
-        }
-
-        bool isChecked = job.Piece is not null;
-        if (job.Pieces == 0)
-        {
-            // The first piece decides whether the job is checked at all.
-            isChecked = random.NextDouble() < verifyFraction;
-        }
-
-        job.Pieces++;
-        return isChecked && random.Next(job.Pieces) == 0;
-    }
-
-    /// <summary>Accepts a result, unless it needs a spot check and another runner is available to run it.</summary>
     private void AcceptOrCheck(DispatchedJob job)
     {
-        if (job.Piece is { } piece && FindChecker(piece) is { } other)
-        {
-            other.Assign(piece);
-        }
-        else
+        if (!SpotChecks.TryStart(job))
         {
             _decisions.Results.Add(job.Result);
         }
     }
 
-    /// <summary>Returns the least busy runner that can recompute another one's piece, or null.</summary>
-    private RunnerState? FindChecker(ComputedPiece piece) => Runners
-        .Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
-        .Where(runner => runner.LanesOf(piece.Job.Function).Speed.Lanes > 0)
-        .MinBy(runner => (runner.IsStraggler, runner.JobCount));
-
     private void ReassignChecks(RunnerState runner)
     {
-        foreach (ComputedPiece piece in runner.TakeSpotChecks())
+        foreach (ComputedPiece piece in runner.TakeSpotChecks().Where(SpotChecks.IsCurrent))
         {
             AcceptOrCheck(piece.Job);
         }
@@ -543,7 +506,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <summary>Accepts a result that has passed its spot check, unless the job was canceled or restarted meanwhile.</summary>
     private void Accept(ComputedPiece piece)
     {
-        if (piece.IsCurrent)
+        if (SpotChecks.IsCurrent(piece))
         {
             _decisions.Results.Add(piece.Job.Result);
         }

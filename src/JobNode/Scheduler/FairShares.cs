@@ -54,13 +54,12 @@ internal sealed class FairShares(HashFunction function, bool isShort)
         return _order.Count == 0 ? null : _order.Min.Owner.First;
     }
 
-    /// <summary>Dequeues a ready job and charges its client. A long job is preemptible, so it is charged as it runs.</summary>
-    public void Take(DispatchedJob job)
+    /// <summary>Charges a client for a job's assignment. A long job is preemptible, so it is charged as it runs.</summary>
+    public void OnAssigning(DispatchedJob job)
     {
         _virtualTime = Math.Max(_virtualTime, job.Owner.ServedUntil);
         job.Owner.ServedUntil = _virtualTime;
         Charge(job.Owner, (SchedulingPolicy.JobCostIterations * function.IterationsPerUnit) + (isShort ? job.Left : 0));
-        job.Withdraw();
     }
 
     /// <summary>Records iterations that were done for a client.</summary>
@@ -81,8 +80,7 @@ internal sealed class FairShares(HashFunction function, bool isShort)
 
     private void Update(ClientQueues owner)
     {
-        int lanes = isShort ? 0 : owner.Assigned;
-        Turn? turn = owner.First is { } next ? new Turn(next.Rank, lanes, owner.ServedUntil, owner) : null;
+        Turn? turn = owner.First is { } next ? new Turn(next.Rank, owner.Lanes, owner.ServedUntil, owner) : null;
         if (owner.Turn is { } previous && previous != turn)
         {
             _order.Remove(previous);
@@ -98,7 +96,7 @@ internal sealed class FairShares(HashFunction function, bool isShort)
     }
 
     /// <summary>A copy of a client's sort key, which must not change while it is in the set.</summary>
-    internal readonly record struct Turn(int Rank, int Lanes, long ServedUntil, ClientQueues Owner) : IComparable<Turn>
+    internal readonly record struct Turn(int Rank, double Lanes, long ServedUntil, ClientQueues Owner) : IComparable<Turn>
     {
         public int CompareTo(Turn other) => (other.Rank, Lanes, ServedUntil, Owner.Number)
             .CompareTo((Rank, other.Lanes, other.ServedUntil, other.Owner.Number));

@@ -11,7 +11,6 @@ internal sealed class LoadedJobs
     private const int BlocksPerLoad = 128;
     private const int QueuesPerRefill = 256;
     private const int JobsPerRefill = 4 * SchedulingPolicy.JobsPerRead;
-    private const int MaxRecycled = 32_768;
 
     /// <summary>The jobs, by <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
     private readonly Dictionary<JobId, DispatchedJob> _jobs = [];
@@ -24,7 +23,6 @@ internal sealed class LoadedJobs
     private readonly Dictionary<int, ClientQueues> _clients = [];
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
-    private readonly Stack<DispatchedJob> _recycled = new();
 
     /// <summary>The replicated queues that may have jobs beyond <see cref="_indexed"/>, in turn order and as a set.</summary>
     private readonly (Queue<int> Order, HashSet<int> Members) _unindexed = ([], []);
@@ -46,6 +44,11 @@ internal sealed class LoadedJobs
     /// <summary>The job that would get the next free capacity for this function and length, or null.</summary>
     public DispatchedJob? Next(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)].Peek();
 
+    /// <summary>Whether a job of this function waits for a runner. A queue that a pass has emptied is stale.</summary>
+    public bool HasWaiting(HashFunction function) =>
+        (Next(function, isShort: true) ?? Next(function, isShort: false)) is not null
+        || _stale.Any(queue => queue.Owner.Function == function && queue.Unloaded.Min is not null);
+
     public Preemption PreemptionOf(HashFunction function) => _shares[KindOf(function, isShort: false)].Preemption;
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
@@ -57,12 +60,7 @@ internal sealed class LoadedJobs
     /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
-        if (!_recycled.TryPop(out DispatchedJob? job))
-        {
-            job = new DispatchedJob();
-        }
-
-        job.Load(pending, OwnerOf(pending));
+        var job = new DispatchedJob(pending, OwnerOf(pending));
         _jobs.Add(job.Id, job);
         return job;
     }
@@ -74,18 +72,6 @@ internal sealed class LoadedJobs
         if (job.ChainId != job.Id)
         {
             _jobs.Remove(job.ChainId);
-        }
-    }
-
-    /// <summary>
-    /// Keeps the object of a removed job for the next one. A job lives just long enough for the garbage collector to promote it,
-    /// so new objects would double the pauses of a busy leader.
-    /// </summary>
-    public void Recycle(DispatchedJob job)
-    {
-        if (_recycled.Count < MaxRecycled)
-        {
-            _recycled.Push(job);
         }
     }
 

@@ -1,115 +1,136 @@
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// Predicts which of a runner's long jobs are about to end, so that their successors can be sent ahead (<see cref="Pacing"/>).
-/// A successor stands by on the runner until a lane is free. Only a started job can be ending, so a lane has at most one.
+/// A runner's long jobs of one function. The leader sends successors ahead of the jobs that are about to end
+/// (<see cref="Pacing"/>), and they stand by on the runner until a lane is free.
 /// </summary>
+/// <remarks>
+/// A lane must count only once, both for the runner's capacity and for a client's share. So each job has a claim on the lanes. A
+/// started job claims one until it is about to end, when its successor takes over the claim. A successor that is shorter than
+/// the wait for the leader claims that fraction of a lane, so enough of them stand by to cover the wait.
+/// </remarks>
 internal sealed class Lookahead(RunnerLanes lanes)
 {
-    /// <summary>The jobs in the order in which the runner starts them. Those that have left are removed lazily.</summary>
-    private readonly Queue<DispatchedJob> _standby = new();
+    /// <summary>Claims are multiples of a power of two, so that their sums are exact.</summary>
+    private const double ClaimStep = 1.0 / 64;
 
-    /// <summary>The jobs by the tick at which they will be ending. Those that have left are removed lazily.</summary>
-    private readonly PriorityQueue<DispatchedJob, long> _watched = new();
+    private readonly Dictionary<DispatchedJob, Assignment> _assignments = [];
 
-    private int _started;
+    /// <summary>The jobs that stand by, in the order in which the runner starts them.</summary>
+    private readonly LinkedList<Assignment> _standby = new();
+
+    /// <summary>By the tick at which they give up their claims. One that is removed before then has none left.</summary>
+    private readonly PriorityQueue<Assignment, long> _watched = new();
+
     private long _tick;
 
-    /// <summary>The number of jobs whose lanes can be promised to others.</summary>
-    public int Ending { get; private set; }
+    public IReadOnlyCollection<DispatchedJob> Jobs => _assignments.Keys;
+
+    public int Started => _assignments.Count - _standby.Count;
+
+    /// <summary>The sum of the claims.</summary>
+    public double ClaimedLanes { get; private set; }
+
+    public bool IsStandby(DispatchedJob job) => _assignments.GetValueOrDefault(job)?.Standby is not null;
+
+    /// <summary>Whether the job has started, and is not about to end.</summary>
+    public bool HoldsLane(DispatchedJob job) => _assignments.GetValueOrDefault(job) is { Standby: null, Claim: > 0 };
 
     public void Add(DispatchedJob job)
     {
-        if (_started < lanes.Speed.Lanes)
+        var assignment = new Assignment(job);
+        bool hasFreeLane = Started < lanes.Speed.Lanes;
+        _assignments.Add(job, assignment);
+        if (hasFreeLane)
         {
-            Start(job);
+            Start(assignment);
+            return;
         }
-        else
-        {
-            job.Phase = LanePhase.Standby;
-            _standby.Enqueue(job);
-        }
+
+        assignment.Standby = _standby.AddLast(assignment);
+        double wait = lanes.Runner.Pacing.LookaheadSeconds;
+        double seconds = SecondsLeft(job);
+        SetClaim(assignment, seconds < wait ? Math.Ceiling(seconds / wait / ClaimStep) * ClaimStep : 1);
     }
 
     public void Remove(DispatchedJob job)
     {
-        if (job.Phase == LanePhase.Ending)
+        _assignments.Remove(job, out Assignment? assignment);
+        SetClaim(assignment!, 0);
+        if (assignment!.Standby is { } position)
         {
-            Ending--;
+            _standby.Remove(position);
         }
 
-        if (job.Phase != LanePhase.Standby)
+        while (Started < lanes.Speed.Lanes && _standby.First?.Value is { } next)
         {
-            _started--;
-        }
-
-        job.Phase = LanePhase.None;
-        while (_started < lanes.Speed.Lanes && _standby.TryDequeue(out DispatchedJob? next))
-        {
-            if (next.Runner == lanes.Runner && next.Phase == LanePhase.Standby)
-            {
-                Start(next);
-            }
+            _standby.RemoveFirst();
+            next.Standby = null;
+            Start(next);
         }
     }
 
-    /// <summary>Schedules the end of a job whose progress is current, unless its next report will come early enough.</summary>
-    public void Watch(DispatchedJob job)
+    /// <summary>Call this when a job's progress has been reported.</summary>
+    public void OnAdvanced(DispatchedJob job)
     {
-        Pacing pacing = lanes.Runner.Pacing;
-        if (!pacing.IsBatching || job.Phase != LanePhase.Started)
+        if (_assignments.GetValueOrDefault(job) is { Standby: null, Claim: > 0 } assignment)
         {
-            return;
-        }
-
-        double seconds = (job.Left / lanes.Speed.LaneRate) - pacing.LookaheadSeconds;
-        if (seconds <= 0)
-        {
-            MarkEnding(job);
-        }
-        else if (seconds <= (pacing.ReportInterval + SchedulingPolicy.HeartbeatInterval).TotalSeconds)
-        {
-            job.Phase = LanePhase.Watched;
-            _watched.Enqueue(job, _tick + (long)(seconds / SchedulingPolicy.Tick.TotalSeconds));
+            Watch(assignment);
         }
     }
 
     public void OnTick()
     {
         _tick++;
-        while (_watched.TryPeek(out DispatchedJob? job, out long due) && due <= _tick)
+        while (_watched.TryPeek(out _, out long due) && due <= _tick)
         {
-            _watched.Dequeue();
-            if (job.Runner == lanes.Runner && job.Phase == LanePhase.Watched)
-            {
-                MarkEnding(job);
-            }
+            SetClaim(_watched.Dequeue(), 0);
         }
     }
 
-    private void Start(DispatchedJob job)
+    private void Start(Assignment assignment)
     {
-        _started++;
-        job.Phase = LanePhase.Started;
-        Watch(job);
+        SetClaim(assignment, 1);
+        Watch(assignment);
     }
 
-    private void MarkEnding(DispatchedJob job)
+    /// <summary>Schedules the end of a job's claim, unless its next report will come early enough.</summary>
+    private void Watch(Assignment assignment)
     {
-        job.Phase = LanePhase.Ending;
-        Ending++;
+        Pacing pacing = lanes.Runner.Pacing;
+        if (!pacing.IsBatching)
+        {
+            return;
+        }
+
+        double seconds = SecondsLeft(assignment.Job) - pacing.LookaheadSeconds;
+        if (seconds <= 0)
+        {
+            SetClaim(assignment, 0);
+        }
+        else if (seconds <= (pacing.ReportInterval + SchedulingPolicy.HeartbeatInterval).TotalSeconds)
+        {
+            _watched.Enqueue(assignment, _tick + (long)(seconds / SchedulingPolicy.Tick.TotalSeconds));
+        }
     }
-}
 
-/// <summary>Where <see cref="Lookahead"/> believes a long job to be on its runner.</summary>
-internal enum LanePhase : byte
-{
-    /// <summary>The job is short, or not assigned.</summary>
-    None,
-    Standby,
-    Started,
+    private double SecondsLeft(DispatchedJob job) => job.Left / (lanes.Speed.LaneRate * lanes.CpuShare);
 
-    /// <summary>The job will be ending before its next report.</summary>
-    Watched,
-    Ending,
+    private void SetClaim(Assignment assignment, double claim)
+    {
+        ClaimedLanes += claim - assignment.Claim;
+        assignment.Job.Owner.ClaimLanes(claim - assignment.Claim);
+        assignment.Claim = claim;
+    }
+
+    /// <summary>A job that returns to the runner gets a new one, so an old entry of <see cref="_watched"/> is harmless.</summary>
+    private sealed class Assignment(DispatchedJob job)
+    {
+        public DispatchedJob Job => job;
+
+        public double Claim { get; set; }
+
+        /// <summary>The position in <see cref="_standby"/>, or null once the job has started.</summary>
+        public LinkedListNode<Assignment>? Standby { get; set; }
+    }
 }

@@ -39,7 +39,7 @@ internal readonly record struct Pacing(TimeSpan MessageInterval, int HeartbeatsP
 
     /// <param name="runners">The connected runners. Each adds a millisecond, which keeps the total message rate constant.</param>
     /// <param name="runnableJobs">The unfinished jobs that are not paused.</param>
-    /// <param name="longJobs">The assigned long jobs.</param>
+    /// <param name="longJobs">The long jobs that have started.</param>
     public static Pacing For(int runners, int runnableJobs, int longJobs)
     {
         int wantedMs = Math.Min(Math.Min(runners, runnableJobs / JobsPerIntervalMs), MaxIntervalMs);

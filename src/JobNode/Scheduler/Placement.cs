@@ -27,7 +27,6 @@ internal sealed class Placement(IReadOnlyCollection<RunnerState> runners, HashFu
     {
         while (Choose(_forShort.FindNext(jobs), _forLong.FindNext(jobs)) is { } job)
         {
-            job.Owner.Shares.Take(job);
             FreeRunners free = job.IsShort ? _forShort : _forLong;
             free.Assign(job);
         }

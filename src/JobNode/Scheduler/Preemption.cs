@@ -23,6 +23,7 @@ internal sealed class Preemption(FairShares shares)
 
     /// <summary>No set is empty.</summary>
     private readonly Dictionary<ClientQueues, SortedSet<Candidate>> _candidates = [];
+    private readonly Dictionary<DispatchedJob, Candidate> _byJob = [];
 
     /// <summary>How often a running job was considered, which tests read.</summary>
     public long Visits { get; private set; }
@@ -30,7 +31,7 @@ internal sealed class Preemption(FairShares shares)
     /// <summary>Makes a job a candidate, if it is running and has used up its time slice.</summary>
     public void Consider(DispatchedJob job)
     {
-        if (job.Candidacy is not null || !MayLoseLane(job))
+        if (_byJob.ContainsKey(job) || !MayLoseLane(job))
         {
             return;
         }
@@ -41,19 +42,19 @@ internal sealed class Preemption(FairShares shares)
             _candidates.Add(job.Owner, candidates);
         }
 
-        job.Candidacy = new Candidate(job, job.Rank, job.Priority, job.Key);
-        bool isNew = candidates.Add(job.Candidacy);
+        var candidate = new Candidate(job, job.Rank, job.Priority, job.Key);
+        _byJob.Add(job, candidate);
+        bool isNew = candidates.Add(candidate);
         Invariant.That(isNew, "running jobs have distinct keys");
     }
 
     public void Remove(DispatchedJob job)
     {
-        if (job.Candidacy is not { } candidate)
+        if (!_byJob.Remove(job, out Candidate? candidate))
         {
             return;
         }
 
-        job.Candidacy = null;
         SortedSet<Candidate> candidates = _candidates[job.Owner];
         candidates.Remove(candidate);
         if (candidates.Count == 0)
@@ -95,7 +96,6 @@ internal sealed class Preemption(FairShares shares)
                 // A job that an earlier leader has sent ahead may take the lane, and this one would then stand by forever.
                 if (lanes.HasRoom(isShort: false))
                 {
-                    shares.Take(next);
                     lanes.Runner.Assign(next);
                 }
             }
@@ -109,7 +109,8 @@ internal sealed class Preemption(FairShares shares)
     }
 
     private static bool MayLoseLane(DispatchedJob job) =>
-        job is { HasUsedSlice: true, Phase: not LanePhase.Ending, Runner.AcceptsJobs: true };
+        job is { Stage: Stage.Assigned, HasUsedSlice: true, Runner: { AcceptsJobs: true } runner }
+        && runner.LanesOf(job.Function).Lookahead.HoldsLane(job);
 
     private void AddWorstOf(ClientQueues owner, PriorityQueue<Candidate, Candidate> victims)
     {
@@ -132,8 +133,8 @@ internal sealed class Preemption(FairShares shares)
             return null;
         }
 
-        bool isOwedLane = (next.Owner.Assigned + 1, next.Owner.ServedUntil)
-            .CompareTo((running.Owner.Assigned, running.Owner.ServedUntil)) <= 0;
+        bool isOwedLane = (next.Owner.Lanes + 1, next.Owner.ServedUntil)
+            .CompareTo((running.Owner.Lanes, running.Owner.ServedUntil)) <= 0;
         if (next.Rank > running.Rank || (next.Rank == running.Rank && isOwedLane))
         {
             return next;
@@ -151,5 +152,5 @@ internal sealed class Preemption(FairShares shares)
     }
 
     /// <summary>A copy of a job's sort key, which must not change while it is in a set.</summary>
-    internal sealed record Candidate(DispatchedJob Job, int Rank, int Priority, SortKey Key);
+    private sealed record Candidate(DispatchedJob Job, int Rank, int Priority, SortKey Key);
 }

@@ -8,6 +8,8 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 {
+    private readonly HashSet<DispatchedJob> _shortJobs = [];
+
     /// <summary>Progress is ignored: it hardly matters within the prefetch window.</summary>
     private double _shortIterations;
 
@@ -17,11 +19,15 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
     public Lookahead Lookahead => field ??= new Lookahead(this);
 
-    public AssignedJobs ShortJobs { get; } = [];
+    public IReadOnlyCollection<DispatchedJob> ShortJobs => _shortJobs;
 
-    public AssignedJobs LongJobs { get; } = [];
+    public IReadOnlyCollection<DispatchedJob> LongJobs => Lookahead.Jobs;
 
-    public bool HasJobs => LongJobs.Count + ShortJobs.Count > 0;
+    public int JobCount => LongJobs.Count + _shortJobs.Count;
+
+    /// <summary>The fraction of the CPU time that the other functions leave. Each of their jobs can take one thread.</summary>
+    public double CpuShare =>
+        Math.Max(runner.ShareOf(function), 1 - ((double)(runner.JobCount - JobCount) / Math.Max(1, Speed.Threads)));
 
     public void UpdateSpeed() => Speed = NodeSpeed.Of(runner.Member, function);
 
@@ -29,23 +35,24 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
     /// <summary>
     /// Ranks equally fast runners for the next job; the lowest load wins. [0, 1): a thread is idle. [1, 2): a lane is free. [2,
-    /// 3): the prefetch window has room, or a long job is ending. Infinity: full. For a short job, the leader's own runner
+    /// 3): the prefetch window has room, or a lane is unclaimed. Infinity: full. For a short job, the leader's own runner
     /// returns -1 if it is idle.
     /// </summary>
     public double Load(bool isShort)
     {
         NodeSpeed speed = Speed;
+        int allJobs = runner.JobCount;
 
         // A flood of tiny jobs can keep a runner at its limit, which must not block its lanes for long ones.
         long maxJobs = runner.MaxJobs + (isShort ? 0 : speed.Lanes);
-        if (!runner.AcceptsJobs || speed.Lanes == 0 || runner.JobCount + runner.Unacked >= maxJobs)
+        if (!runner.AcceptsJobs || speed.Lanes == 0 || allJobs + runner.Unacked >= maxJobs)
         {
             return double.PositiveInfinity;
         }
 
         // Jobs of other functions occupy threads, but not these lanes.
         int jobs = LongJobs.Count + (isShort ? ShortJobs.Count : 0);
-        int busy = jobs + runner.JobCount - LongJobs.Count - ShortJobs.Count;
+        int busy = jobs + allJobs - JobCount;
         if (busy < speed.Threads)
         {
             bool isIdleLeader = runner.IsLocal && busy == 0;
@@ -57,7 +64,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
             return 1 + ((double)jobs / speed.Lanes);
         }
 
-        double fill = isShort ? _shortIterations / ShortPrefetch() : (double)jobs / (speed.Lanes + Lookahead.Ending);
+        double fill = isShort ? _shortIterations / ShortPrefetch() : Lookahead.ClaimedLanes / speed.Lanes;
         return fill < 1 ? 2 + fill : double.PositiveInfinity;
     }
 
@@ -65,12 +72,11 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     {
         if (job.IsShort)
         {
-            ShortJobs.Add(job);
+            _shortJobs.Add(job);
             _shortIterations += job.Iterations;
         }
         else
         {
-            LongJobs.Add(job);
             Lookahead.Add(job);
         }
     }
@@ -79,12 +85,11 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     {
         if (job.IsShort)
         {
-            ShortJobs.Remove(job);
+            _shortJobs.Remove(job);
             _shortIterations -= job.Iterations;
         }
         else
         {
-            LongJobs.Remove(job);
             Lookahead.Remove(job);
         }
     }

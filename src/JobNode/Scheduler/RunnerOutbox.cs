@@ -11,7 +11,9 @@ internal sealed class RunnerOutbox(RunnerState runner)
 {
     private const int JobsPerMessage = 4_096;
 
-    /// <summary>Jobs that were revoked meanwhile are removed lazily.</summary>
+    private readonly HashSet<DispatchedJob> _unsent = [];
+
+    /// <summary>The order of <see cref="_unsent"/>. Jobs that have left that set are skipped.</summary>
     private readonly Queue<DispatchedJob> _assigned = new();
     private readonly List<JobId> _acked = [];
 
@@ -26,10 +28,25 @@ internal sealed class RunnerOutbox(RunnerState runner)
 
     public void Assign(DispatchedJob job)
     {
-        job.IsUnsent = true;
+        _unsent.Add(job);
         _assigned.Enqueue(job);
         _isUrgent = true;
     }
+
+    /// <summary>Tells the runner to drop an assigned job, unless it has not been sent yet.</summary>
+    /// <returns>Whether the runner will report the job's final progress.</returns>
+    public bool Revoke(DispatchedJob job)
+    {
+        bool wasSent = !_unsent.Remove(job);
+        if (wasSent)
+        {
+            Drop(job.ChainId);
+        }
+
+        return wasSent;
+    }
+
+    public void Forget(DispatchedJob job) => _unsent.Remove(job);
 
     public void AssignSpotCheck(ChainState piece)
     {
@@ -73,10 +90,9 @@ internal sealed class RunnerOutbox(RunnerState runner)
         int jobs = 0;
         while (jobs < JobsPerMessage && _assigned.TryDequeue(out DispatchedJob? job))
         {
-            if (job.Runner == runner && job.IsUnsent)
+            if (_unsent.Remove(job))
             {
                 Next.Assigned.Add(ToAssignment(job));
-                job.IsUnsent = false;
                 onAssigned?.Invoke(job);
                 jobs++;
             }
@@ -94,11 +110,11 @@ internal sealed class RunnerOutbox(RunnerState runner)
         return message;
     }
 
-    private static ChainState ToAssignment(DispatchedJob job)
+    private ChainState ToAssignment(DispatchedJob job)
     {
         ChainState message = job.ToMessage(job.ChainId);
         message.HasProof = job.HasProof;
-        message.IsStandby = job.Phase == LanePhase.Standby;
+        message.IsStandby = runner.LanesOf(job.Function).Lookahead.IsStandby(job);
         return message;
     }
 }

@@ -1,5 +1,4 @@
 using JobNode.Hashing;
-using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -41,11 +40,23 @@ internal sealed class RunnerState
 
     public IEnumerable<DispatchedJob> Jobs => _lanes.SelectMany(lanes => lanes.LongJobs.Concat(lanes.ShortJobs));
 
-    public int JobCount { get; private set; }
+    public int JobCount
+    {
+        get
+        {
+            int count = 0;
+            foreach (RunnerLanes lanes in _lanes)
+            {
+                count += lanes.JobCount;
+            }
+
+            return count;
+        }
+    }
 
     public IEnumerable<DispatchedJob> LongJobs => _lanes.SelectMany(lanes => lanes.LongJobs);
 
-    public int LongJobCount => _lanes.Sum(lanes => lanes.LongJobs.Count);
+    public IReadOnlyList<RunnerLanes> Lanes => _lanes;
 
     /// <summary>Revoked jobs for which the runner still owes its final progress.</summary>
     public HashSet<DispatchedJob> Revoked { get; } = [];
@@ -117,56 +128,43 @@ internal sealed class RunnerState
         }
     }
 
-    /// <summary>Records a job that the runner already holds, without sending it.</summary>
-    public void Add(DispatchedJob job)
-    {
-        job.AssignTo(this);
-        LanesOf(job.Function).Add(job);
-        JobCount++;
-        _hasChanged = true;
-    }
+    /// <summary>The fraction of the CPU time that a function gets while others compete with it.</summary>
+    public double ShareOf(HashFunction function) => _shares.Length == 0 ? 1.0 / _lanes.Length : _shares[function.Index];
 
+    /// <summary>Gives the runner a ready job, and charges its client.</summary>
     public void Assign(DispatchedJob job)
     {
-        Add(job);
+        job.Owner.Shares.OnAssigning(job);
+        job.AssignTo(this);
         Outbox.Assign(job);
     }
 
-    /// <summary>Removes a job without notifying the runner.</summary>
-    public void Remove(DispatchedJob job)
+    /// <summary>Only the job calls this, as it enters <see cref="Stage.Assigned"/>.</summary>
+    public void Add(DispatchedJob job)
     {
-        job.AssignTo(null);
-        LanesOf(job.Function).Remove(job);
-        JobCount--;
+        LanesOf(job.Function).Add(job);
         _hasChanged = true;
     }
 
-    /// <returns>False if the assignment had not been sent yet.</returns>
-    public bool Revoke(DispatchedJob job)
+    /// <summary>Only the job calls this, as it leaves <see cref="Stage.Assigned"/>.</summary>
+    public void Remove(DispatchedJob job)
     {
-        bool wasSent = !job.IsUnsent;
-        Remove(job);
-        if (wasSent)
-        {
-            Outbox.Drop(job.ChainId);
-        }
-
-        return wasSent;
+        LanesOf(job.Function).Remove(job);
+        Outbox.Forget(job);
+        _hasChanged = true;
     }
 
-    /// <summary>Assigns a spot check of another runner's piece.</summary>
-    public void Assign(ComputedPiece check)
+    public void AssignSpotCheck(ComputedPiece piece)
     {
         JobId id = JobId.Create(DateTimeOffset.UnixEpoch);
-        SpotChecks.Add(id, check);
-        var piece = new ChainPiece(check.Start, check.StartDone, check.EndDone, check.Job.Function.Kind);
-        Outbox.AssignSpotCheck(piece.ToMessage(id));
+        SpotChecks.Add(id, piece);
+        Outbox.AssignSpotCheck(piece.Chain.ToMessage(id));
     }
 
-    /// <summary>Revokes all spot checks and returns those that are still needed.</summary>
+    /// <summary>Revokes all spot checks, and returns their pieces.</summary>
     public ComputedPiece[] TakeSpotChecks()
     {
-        ComputedPiece[] wanted = [.. SpotChecks.Values.Where(check => check.IsCurrent)];
+        ComputedPiece[] pieces = [.. SpotChecks.Values];
         foreach (JobId id in SpotChecks.Keys)
         {
             Outbox.Drop(id);
@@ -174,6 +172,6 @@ internal sealed class RunnerState
 
         Outbox.RemoveSpotChecks();
         SpotChecks.Clear();
-        return wanted;
+        return pieces;
     }
 }

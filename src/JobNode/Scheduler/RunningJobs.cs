@@ -9,8 +9,7 @@ internal static class RunningJobs
     public static Dictionary<JobId, JobProgress> FindProgress(this Dispatcher dispatcher, IEnumerable<JobId> ids) => ids
         .Select(dispatcher.FindRunning)
         .OfType<DispatchedJob>()
-        .ToDictionary(job => job.Id, job => new JobProgress(
-            job.Done, (job.FinishedBy ?? job.Runner ?? job.RevokedFrom)?.Member.ApiAddress));
+        .ToDictionary(job => job.Id, job => new JobProgress(job.Done, job.Runner!.Member.ApiAddress));
 
     /// <summary>
     /// Returns the jobs that are assigned or being revoked. They are in any order, because sorting would delay the dispatch loop.
@@ -19,12 +18,8 @@ internal static class RunningJobs
         [.. dispatcher.Runners.SelectMany(runner => runner.Jobs.Concat(runner.Revoked)).Select(job => job.Id)];
 
     /// <summary>Returns the job if it is assigned, being revoked or finished; null if it is still queued.</summary>
-    public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id)
-    {
-        DispatchedJob? job = dispatcher.Jobs.Find(id);
-        bool isQueued = job is { IsFinished: false, Runner: null, RevokedFrom: null };
-        return isQueued ? null : job;
-    }
+    public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id) =>
+        dispatcher.Jobs.Find(id) is { Stage: not Stage.Queued } job ? job : null;
 
     /// <summary>Iterations done since the last checkpoint, for each job that has any.</summary>
     /// <param name="dispatcher">The leader's dispatcher.</param>

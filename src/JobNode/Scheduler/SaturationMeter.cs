@@ -1,3 +1,5 @@
+using JobNode.Hashing;
+
 namespace JobNode.Scheduler;
 
 /// <summary>
@@ -13,7 +15,7 @@ internal sealed class SaturationMeter
     /// <summary>The window is long enough to ignore the start of a burst, or the pause of an election.</summary>
     private static readonly TimeSpan Window = TimeSpan.FromSeconds(8);
 
-    /// <summary>Lane-seconds in the current window: those that existed, were reported as busy, and have yielded work.</summary>
+    /// <summary>Lane-seconds in the current window: usable, reported as busy, and turned into work.</summary>
     private double _available;
     private double _busy;
     private double _worked;
@@ -33,15 +35,15 @@ internal sealed class SaturationMeter
 
     /// <param name="elapsed">The time since the last sample.</param>
     /// <param name="runners">All runners.</param>
-    /// <param name="runnableJobs">The unfinished jobs that are not paused.</param>
-    public void Sample(TimeSpan elapsed, IEnumerable<RunnerState> runners, int runnableJobs)
+    /// <param name="jobs">The jobs, after a scheduling pass.</param>
+    public void Sample(TimeSpan elapsed, IEnumerable<RunnerState> runners, LoadedJobs jobs)
     {
         RunnerState[] working = [.. runners.Where(runner => runner.AcceptsJobs)];
-        long lanes = working.Sum(runner => runner.Member.Lanes);
-        bool hasBacklog = runnableJobs > Math.Max(lanes, working.Sum(runner => runner.JobCount));
+        HashFunction[] waiting = [.. HashFunction.All.Where(jobs.HasWaiting)];
+        double lanes = working.Sum(runner => CountUsableLanes(runner, waiting));
 
         // A node that works alone is limited by its one machine, whichever part of it is the busiest.
-        if (!hasBacklog || Array.TrueForAll(working, runner => runner.IsLocal))
+        if (lanes == 0 || Array.TrueForAll(working, runner => runner.IsLocal))
         {
             FedShare = 0;
             BeginWindow();
@@ -59,6 +61,21 @@ internal sealed class SaturationMeter
             FedShare = share < limit ? share : 0;
             BeginWindow();
         }
+    }
+
+    /// <summary>
+    /// The lanes on which a waiting job could run. A thread computes one function at a time, so a single chain of another
+    /// function may take all lanes of a thread.
+    /// </summary>
+    private static double CountUsableLanes(RunnerState runner, HashFunction[] waiting)
+    {
+        if (!Array.Exists(waiting, function => runner.LanesOf(function).Speed.Lanes > 0))
+        {
+            return 0;
+        }
+
+        double otherJobs = runner.JobCount - waiting.Sum(function => runner.LanesOf(function).JobCount);
+        return runner.Member.Lanes * Math.Max(0, 1 - (otherJobs / runner.Member.Threads));
     }
 
     private void BeginWindow()

@@ -1,10 +1,10 @@
-using Google.Protobuf;
 using JobNode.Forwarding;
-using JobNode.Hashing;
+using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Runtime;
+using JobNode.Scheduler;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -12,8 +12,7 @@ namespace JobNode.Api.Endpoints;
 
 /// <summary>
 /// Spot-checks the results of <see cref="CheapChains"/> before they enter the log. Another node, the witness, recomputes them,
-/// and a third decides a dispute. Without those, the reference implementation on this node stands in. It can convict only this
-/// node, because a faulty machine may repeat its mistake, and would then quarantine all the others.
+/// and any result that it does not confirm becomes a <see cref="Dispute"/>.
 /// </summary>
 internal sealed partial class CheapChainChecks(
     ClusterMonitor monitor,
@@ -32,58 +31,36 @@ internal sealed partial class CheapChainChecks(
     /// <summary>The time at which witnesses may be asked again, in ticks of monotonic time.</summary>
     private long _backoffEnd;
 
-    /// <summary>Quarantines the node that is found to be wrong, if any.</summary>
+    /// <summary>Quarantines the nodes that are found to be wrong, if any.</summary>
     /// <returns>Whether the results may be stored.</returns>
     public async Task<bool> CheckAsync(IReadOnlyList<Job> sample)
     {
-        ByteString[] own = [.. sample.Select(chain => chain.Result)];
-        Answer? dissent = null;
+        var me = new Member { Id = directory.NodeId, Address = self.Cluster, ApiAddress = self.Api };
+        Answer[]? answers = null;
         foreach (Member witness in ChooseWitnesses())
         {
-            Answer? answer = await AskAsync(witness, sample);
-            if (answer is null)
-            {
-                continue;
-            }
-
-            if (answer.Results.SequenceEqual(own))
-            {
-                if (dissent is not null)
-                {
-                    await QuarantineAsync(dissent.By.Id, dissent.By.Address, $"{self.Api} and {witness.ApiAddress} agree on");
-                }
-
-                return true;
-            }
-
-            if (dissent is not null && answer.Results.SequenceEqual(dissent.Results))
-            {
-                await QuarantineAsync(
-                    directory.NodeId, self.Cluster, $"{dissent.By.ApiAddress} and {witness.ApiAddress} agree on");
-                return false;
-            }
-
-            dissent = answer;
+            answers ??= await AskAsync(witness, sample);
         }
 
-        if (!sample.Select(ComputeReference).SequenceEqual(own))
+        Ruling[] rulings =
+        [
+            .. sample
+                .Select((chain, i) => new Dispute(
+                    "a short job",
+                    new ChainPiece(Digest512.From(chain.Digest.Span), Done: 1, chain.Iterations, chain.Hash),
+                    Result: new Answer(me, Digest512.From(chain.Result.Span), IsLocal: true),
+                    Witness: answers?[i]))
+                .Where(dispute => dispute.Witness?.Digest != dispute.Result.Digest)
+                .Select(dispute => dispute.Settle(dispute.Recompute())),
+        ];
+        foreach ((Member node, string reason) in rulings
+            .SelectMany(ruling => ruling.Faulty.Select(node => (Node: node, ruling.Reason)))
+            .DistinctBy(faulty => faulty.Node.Id))
         {
-            await QuarantineAsync(directory.NodeId, self.Cluster, "its reference implementation computes");
-            return false;
+            await QuarantineAsync(node, reason);
         }
 
-        return dissent is null;
-    }
-
-    private static ByteString ComputeReference(Job chain)
-    {
-        var function = HashFunction.Of(chain.Hash);
-        Span<ulong> words = stackalloc ulong[HashFunction.StateWords];
-        function.ReadWords(chain.Digest.Span, words);
-        function.Advance(words, (int)chain.Iterations - 1);
-        Digest512 result = default;
-        function.WriteDigest(words, result.Bytes);
-        return result.ToBytes();
+        return Array.TrueForAll(rulings, ruling => ruling.IsConfirmed);
     }
 
     /// <summary>Every node knows the voters. A leader that is the only one asks its workers.</summary>
@@ -103,7 +80,7 @@ internal sealed partial class CheapChainChecks(
     }
 
     /// <returns>Null if the witness is unreachable, or too old.</returns>
-    private async Task<Answer?> AskAsync(Member witness, IReadOnlyList<Job> sample)
+    private async Task<Answer[]?> AskAsync(Member witness, IReadOnlyList<Job> sample)
     {
         if (time.GetElapsedTime(0).Ticks < Volatile.Read(ref _backoffEnd))
         {
@@ -115,7 +92,7 @@ internal sealed partial class CheapChainChecks(
         {
             RecomputeReply reply = await network.ClientOf(witness.Address)
                 .RecomputeAsync(new RecomputeRequest { Chains = { sample } }, cancellationToken: timeout.Token);
-            return new Answer(witness, reply.Results);
+            return [.. reply.Results.Select(result => new Answer(witness, Digest512.From(result.Span), IsLocal: false))];
         }
         catch (Exception error) when (error is OperationCanceledException || ClusterNetwork.IsTransportError(error))
         {
@@ -128,16 +105,15 @@ internal sealed partial class CheapChainChecks(
         }
     }
 
-    private async Task QuarantineAsync(string node, string address, string evidence)
+    private async Task QuarantineAsync(Member node, string reason)
     {
-        string reason = $"Its result for a short job was wrong: {evidence} another.";
-        var command = new Command { Quarantine = new Quarantine { Node = node, Reason = reason } };
+        var command = new Command { Quarantine = new Quarantine { Node = node.Id, Reason = reason } };
         try
         {
             Outcome outcome = await router.SendAsync(command, CancellationToken.None);
             if (outcome.Code == Code.Ok)
             {
-                LogFaulty(logger, address, reason);
+                LogFaulty(logger, node.Address, reason);
             }
         }
         catch (NoQuorumException)
@@ -149,6 +125,4 @@ internal sealed partial class CheapChainChecks(
     [LoggerMessage(1, LogLevel.Error, "{Address} computed a wrong result and is quarantined. {Reason}",
         EventName = "LogFaulty")]
     private static partial void LogFaulty(ILogger logger, string address, string reason);
-
-    private sealed record Answer(Member By, IReadOnlyList<ByteString> Results);
 }

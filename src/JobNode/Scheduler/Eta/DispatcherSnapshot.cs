@@ -21,19 +21,19 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
 
         double MeanLaneRateOf(HashFunction function)
         {
-            int running = runners.Sum(runner => runner.LanesOf(function).LongJobs.Count);
+            int running = runners.Sum(runner => runner.LanesOf(function).Lookahead.Started);
             return running == 0 ? 0 : new ClusterThroughput(nodes, function).RateOf(running) / running;
         }
 
         double SlowdownOf(DispatchedJob job)
         {
-            if (job.Runner is not { AcceptsJobs: true } runner)
+            if (job is not { Stage: Stage.Assigned, Runner: { AcceptsJobs: true } runner })
             {
                 return 1;
             }
 
             RunnerLanes lanes = runner.LanesOf(job.Function);
-            return laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.LongJobs.Count);
+            return laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.Lookahead.Started);
         }
     }
 }
