@@ -250,8 +250,12 @@ internal sealed class PacedCluster(int seed = 1, double verifyShare = 0)
 
     private void ReadQuarantined() => Dispatcher.SetQuarantined(Tables.Quarantines.All.Select(known => known.Node).ToHashSet());
 
-    /// <returns>Null for the ID of a spot check or a restarted chain.</returns>
-    private PacedJob? Find(JobId id) => id.Value <= (UInt128)Jobs.Count ? Jobs[(int)id.Value - 1] : null;
+    /// <summary>Also finds a restarted job by the ID of its new chain. Returns null for a spot check.</summary>
+    private PacedJob? Find(JobId id)
+    {
+        UInt128 number = id.Value <= (UInt128)Jobs.Count ? id.Value : Dispatcher.Jobs.Find(id)?.Id.Value ?? 0;
+        return number == 0 ? null : Jobs[(int)number - 1];
+    }
 
     private JobRecord? FindPending(JobId id) => Tables.Jobs.Find(id) is { State: JobState.Pending } job ? job : null;
 }
