@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Bench.Fleet;
@@ -17,7 +18,7 @@ internal sealed class PacedWorker(string id, TimedJobs jobs)
     : SynchronizationContext, IClientStreamWriter<FromRunner>, IAsyncStreamReader<FromLeader>
 {
     private readonly FakeTimeProvider _time = new();
-    private readonly Queue<(SendOrPostCallback Callback, object? State)> _posted = new();
+    private readonly ConcurrentQueue<(SendOrPostCallback Callback, object? State)> _posted = new();
     private Action? _disconnect;
     private TaskCompletionSource<bool>? _read;
     private Task _session = Task.CompletedTask;
@@ -51,7 +52,9 @@ internal sealed class PacedWorker(string id, TimedJobs jobs)
             using (ended)
             using (session)
             {
+                // Only the end of a session passes through the thread pool.
                 Run(ended.Cancel);
+                Assert.True(SpinWait.SpinUntil(HasEnded, TimeSpan.FromMinutes(1)), "the session does not end");
             }
         };
         Run(() => { });
@@ -121,6 +124,12 @@ internal sealed class PacedWorker(string id, TimedJobs jobs)
     }
 
     public Task CompleteAsync() => Task.CompletedTask;
+
+    private bool HasEnded()
+    {
+        Run(() => { });
+        return _session.IsCompleted;
+    }
 
     private Member Describe()
     {

@@ -50,7 +50,7 @@ internal sealed class SpotChecks(double fraction, Random random, IReadOnlyCollec
         RunnerState? witness = runners
             .Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
             .Where(runner => runner.LanesOf(job.Function).Speed.Lanes > 0)
-            .MinBy(runner => (runner.IsStraggler, runner.JobCount));
+            .MinBy(runner => (runner.IsStraggler, runner.JobCount + runner.SpotChecks.Count));
         witness?.AssignSpotCheck(piece);
         return witness is not null;
     }
