@@ -159,7 +159,7 @@ internal sealed class LeaderDiscovery(
             {
                 // The probe is not awaited: it can take a second, and raft may learn the leader sooner.
                 probedAt = time.GetTimestamp();
-                _ = ProbeAsync(token);
+                _ = ProbeAsync(except: null, token);
             }
 
             await Task.Delay(PollInterval, time, token);
@@ -168,16 +168,20 @@ internal sealed class LeaderDiscovery(
 
     /// <summary>Asks all known nodes for the leader, and trusts those of this cluster. A node that belongs to no cluster yet
     /// falls back to its other <c>--peers</c>, but only if none of the trusted nodes replies.</summary>
-    public async Task ProbeAsync(CancellationToken token)
+    /// <param name="except">A leader that is neither asked nor followed, or null.</param>
+    /// <param name="token">Aborts the probe.</param>
+    public async Task ProbeAsync(string? except, CancellationToken token)
     {
         var unverified = new List<GreetReply>();
         bool hasOwnReplied = false;
         bool knowsVoters = addresses.HasVoters;
-        var replies = OtherAddresses().Select(async address => (address, await GreetAsync(address, token)));
+        var replies = OtherAddresses()
+            .Where(address => address != except)
+            .Select(async address => (address, await GreetAsync(address, token)));
         await foreach (Task<(string, GreetReply?)> completed in Task.WhenEach(replies).WithCancellation(token))
         {
             (string address, GreetReply? reply) = await completed;
-            if (reply is null || identity.IsForeign(reply))
+            if (reply is null || identity.IsForeign(reply) || reply.Leader == except)
             {
                 continue;
             }

@@ -11,8 +11,6 @@ internal sealed class LeaderWatch(LeaderDiscovery discovery, ClusterMonitor moni
 {
     private static readonly TimeSpan MaxSilence = 1.25 * ClusterMonitor.ReportInterval;
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>A busy leader may report late, and a thousand workers must not add much to its load.</summary>
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Returns once a report is overdue and another node leads. Raft tells a voter, but a worker has to ask.</summary>
@@ -32,9 +30,9 @@ internal sealed class LeaderWatch(LeaderDiscovery discovery, ClusterMonitor moni
 
                 if (discovery.MayFollow && time.GetElapsedTime(probedAt) >= ProbeInterval)
                 {
-                    // The probe is not awaited, because it waits for the silent leader too.
+                    // The leader may be merely overloaded, so it is spared. Another voter may be down, so nothing waits.
                     probedAt = time.GetTimestamp();
-                    _ = discovery.ProbeAsync(token);
+                    _ = discovery.ProbeAsync(except: leader.Address, token);
                 }
             }
 

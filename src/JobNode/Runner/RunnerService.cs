@@ -105,12 +105,17 @@ internal sealed partial class RunnerService(
     {
         using var session = new RunnerSession(pool, MeasureAndDescribe, report => OnReport(leader.Address, report), time);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(token);
-        Task[] tasks =
-            [session.RunAsync(Connect, _leaving.Task, stop.Token), leaderWatch.WaitForSuccessorAsync(leader, stop.Token)];
-        Task first = await Task.WhenAny(tasks);
+        Task working = session.RunAsync(Connect, _leaving.Task, stop.Token);
+        Task watching = leaderWatch.WaitForSuccessorAsync(leader, stop.Token);
+        Task first = await Task.WhenAny(working, watching);
         await stop.CancelAsync();
-        await Task.WhenAll(tasks).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(working, watching).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await first;
+        if (first == watching)
+        {
+            LogLeaderLost(logger, leader.Address, "it is silent, and another node leads.");
+        }
+
         if (session.WasRemoved)
         {
             await rejoiner.OnRemovedAsync(leader.Address, token);
