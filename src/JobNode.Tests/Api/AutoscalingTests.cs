@@ -107,12 +107,13 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
 
     /// <summary>Each stream keeps the voters and 17 workers busy.</summary>
     [Theory]
-    [InlineData(100, 2e8)]
-    [InlineData(20, 1e9)]
-    [InlineData(8, 2.5e9)]
-    public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(int jobs, double iterations)
+    [InlineData(100, 2e8, 1)]
+    [InlineData(20, 1e9, 1)]
+    [InlineData(8, 2.5e9, 1)]
+    [InlineData(8, 2.5e9, 2.5)]
+    public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(int jobs, double iterations, double speedup)
     {
-        var cluster = new AutoscaledCluster();
+        var cluster = new AutoscaledCluster { ChainSpeedup = speedup };
         while (cluster.Now < 3_600)
         {
             cluster.Enqueue(jobs, iterations);

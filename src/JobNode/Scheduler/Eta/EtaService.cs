@@ -120,7 +120,11 @@ internal sealed partial class EtaService(
     private async Task<Premises> ReadPremisesAsync(CancellationToken leading)
     {
         int nodes = await scheduler.QueryAsync(dispatcher => dispatcher.Runners.Count(runner => runner.AcceptsJobs), leading);
-        return jobs.Read(tables => new Premises(nodes, tables.Queues.Cancelled.Next, tables.Queues.Pending.PausedCount));
+        return jobs.Read(tables => new Premises(
+            nodes,
+            tables.Queues.Cancelled.Next,
+            tables.Queues.Pending.PausedCount,
+            Math.ILogB((double)tables.Queues.Pending.IterationsLeft)));
     }
 
     [LoggerMessage(1, LogLevel.Error, "Failed to compute ETAs", EventName = "LogFailed")]
@@ -130,5 +134,6 @@ internal sealed partial class EtaService(
     /// <param name="Nodes">The runners that accept jobs.</param>
     /// <param name="Cancellations">The jobs that have ever been canceled.</param>
     /// <param name="Paused">The jobs that are paused.</param>
-    private readonly record struct Premises(int Nodes, ulong Cancellations, int Paused);
+    /// <param name="WorkMagnitude">The binary logarithm of the work left, which a few new jobs can raise.</param>
+    private readonly record struct Premises(int Nodes, ulong Cancellations, int Paused, int WorkMagnitude);
 }

@@ -28,7 +28,7 @@ internal sealed class LaneDemand(IEnumerable<(int Jobs, double Length)> groups, 
     /// <summary>A job that is late in any case counts as one lane. A binary search finds the lanes for the others.</summary>
     private double CountForShortestFirst()
     {
-        double maxSpeedup = SpeedupWith(busyLanes: 1);
+        double maxSpeedup = SpeedupWith(busyShare: 0);
         (int Jobs, double Length)[] timely = Array.FindAll(_longestFirst, group => group.Length <= maxSpeedup);
         double late = _longestFirst.Sum(group => group.Length > maxSpeedup ? (double)group.Jobs : 0);
         double tooFew = timely.Sum(group => group.Jobs * group.Length);
@@ -36,7 +36,7 @@ internal sealed class LaneDemand(IEnumerable<(int Jobs, double Length)> groups, 
         while (enough > Precision * tooFew)
         {
             double lanes = Math.Sqrt(tooFew * enough);
-            if (MeasureMakespan(timely, lanes) <= 1)
+            if (MeasureMakespan(timely, lanes, late) <= 1)
             {
                 enough = lanes;
             }
@@ -50,21 +50,30 @@ internal sealed class LaneDemand(IEnumerable<(int Jobs, double Length)> groups, 
     }
 
     /// <summary>The lanes end one after another, and the remaining chains speed up as they do.</summary>
-    private double MeasureMakespan((int Jobs, double Length)[] longestFirst, double lanes)
+    /// <param name="longestFirst">The jobs that can be in time.</param>
+    /// <param name="lanes">Their lanes.</param>
+    /// <param name="lateLanes">The lanes of the other jobs, which stay busy.</param>
+    private double MeasureMakespan((int Jobs, double Length)[] longestFirst, double lanes, double lateLanes)
     {
         double makespan = 0;
         double previousEnd = 0;
         for (int sample = SampledLanes; sample > 0; sample--)
         {
             double end = MeasureLane(longestFirst, lanes, lane: lanes * (sample - 1) / SampledLanes);
-            makespan += (end - previousEnd) / SpeedupWith((int)Math.Ceiling((double)cluster.Lanes * sample / SampledLanes));
+            double busyLanes = lateLanes + (lanes * sample / SampledLanes);
+            makespan += (end - previousEnd) / SpeedupWith(busyLanes / (lateLanes + lanes));
             previousEnd = end;
         }
 
         return makespan;
     }
 
-    private double SpeedupWith(int busyLanes) => cluster.RateOf(busyLanes) / busyLanes / (cluster.FullRate / cluster.Lanes);
+    /// <summary>The speed of a chain while this fraction of the lanes is busy, relative to its speed while all are.</summary>
+    private double SpeedupWith(double busyShare)
+    {
+        int chains = Math.Clamp((int)Math.Ceiling(busyShare * cluster.Lanes), 1, cluster.Lanes);
+        return cluster.RateOf(chains) / chains / (cluster.FullRate / cluster.Lanes);
+    }
 
     /// <summary>Shortest first deals the jobs to the lanes in turn. Lane 0 gets the longest job, and so ends last.</summary>
     private static double MeasureLane((int Jobs, double Length)[] longestFirst, double lanes, double lane)
