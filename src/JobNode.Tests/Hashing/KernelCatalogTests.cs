@@ -85,16 +85,6 @@ public sealed unsafe partial class KernelCatalogTests
     }
 
     [Fact]
-    public void The_single_lane_x86_kernels_are_correct_whichever_this_CPU_prefers()
-    {
-        Needs.Avx2();
-        Assert.Null(new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1).SelfTest());
-        Assert.Null(new LaneKernel(HashFunction.Sha512, 1, 1, &LeanStreamKernels.Advance1).SelfTest());
-        Assert.Null(new MessageKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Absorb1).SelfTest());
-        Assert.Null(new MessageKernel(HashFunction.Sha512, 1, 1, &LeanStreamKernels.Absorb1).SelfTest());
-    }
-
-    [Fact]
     public void Forcing_instructions_that_only_one_function_has_does_not_restrict_the_other()
     {
         Needs.Avx2();
@@ -223,17 +213,6 @@ public sealed unsafe partial class KernelCatalogTests
     }
 
     [Fact]
-    public void A_wrong_kernel_for_single_messages_is_replaced_by_the_reference()
-    {
-        Needs.Avx2();
-        var wrong = new MessageKernel(HashFunction.Sha512, 1, 1, &AbsorbAndFlipBit);
-        Assert.NotNull(wrong.SelfTest());
-        Assert.Null(wrong.SelfTestOrFallback().SelfTest());
-        Assert.Same(Sha512Paths.Stream, HashFunction.Sha512.Stream);
-        Assert.Same(Sha256Paths.Stream, HashFunction.Sha256.Stream);
-    }
-
-    [Fact]
     public void Wide_kernels_are_not_used_where_they_are_slower()
     {
         Needs.Avx2();
@@ -304,15 +283,6 @@ public sealed unsafe partial class KernelCatalogTests
         }
 
         Avx2MessageKernels.Absorb4(state, scratch, constants, blocks, steps);
-    }
-
-    private static void AbsorbAndFlipBit(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
-    {
-        StreamKernels.Absorb1(state, scratch, constants, blocks, steps);
-        if (steps > 0)
-        {
-            state[0] ^= 1;
-        }
     }
 
     private static void AdvanceSlowly(ulong* state, ulong* scratch, ulong* constants, ulong steps)

@@ -18,8 +18,8 @@ namespace JobNode.Hashing;
 /// sixteen per block.
 /// </remarks>
 /// <param name="kind">The function's number in the protocol.</param>
-/// <param name="findStream">Returns the fastest kernel for a single message, not yet self-tested.</param>
-internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream)
+/// <param name="findStreams">Returns the kernels for a single message, not yet self-tested.</param>
+internal sealed class HashFunction(HashKind kind, Func<IReadOnlyList<MessageKernel>> findStreams)
 {
     /// <summary>The length of <see cref="All"/>, for buffers that must not be allocated.</summary>
     public const int Count = 2;
@@ -34,7 +34,7 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
         HashKind.Sha256 => Hashing.Sha256.Define(),
     });
 
-    private readonly Lazy<MessageKernel> _stream = new(() => findStream().SelfTestOrFallback());
+    private readonly Lazy<MessageKernel> _stream = new(() => KernelCalibration.SelectStream(findStreams()));
 
     /// <summary>The functions, in the order of <see cref="Index"/>.</summary>
     public static IReadOnlyList<HashFunction> All => _all;
@@ -93,9 +93,12 @@ internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream
     /// <summary>The hex digests that a burn-in expects for its seeds, from an independent implementation.</summary>
     public required IReadOnlyList<string> KnownAnswers { get; init; }
 
+    /// <summary>The untested single-message kernels that this machine supports. There is at least one.</summary>
+    public IReadOnlyList<MessageKernel> Streams => findStreams();
+
     /// <summary>
-    /// The kernel for a single message. It is self-tested on first use, because CLI commands use it without creating a
-    /// <see cref="KernelCatalog"/>.
+    /// The fastest of <see cref="Streams"/>. They are self-tested and timed on first use, because CLI commands hash without
+    /// creating a <see cref="KernelCatalog"/>.
     /// </summary>
     public MessageKernel Stream => _stream.Value;
 

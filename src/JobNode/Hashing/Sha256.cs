@@ -30,7 +30,7 @@ internal static class Sha256
         0x748f82ee, 0x78a5636f, 0x84c87814, 0x8cc70208, 0x90befffa, 0xa4506ceb, 0xbef9a3f7, 0xc67178f2,
     ];
 
-    public static HashFunction Define() => new(HashKind.Sha256, () => Sha256Paths.Stream)
+    public static HashFunction Define() => new(HashKind.Sha256, () => Sha256Paths.Streams)
     {
         Name = "sha256",
         Title = "SHA-256",

@@ -42,7 +42,7 @@ internal static class Sha512
         0x4cc5d4becb3e42b6, 0x597f299cfc657e2a, 0x5fcb6fab3ad6faec, 0x6c44198c4a475817,
     ];
 
-    public static HashFunction Define() => new(HashKind.Sha512, () => Sha512Paths.Stream)
+    public static HashFunction Define() => new(HashKind.Sha512, () => Sha512Paths.Streams)
     {
         Name = "sha512",
         Title = "SHA-512",

@@ -19,11 +19,15 @@ internal static class KernelCalibration
     private const int WorkPerSample = 512;
     private const int MaxSteps = 192;
 
+    /// <summary>About 10 µs. Every command that hashes anything waits for these samples.</summary>
+    private const int StreamSteps = 32;
+
     /// <summary>Samples above this multiple of the median count as preempted. Sharing a core costs less than 2x.</summary>
     private const double OutlierFactor = 2;
 
     /// <summary>Sets <see cref="Kernel.SecondsPerStep"/>.</summary>
-    public static void Measure(IReadOnlyList<Kernel> kernels, int warmUpRounds = WarmUpRounds, int rounds = Rounds)
+    public static void Measure(
+        IReadOnlyList<Kernel> kernels, int warmUpRounds = WarmUpRounds, int rounds = Rounds, int maxSteps = MaxSteps)
     {
         double[][] samples = [.. kernels.Select(_ => new double[warmUpRounds + rounds])];
         for (int round = 0; round < warmUpRounds + rounds; round++)
@@ -31,7 +35,7 @@ internal static class KernelCalibration
             for (int i = 0; i < kernels.Count; i++)
             {
                 int blocks = WorkPerSample * (int)kernels[i].Function.IterationsPerUnit;
-                samples[i][round] = kernels[i].MeasureStep(Math.Min(MaxSteps, blocks / kernels[i].Lanes));
+                samples[i][round] = kernels[i].MeasureStep(Math.Min(maxSteps, blocks / kernels[i].Lanes));
             }
         }
 
@@ -39,6 +43,19 @@ internal static class KernelCalibration
         {
             kernels[i].SecondsPerStep = Estimate(samples[i][warmUpRounds..]);
         }
+    }
+
+    /// <summary>Returns the fastest single-message kernel that passes its self-test, or else the scalar reference.</summary>
+    public static MessageKernel SelectStream(IReadOnlyList<MessageKernel> candidates)
+    {
+        MessageKernel[] correct = [.. candidates.Where(kernel => kernel.SelfTest() is null)];
+        if (correct.Length == 0)
+        {
+            return new(candidates[0].Function, 1, 1, code: 0);
+        }
+
+        Measure(correct, warmUpRounds: 2, rounds: 7, StreamSteps);
+        return SelectFastest(correct)[0];
     }
 
     /// <summary>Self-tests and briefly calibrates only one function's message kernels, for a short-lived command.</summary>

@@ -74,6 +74,15 @@ internal sealed class KernelCatalog
     public static KernelCatalog Create(string? forcedPath, KernelFault? fault = null)
     {
         List<string> warnings = [];
+        foreach (MessageKernel kernel in HashFunction.All.SelectMany(function => function.Streams))
+        {
+            // HashFunction.Stream skips a wrong kernel, but has nowhere to report it.
+            if (kernel.SelfTest() is { } failure)
+            {
+                warnings.Add($"hash kernel for one message is disabled: {failure} of {kernel.Function.Title}");
+            }
+        }
+
         return Create(forcedPath, [.. HashFunction.All.SelectMany(function => function.FindPaths(warnings))], warnings, fault);
     }
 

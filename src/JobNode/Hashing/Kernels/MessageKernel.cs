@@ -58,9 +58,6 @@ internal sealed unsafe class MessageKernel(HashFunction function, int lanes, int
         Gather(state, states);
     }
 
-    /// <summary>Returns this kernel if it passes its self-test, or else one that runs the scalar reference.</summary>
-    public MessageKernel SelfTestOrFallback() => SelfTest() is null ? this : new(Function, 1, 1, code: 0);
-
     protected override void RunWithReference(Span<ulong> actual, Span<ulong> expected, int steps)
     {
         byte[] bytes = new byte[Lanes * steps * Function.BlockBytes];

@@ -7,6 +7,9 @@ namespace JobNode.Hashing.Kernels;
 /// <summary>The SHA-256 kernels of each instruction set.</summary>
 internal static unsafe class Sha256Paths
 {
+    /// <summary>The kernels in C that failed to load. Only the initializers below add to it.</summary>
+    private static readonly List<string> s_warnings = [];
+
     private static readonly KernelPath s_scalar = !Avx2.IsSupported
         ? new("scalar", Chains(1, 1, &ScalarSha256Kernels.Advance1))
         {
@@ -23,10 +26,16 @@ internal static unsafe class Sha256Paths
         {
             MessageKernels = [Messages(1, 1, &ArmSha256Kernels.Absorb1), Messages(2, 1, &ArmSha256Kernels.Absorb2)],
         }
-        : X86Sha256.FindPath();
+        : X86Sha256.FindPath(s_warnings);
 
-    /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
-    public static MessageKernel Stream => (s_dedicated ?? s_scalar).MessageKernels[0];
+    /// <summary>The candidates for <see cref="HashFunction.Stream"/>.</summary>
+    public static IReadOnlyList<MessageKernel> Streams { get; } =
+    [
+        s_scalar.MessageKernels[0],
+        .. X86Streams.FindAvx2Sha256(s_warnings),
+        .. X86Streams.FindAvx512(HashFunction.Sha256, s_warnings),
+        .. s_dedicated?.MessageKernels.Take(1) ?? [],
+    ];
 
     public static List<KernelPath> Find(List<string> warnings)
     {
@@ -70,11 +79,7 @@ internal static unsafe class Sha256Paths
             paths.Add(path);
         }
 
-        if (X86Sha256.Warning is { } warning)
-        {
-            warnings.Add(warning);
-        }
-
+        warnings.AddRange(s_warnings);
         return s_dedicated is null ? paths : [.. paths, s_dedicated];
     }
 

@@ -8,20 +8,26 @@ namespace JobNode.Hashing.Kernels;
 /// <remarks>
 /// Some kernels run one extra chain in the general-purpose registers, which vector code leaves idle. On Zen 5, that adds 25% with
 /// AVX2 and 7% with AVX-512. Skylake loses 20%, so calibration drops them there. The five-chain kernel also has a compact
-/// variant, because Zen 3 loses 25% with the long one.
+/// variant, because Zen 3 loses 25% with the long one. A single lane has two variants as well: the lean one minimizes
+/// instructions, as tuned on Zen 3, and the other latency, as tuned on the wider Zen 5.
 /// </remarks>
 internal static unsafe class Sha512Paths
 {
-    /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
-    public static readonly MessageKernel Stream = !Avx2.IsSupported
-        ? ArmSha512.FindPath()?.MessageKernels[0] ?? Messages(1, 1, &ArmMessageKernels.Absorb1)
-        : X86Stream();
+    /// <summary>The kernels in C that failed to load. Only the initializers below add to it.</summary>
+    private static readonly List<string> s_warnings = [];
 
-    /// <summary>
-    /// Whether a single lane should minimize instructions, as tuned on Zen 3, rather than latency, as tuned on the wider Zen 5.
-    /// AVX-512 stands in for the core's width, because <see cref="Stream"/> is also used without calibration.
-    /// </summary>
-    private static bool PrefersLean => !Avx512Library.IsSupported;
+    // Arm's scalar kernels are plain C#. They also serve the portable build on older x86 processors and in emulators.
+    private static readonly MessageKernel[] s_scalarStreams = Avx2.IsSupported
+        ? [Messages(1, 1, &StreamKernels.Absorb1), Messages(1, 1, &LeanStreamKernels.Absorb1)]
+        : [Messages(1, 1, &ArmMessageKernels.Absorb1)];
+
+    /// <summary>The candidates for <see cref="HashFunction.Stream"/>.</summary>
+    public static IReadOnlyList<MessageKernel> Streams { get; } =
+    [
+        .. s_scalarStreams,
+        .. X86Streams.FindAvx512(HashFunction.Sha512, s_warnings),
+        .. ArmSha512.FindPath()?.MessageKernels.Take(1) ?? [],
+    ];
 
     public static List<KernelPath> Find(List<string> warnings)
     {
@@ -30,9 +36,13 @@ internal static unsafe class Sha512Paths
             return FindWithoutAvx2();
         }
 
+        warnings.AddRange(s_warnings);
         List<KernelPath> paths =
         [
-            new("scalar", X86Chain()) { MessageKernels = [Stream] },
+            new("scalar", Chains(1, 1, &StreamKernels.Advance1), Chains(1, 1, &LeanStreamKernels.Advance1))
+            {
+                MessageKernels = s_scalarStreams,
+            },
             new(
                 "avx2",
                 Chains(4, 4, &Avx2Kernels.Advance4),
@@ -71,9 +81,7 @@ internal static unsafe class Sha512Paths
 
     private static List<KernelPath> FindWithoutAvx2()
     {
-        // Arm's scalar kernels are plain C#. They also serve the portable build on older x86 processors and in emulators.
-        List<KernelPath> paths =
-            [new("scalar", Chains(1, 1, &ArmKernels.Advance1)) { MessageKernels = [Messages(1, 1, &ArmMessageKernels.Absorb1)] }];
+        List<KernelPath> paths = [new("scalar", Chains(1, 1, &ArmKernels.Advance1)) { MessageKernels = s_scalarStreams }];
         if (!AdvSimd.Arm64.IsSupported)
         {
             return paths;
@@ -90,12 +98,6 @@ internal static unsafe class Sha512Paths
 
         return paths;
     }
-
-    private static LaneKernel X86Chain() =>
-        PrefersLean ? Chains(1, 1, &LeanStreamKernels.Advance1) : Chains(1, 1, &StreamKernels.Advance1);
-
-    private static MessageKernel X86Stream() =>
-        PrefersLean ? Messages(1, 1, &LeanStreamKernels.Absorb1) : Messages(1, 1, &StreamKernels.Absorb1);
 
     private static LaneKernel Chains(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code) =>
         new(HashFunction.Sha512, lanes, vectorLanes, code);
