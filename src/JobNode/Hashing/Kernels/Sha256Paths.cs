@@ -8,9 +8,9 @@ namespace JobNode.Hashing.Kernels;
 internal static unsafe class Sha256Paths
 {
     /// <summary>The kernels in C that failed to load. Only the initializers below add to it.</summary>
-    private static readonly List<string> s_warnings = [];
+    private static readonly List<string> _warnings = [];
 
-    private static readonly KernelPath s_scalar = !Avx2.IsSupported
+    private static readonly KernelPath _scalar = !Avx2.IsSupported
         ? new("scalar", Chains(1, 1, &ScalarSha256Kernels.Advance1))
         {
             MessageKernels = [Messages(1, 1, &ScalarSha256Kernels.Absorb1)],
@@ -21,25 +21,25 @@ internal static unsafe class Sha256Paths
         };
 
     /// <summary>The path that uses the CPU's SHA-256 instructions, if it has them.</summary>
-    private static readonly KernelPath? s_dedicated = System.Runtime.Intrinsics.Arm.Sha256.IsSupported
+    private static readonly KernelPath? _dedicated = System.Runtime.Intrinsics.Arm.Sha256.IsSupported
         ? new("armsha256", Chains(1, 1, &ArmSha256Kernels.Advance1), Chains(2, 1, &ArmSha256Kernels.Advance2))
         {
             MessageKernels = [Messages(1, 1, &ArmSha256Kernels.Absorb1), Messages(2, 1, &ArmSha256Kernels.Absorb2)],
         }
-        : X86Sha256.FindPath(s_warnings);
+        : X86Sha256.FindPath(_warnings);
 
     /// <summary>The candidates for <see cref="HashFunction.Stream"/>.</summary>
     public static IReadOnlyList<MessageKernel> Streams { get; } =
     [
-        s_scalar.MessageKernels[0],
-        .. X86Streams.FindAvx2Sha256(s_warnings),
-        .. X86Streams.FindAvx512(HashFunction.Sha256, s_warnings),
-        .. s_dedicated?.MessageKernels.Take(1) ?? [],
+        _scalar.MessageKernels[0],
+        .. X86Streams.FindAvx2Sha256(_warnings),
+        .. X86Streams.FindAvx512(HashFunction.Sha256, _warnings),
+        .. _dedicated?.MessageKernels.Take(1) ?? [],
     ];
 
     public static List<KernelPath> Find(List<string> warnings)
     {
-        List<KernelPath> paths = [s_scalar];
+        List<KernelPath> paths = [_scalar];
         if (AdvSimd.Arm64.IsSupported)
         {
             paths.Add(new(
@@ -79,8 +79,8 @@ internal static unsafe class Sha256Paths
             paths.Add(path);
         }
 
-        warnings.AddRange(s_warnings);
-        return s_dedicated is null ? paths : [.. paths, s_dedicated];
+        warnings.AddRange(_warnings);
+        return _dedicated is null ? paths : [.. paths, _dedicated];
     }
 
     private static LaneKernel Chains(int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, ulong, void> code) =>

@@ -14,18 +14,18 @@ namespace JobNode.Hashing.Kernels;
 internal static unsafe class Sha512Paths
 {
     /// <summary>The kernels in C that failed to load. Only the initializers below add to it.</summary>
-    private static readonly List<string> s_warnings = [];
+    private static readonly List<string> _warnings = [];
 
     // Arm's scalar kernels are plain C#. They also serve the portable build on older x86 processors and in emulators.
-    private static readonly MessageKernel[] s_scalarStreams = Avx2.IsSupported
+    private static readonly MessageKernel[] _scalarStreams = Avx2.IsSupported
         ? [Messages(1, 1, &StreamKernels.Absorb1), Messages(1, 1, &LeanStreamKernels.Absorb1)]
         : [Messages(1, 1, &ArmMessageKernels.Absorb1)];
 
     /// <summary>The candidates for <see cref="HashFunction.Stream"/>.</summary>
     public static IReadOnlyList<MessageKernel> Streams { get; } =
     [
-        .. s_scalarStreams,
-        .. X86Streams.FindAvx512(HashFunction.Sha512, s_warnings),
+        .. _scalarStreams,
+        .. X86Streams.FindAvx512(HashFunction.Sha512, _warnings),
         .. ArmSha512.FindPath()?.MessageKernels.Take(1) ?? [],
     ];
 
@@ -36,12 +36,12 @@ internal static unsafe class Sha512Paths
             return FindWithoutAvx2();
         }
 
-        warnings.AddRange(s_warnings);
+        warnings.AddRange(_warnings);
         List<KernelPath> paths =
         [
             new("scalar", Chains(1, 1, &StreamKernels.Advance1), Chains(1, 1, &LeanStreamKernels.Advance1))
             {
-                MessageKernels = s_scalarStreams,
+                MessageKernels = _scalarStreams,
             },
             new(
                 "avx2",
@@ -81,7 +81,7 @@ internal static unsafe class Sha512Paths
 
     private static List<KernelPath> FindWithoutAvx2()
     {
-        List<KernelPath> paths = [new("scalar", Chains(1, 1, &ArmKernels.Advance1)) { MessageKernels = s_scalarStreams }];
+        List<KernelPath> paths = [new("scalar", Chains(1, 1, &ArmKernels.Advance1)) { MessageKernels = _scalarStreams }];
         if (!AdvSimd.Arm64.IsSupported)
         {
             return paths;
