@@ -30,7 +30,6 @@ internal sealed class SchedulerSimulation
     /// <summary>The jobs whose results were computed right and then checked.</summary>
     private readonly List<PacedJob> _checked = [];
     private readonly HashSet<string> _faulty = [];
-    private readonly double _verifyShare;
 
     public SchedulerSimulation(int seed)
     {
@@ -45,15 +44,20 @@ internal sealed class SchedulerSimulation
             _lanesPerCore = 16;
         }
 
-        _verifyShare = Draw(0, 0.001, 0.02);
-        _cluster = new PacedCluster(seed, _verifyShare);
-        _cluster.Join(workers, _lanesPerCore, _cores);
-        Tell($"{workers} workers of {_cores} × {_lanesPerCore} lanes, checking {_verifyShare}");
+        double verifyShare = Draw(0, 0.001, 0.02);
+        _cluster = new PacedCluster(seed, verifyShare);
+
+        // Nodes without hash threads count toward the thresholds too.
+        int computing = Math.Min(workers, Draw(2, workers, workers));
+        _cluster.Join(computing, _lanesPerCore, _cores);
+        _cluster.Join(workers - computing, _lanesPerCore, cores: 0);
+        Tell($"{workers} nodes, {computing} with {_cores} × {_lanesPerCore} lanes, checking {verifyShare}");
     }
 
     public string Story => string.Join('\n', _story);
 
-    private RunnerState[] Working => [.. _cluster.Dispatcher.Runners.Where(runner => !runner.IsQuarantined)];
+    private PacedWorker[] Working =>
+        [.. _cluster.Workers.Where(worker => worker.Jobs.Lanes > 0 && !_cluster.Tables.Quarantines.Contains(worker.Id))];
 
     private int Lanes => Working.Length * _cores * _lanesPerCore;
 
@@ -99,7 +103,7 @@ internal sealed class SchedulerSimulation
     private void Disturb()
     {
         Client client = Draw([.. _clients]);
-        PacedWorker worker = Draw([.. _cluster.Workers]);
+        PacedWorker worker = Draw(Working);
         switch (_random.Next(8))
         {
             case 0:
@@ -125,7 +129,7 @@ internal sealed class SchedulerSimulation
             case 4 or 5:
                 AskOneAtATime();
                 break;
-            case 6 or 7 when _faulty.Count == 0 && _cluster.Workers.Count > 1:
+            case 6 or 7 when _faulty.Count == 0 && Working.Length > 1:
                 Break(worker);
                 break;
         }
@@ -133,10 +137,10 @@ internal sealed class SchedulerSimulation
 
     private void AskOneAtATime()
     {
-        Tell("an application asks for one result at a time");
-        for (int i = 0; i < 4; i++)
+        Tell("an application asks for one result at a time, and cancels some");
+        for (int i = 0; i < 8; i++)
         {
-            AssertStartsSoon(Draw(0.1, 0.5, 1.2), Draw([.. HashFunction.All]), untilFinished: true);
+            AssertStartsSoon(Draw(0.1, 0.5, 1.2, 1.2), Draw([.. HashFunction.All]), untilFinished: _random.Next(3) == 0);
         }
     }
 
