@@ -114,7 +114,7 @@ public sealed class StarvationTests
     public void A_long_job_gets_a_lane_while_tiny_ones_keep_the_runner_at_its_job_limit()
     {
         Join(lanes: 1);
-        Enqueue(2 * SchedulingPolicy.MaxJobsPerRunner, client: 1, 10);
+        Enqueue(8 * SchedulingPolicy.MaxPrefetchedPerRunner, client: 1, 10);
         _cluster.Throttle(0.001);
         _cluster.Run(0.4);
         Enqueue(1, client: 2, Giant);

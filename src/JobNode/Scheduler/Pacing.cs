@@ -49,7 +49,7 @@ internal readonly record struct Pacing(TimeSpan MessageInterval, int HeartbeatsP
         return new Pacing(
             TimeSpan.FromMilliseconds(intervalMs),
             Math.Clamp(longJobs / ReportsPerHeartbeat, 1, MaxHeartbeatsPerReport),
-            SchedulingPolicy.MaxPrefetchedJobs / Math.Max(1, runners));
+            Math.Min(SchedulingPolicy.MaxPrefetchedPerRunner, SchedulingPolicy.MaxPrefetchedJobs / Math.Max(1, runners)));
     }
 
     public Pace ToMessage() =>

@@ -32,8 +32,7 @@ internal sealed class RunnerState
     public Pacing Pacing { get; private set; } = Pacing.None;
 
     /// <summary>Bounds its assigned jobs plus its uncommitted results.</summary>
-    public long MaxJobs =>
-        Math.Min(SchedulingPolicy.MaxJobsPerRunner, Pacing.JobsPerRunner + (SchedulingPolicy.JobsPerLane * Member.Lanes));
+    public long MaxJobs => Pacing.JobsPerRunner + (SchedulingPolicy.JobsPerLane * Member.Lanes);
 
     /// <summary>Identifies the load by which <see cref="Placement"/> has ranked the runner.</summary>
     public int Version { get; private set; }

@@ -18,8 +18,11 @@ internal static class SchedulingPolicy
     /// <summary>The minimum prefetch per lane, so that a runner does not run dry if its speed is underestimated.</summary>
     public const double MinShortIterationsPerLane = 2_000;
 
-    /// <summary>Bounds a runner's assigned jobs plus its uncommitted results.</summary>
-    public const int MaxJobsPerRunner = 32_768;
+    /// <summary>
+    /// Bounds the jobs and uncommitted results that one runner holds beyond <see cref="JobsPerLane"/>. The leader needs nearly a
+    /// tenth of a second for this many, and each takes about a kilobyte outside the queue's room.
+    /// </summary>
+    public const int MaxPrefetchedPerRunner = 8_192;
 
     /// <summary>
     /// Bounds the jobs that all runners hold beyond <see cref="JobsPerLane"/>. It is more than the leader handles in a second,
