@@ -174,13 +174,13 @@ public sealed class ClientFolderTests : IAsyncLifetime
 
     [Theory]
     [InlineData(Python, """
-        try: cluster.wait_batch("b", timeout=0.2)
+        try: cluster.wait_batch("b", timeout=3)
         except TimeoutError as error: print(error)
         try: cluster.batch_results("b")
         except jobnode.IncompleteBatch as error: print(len(error.results), len(error.missing), error)
         """)]
     [InlineData(JavaScript, """
-        await cluster.waitBatch("b", { timeout: 0.2 }).catch(error => console.log(error.message));
+        await cluster.waitBatch("b", { timeout: 3 }).catch(error => console.log(error.message));
         await cluster.batchResults("b")
             .catch(error => console.log(`${error.results.length} ${error.missing.length} ${error.message}`));
         """)]
@@ -189,7 +189,7 @@ public sealed class ClientFolderTests : IAsyncLifetime
         await SendAsync("/senders?batch=b&source=photos&lease=1h");
         await SendAsync("/jobs?batch=b&iterations=1", """{"text":"x"} {"text":"x","name":"gone","iterations":"1e12"}""");
         await SendAsync("/jobs/cancel?batch=b");
-        Assert.StartsWith("Batch b is still sending after 0.2 s.", await RunAsync(program, Node, code));
+        Assert.StartsWith("Batch b is still sending after 3 s.", await RunAsync(program, Node, code));
         await SendAsync("/jobs?batch=b&iterations=1e12", """{"text":"x","name":"long"}""");
         Assert.EndsWith(
             "1 2 Batch b is incomplete. 127.0.0.1 is still sending photos. 1 unfinished job: long. 1 cancelled job: gone. "
