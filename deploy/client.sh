@@ -43,12 +43,15 @@ read_credentials() {
     fi
 }
 
-# choose_token TOKEN-FILE-TEXT: sets TOKEN. The env file exports that, so the shell may hold a revoked one, or another cluster's.
+# choose_token TOKEN-FILE-TEXT: sets TOKEN. One that the user has set stays, since it may come from 'jobnode tokens add'. One
+# from an env file, which also sets JOBNODE_TOKEN, may be revoked or belong to another cluster.
 choose_token() {
     local lines
     if [ -n "${TOKEN:-}" ]; then
+        [ "$TOKEN" = "${JOBNODE_TOKEN:-}" ] || return 0
         ! tokens_in <<<"$1" | grep -xF -- "$TOKEN" >/dev/null || return 0
-        echo "Note: the variable TOKEN is not in $path/api-tokens, so it is ignored." >&2
+        echo "Note: this shell's TOKEN is not in $path/api-tokens, so the admin token is used instead. To keep yours," \
+            "unset JOBNODE_TOKEN and run this again." >&2
     fi
     if ! lines=$(grep -Ei "$admin_line" <<<"$1"); then
         echo "Warning: no token in $path/api-tokens has the scope admin. Add one: without it, updates cannot save a backup," \

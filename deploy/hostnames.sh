@@ -7,8 +7,8 @@ describe_certificate() {
         --output text | tr '\t' '\n'
 }
 
-# Reads the output of describe_certificate, and prints the names that are no wildcards, separated by commas.
-plain_names() { sed '1d; /^\*/d' | paste -sd, -; }
+# Reads the output of describe_certificate, and prints the names that are no wildcards.
+plain_names() { sed '1d; /^\*/d'; }
 
 # covers NAME: reads the output of describe_certificate. A wildcard stands for one label.
 covers() { grep -ixF -e "$1" -e "*.${1#*.}" >/dev/null; }
@@ -21,7 +21,7 @@ derive_names() {
         for name in $(parameter HostNames | tr , ' '); do
             ! covers "$name" <<<"$described" || echo "$name"
         done
-        plain_names <<<"$described" | tr , '\n'
+        plain_names <<<"$described"
     } | awk 'NF && !seen[$0]++' | paste -sd, -
 }
 
@@ -29,7 +29,8 @@ derive_names() {
 has_derived_names() {
     [ -n "$(deployed HostNames)" ] || return 0
     [ -n "$(deployed CertificateArn)" ] &&
-        [ "$(describe_certificate "$(deployed CertificateArn)" | plain_names)" = "$(deployed HostNames)" ]
+        [ "$(describe_certificate "$(deployed CertificateArn)" | plain_names | sort)" = \
+            "$(deployed HostNames | tr , '\n' | sort)" ]
 }
 
 choose_host_names() {

@@ -93,8 +93,11 @@ choose_addresses() {
     if [ -z "$(subnets_that_are public)" ]; then
         echo "The subnets have no route to an internet gateway, so the cluster can be reached only from your own network."
         had_balancer || [ -n "$(given Scheme)" ] || parameters+=(Scheme=internal)
-    elif [ "$(parameter PublicAddresses)" = yes ]; then
-        echo "The subnets lead to an internet gateway, so the nodes get public addresses."
+    else
+        [ "$(parameter PublicAddresses)" != yes ] ||
+            echo "The subnets lead to an internet gateway, so the nodes get public addresses."
+        ! adds_balancer || ! is_internal || is_given Scheme ||
+            echo "The cluster keeps Scheme=internal. For a public load balancer, add: Scheme=internet-facing AllowedCidr="
     fi
     [ "${CHECKS:-}" = no ] || check_routes
 }
@@ -114,9 +117,19 @@ check_routes() {
                 "public subnets."
         fi
     fi
+    # Nodes that keep their network already reach AWS.
+    changes SubnetIds || changes PublicAddresses || return 0
     # An internet gateway serves only instances that have a public address.
-    [ "$(parameter PublicAddresses)" != no ] || stranded+=$public
+    case $(parameter PublicAddresses) in
+        no) stranded+=$public ;;
+        subnet) [ -z "$public" ] || stranded+=$(subnets_without_public_addresses) ;;
+    esac
     [ -z "$stranded" ] || check_endpoints "$stranded"
+}
+
+subnets_without_public_addresses() {
+    run aws ec2 describe-subnets --filters "Name=subnet-id,Values=$(parameter SubnetIds)" --output text \
+        --query "join(', ', Subnets[?!MapPublicIpOnLaunch].SubnetId)"
 }
 
 # check_endpoints SUBNETS: without a way to the internet, the stack would wait half an hour for nodes that cannot even log.
@@ -137,9 +150,13 @@ choose_allowed_range() {
     local range
     range=$(parameter AllowedCidr)
     if [ -n "$range" ]; then
-        ! is_internal || is_private "$range" || [ "$range" = 0.0.0.0/0 ] ||
+        if is_internal && ! is_private "$range" && [ "$range" != 0.0.0.0/0 ]; then
             echo "Warning: $range is a public range, but clients reach this cluster from private addresses. To admit the" \
                 "VPC instead, set AllowedCidr= without a value." >&2
+        elif has_balancer && ! is_internal && is_private "$range"; then
+            echo "Warning: $range is a private range, but clients reach the load balancer from public addresses. To admit" \
+                "your own instead, set AllowedCidr= without a value." >&2
+        fi
         return
     fi
     if is_internal; then

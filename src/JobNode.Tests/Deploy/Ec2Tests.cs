@@ -75,6 +75,7 @@ public sealed class Ec2Tests : IDisposable
                     printf '%s\t%s\n' subnet-a2,subnet-b2,subnet-c2 other subnet-a3,subnet-b3,subnet-c3 None \
                         main "${MAIN_ROUTE:-igw-1}" ;;
                 *describe-vpc-endpoints*) for service in ${ENDPOINTS:-}; do echo com.amazonaws.eu-central-1.$service; done ;;
+                *describe-subnets*MapPublicIpOnLaunch*) echo "${UNMAPPED:-}" ;;
                 *describe-subnets*VpcId*) grep -o 'subnet-[a-c][1-3]' <<<"$4" | sed -E 's/.*-(.)./& \1 vpc-own/' ;;
                 *describe-subnets*subnet-[a-c]*) grep -o 'subnet-[a-c][1-3]' <<<"$4" | sed -E 's/.*-(.)./\1 &/' ;;
                 *describe-subnets*vpc-own*) ;;
@@ -240,7 +241,13 @@ public sealed class Ec2Tests : IDisposable
     [InlineData(
         $"{InOwnVpc} STACK_HAS+=' LoadBalancer=no'; deploy/deploy.sh LoadBalancer=yes {Private}",
         "PublicAddresses=no Scheme=internal ")]
+    [InlineData(
+        $"export {Deployed}; STACK_HAS+=' LoadBalancer=no'; MAIN_ROUTE=None deploy/deploy.sh LoadBalancer=yes",
+        "LoadBalancer=yes Scheme=internal ")]
+    [InlineData($"deploy/deploy.sh {Public} PublicAddresses=subnet", "PublicAddresses=subnet ")]
     [InlineData($"{WithOldName} deploy/deploy.sh {Certificate}new.test", " HostNames=new.test ")]
+    [InlineData(
+        $"export {Deployed}; STACK_HAS+=' {Certificate}b,a HostNames=a,b'; deploy/deploy.sh {Certificate}c", " HostNames=c ")]
     [InlineData($"{WithOldName} deploy/deploy.sh {Certificate}new.test,old.test", " HostNames=old.test,new.test ")]
     [InlineData($"{WithOldName} deploy/deploy.sh '{Certificate}test,*.test'", " HostNames=old.test,test ")]
     [InlineData($"{WithOldName} deploy/deploy.sh '{Certificate}*.new' HostNames=a.new", " HostNames=a.new Pinned")]
@@ -402,12 +409,35 @@ public sealed class Ec2Tests : IDisposable
 
         Shell run = await RunAsync($"""
             bash deploy/ec2.sh select_admin_tokens <~/api-tokens >~/admin-token
-            {Deployed} TOKEN=the-token-that-was-revoked deploy/deploy.sh
+            {Deployed} TOKEN=the-token-that-was-revoked JOBNODE_TOKEN=the-token-that-was-revoked deploy/deploy.sh
             """);
 
         Assert.True(run.Code == 0, run.Output);
         Assert.Equal(Admin, new TokenFile($"{_directory}/admin-token", hasScopes: false).First);
         Assert.Contains($"JOBNODE_TOKEN={Admin} ", File.ReadAllText($"{_directory}/.aws/jobnode-eu-central-1/env"));
+    }
+
+    [Fact]
+    public async Task A_token_that_the_user_sets_is_used_although_only_the_cluster_knows_it()
+    {
+        Shell run = await RunAsync($"{Deployed} TOKEN=a-stored-token deploy/connect.sh");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Contains("JOBNODE_TOKEN=a-stored-token ", File.ReadAllText($"{_directory}/.aws/jobnode-eu-central-1/env"));
+    }
+
+    [Theory]
+    [InlineData("", "The cluster keeps Scheme=internal.")]
+    [InlineData("Scheme=internet-facing", "Warning: 10.0.0.0/16 is a private range")]
+    public async Task A_private_cluster_that_moves_to_public_subnets_is_told_what_keeps_it_private(string scheme, string notice)
+    {
+        Shell run = await RunAsync($"""
+            {InOwnVpc} STACK_HAS+=' {Private} PublicAddresses=no LoadBalancer=no Scheme=internal AllowedCidr=10.0.0.0/16'
+            deploy/deploy.sh {Public} LoadBalancer=yes {scheme}
+            """);
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Contains(notice, run.Output);
     }
 
     [Theory]
@@ -535,6 +565,7 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/deploy.sh SubnetIds=subnet-a1,subnet-b1,subnet-c2", "mixes public subnets (subnet-a1, subnet-b1)")]
     [InlineData($"ENDPOINTS='s3 ec2 ssm logs' deploy/deploy.sh {Isolated}", "for: cloudformation, autoscaling, ssmmessages, mon")]
     [InlineData($"deploy/deploy.sh {Public} PublicAddresses=no", "could not reach AWS")]
+    [InlineData($"UNMAPPED=subnet-b1 deploy/deploy.sh {Public} PublicAddresses=subnet", "nodes in subnet-b1 could not reach")]
     [InlineData($"deploy/deploy.sh {Private} PublicAddresses=yes", "PublicAddresses=yes needs a route")]
     [InlineData($"deploy/deploy.sh {Private} Scheme=internet-facing", "Scheme=internet-facing needs a route")]
     [InlineData($"{WithOldName} deploy/deploy.sh '{Certificate}*.new'", "would call old.test, the first of HostNames")]
