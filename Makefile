@@ -32,10 +32,15 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
 
 # In a variable, because even 'make -n' runs a recipe that names $(MAKE).
-CHOOSE_BUILD = $$($(MAKE) -sq artifacts/jobnode && echo published || echo quick)
+CHOOSE_BUILD = $$(MAKEFLAGS= $(MAKE) -sq artifacts/jobnode && echo published || echo quick)
 
 run: ## start one node on port 5000, from a quick build unless 'make publish' is up to date (PORT=, CLUSTER_PORT=, DATA=)
 	@bash scripts/run.sh "$(PORT)" "$(CLUSTER_PORT)" "$(DATA)" "$(CHOOSE_BUILD)"
+
+# On Linux, PORTABLE is set only on request.
+ifeq ($(SYSTEM),Linux)
+run: $(if $(PORTABLE),publish)
+endif
 
 test: publish ## run the tests that need no other programs (FILTER= selects among all tests, such as FILTER=Hashing; PORTABLE=1)
 	@bash scripts/test.sh "$(FILTER)"

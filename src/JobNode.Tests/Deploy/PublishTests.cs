@@ -117,7 +117,8 @@ public sealed class PublishTests
             mv "$folder/dotnet" "$folder/publish"
             program dotnet '[ $1 = --list-runtimes ] && exit; [ $1 = build ] || exec publish "$@"
                 printf "#!/bin/sh\necho built quickly\n" | install -D /dev/stdin src/JobNode/bin/Release/net10.0/jobnode'
-            run() (make -s run PORT={ports[0]} CLUSTER_PORT={ports[1]} 2>&1 | grep -Eo '^This is [a-z]* [a-z]*|^built [a-z]*')
+            run() (make -s run PORT={ports[0]} CLUSTER_PORT={ports[1]} "$@" 2>&1 |
+                grep -Eo '^This is [a-z]* [a-z]*|^built [a-z]*|warning')
             run
             artifacts/jobnode
             for script in archive.sh deb.sh "image.sh amd64" bench.sh dist.sh "install-build.sh install $folder"; do
@@ -126,7 +127,8 @@ public sealed class PublishTests
             make -s publish 2>&1 | grep -c compiling
             run
             touch -d '1 hour ago' artifacts/jobnode
-            run
+            run -j2
+            run PORTABLE=1
             """);
         Assert.Equal(
             """
@@ -139,6 +141,8 @@ public sealed class PublishTests
             built with
             This is a quick
             built quickly
+            This is the portable
+            built with
 
             """,
             output);
