@@ -49,6 +49,12 @@ public sealed class OtlpVariablesTests
     [InlineData("_ENDPOINT=collector OTEL_TRACES_EXPORTER=zipkin", "use otlp or none")]
     [InlineData("_ENDPOINT=collector _METRICS_PROTOCOL=http", "use grpc or http/protobuf")]
     [InlineData("_ENDPOINT=collector _METRICS_HEADERS=secret", "NAME=VALUE")]
+    [InlineData("_ENDPOINT=collector _METRICS_HEADERS=a=1,,b=2", "NAME=VALUE")]
+    [InlineData("_ENDPOINT=collector _METRICS_HEADERS=a=1,a=2", "the header a is already set")]
+    [InlineData("_ENDPOINT=collector _METRICS_HEADERS=User-Agent=me", "the header User-Agent is already set")]
+    [InlineData("_ENDPOINT=collector _METRICS_HEADERS==x", "cannot have the header ''")]
+    [InlineData("_ENDPOINT=collector _TRACES_HEADERS=Date=never", "cannot have the header 'Date'")]
+    [InlineData("_ENDPOINT=collector _HEADERS=Content-Type=text/plain", "cannot have the header 'Content-Type'")]
     [InlineData("_ENDPOINT=collector _METRICS_TIMEOUT=10s", "milliseconds")]
     [InlineData("_ENDPOINT=collector _TRACES_CERTIFICATE=ca.pem", "use OTEL_EXPORTER_OTLP_CERTIFICATE")]
     [InlineData("_ENDPOINT=collector _TRACES_INSECURE=true", "no such setting")]
@@ -58,6 +64,17 @@ public sealed class OtlpVariablesTests
 
         Assert.EndsWith(text.Split(' ')[^1].Split('=')[0], name, StringComparison.Ordinal);
         Assert.Contains(reason, actual, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("a=1,", "a=1,")]
+    [InlineData("Authorization=Bearer%20x,a=x%2Cy,A=", "Authorization=Bearer%20x,a=x%2Cy,A=")]
+    [InlineData("Content-Type=text/plain", null)]
+    public void The_exporter_gets_only_headers_that_it_can_send(string headers, string? expected)
+    {
+        var options = new OtlpExporterOptions { Headers = headers };
+        Parse($"_ENDPOINT=collector _HEADERS={headers}").Apply(OtlpVariables.Metrics, options);
+        Assert.Equal(expected, options.Headers);
     }
 
     private static OtlpVariables Parse(string text) => new(text.Split(' ', StringSplitOptions.RemoveEmptyEntries)

@@ -31,6 +31,8 @@ internal sealed class OtlpVariables
     public bool HasCertificate =>
         _values.ContainsKey($"{Prefix}CERTIFICATE") || _values.ContainsKey($"{Prefix}CLIENT_CERTIFICATE");
 
+    private string? GeneralHeadersProblem => FindGeneral("HEADERS") is { } headers ? OtlpHeaders.FindProblem(headers) : null;
+
     public bool Exports(string signal) =>
         signal != Logs && !IsSwitchedOff(signal) && (Find(signal, "ENDPOINT") is not null || FindGeneral("ENDPOINT") is not null);
 
@@ -38,15 +40,20 @@ internal sealed class OtlpVariables
     public void RequireValidHeaders()
     {
         bool isExporting = Exports(Metrics) || Exports(Traces);
-        if (isExporting && FindGeneral("HEADERS") is { } headers && FindProblem("HEADERS", headers) is { } problem)
+        if (isExporting && FindGeneral("HEADERS") is { } headers && OtlpHeaders.FindSyntaxError(headers) is { } problem)
         {
             throw new IOException($"The variable {Prefix}HEADERS is invalid: {problem}.");
         }
     }
 
-    /// <summary>Lists the variables for one signal that have no effect, with the reason.</summary>
+    /// <summary>Lists the variables that have no effect, with the reason.</summary>
     public IEnumerable<(string Name, string Reason)> FindIgnored()
     {
+        if (GeneralHeadersProblem is { } problem)
+        {
+            yield return ($"{Prefix}HEADERS", problem);
+        }
+
         foreach (string signal in (string[])[Metrics, Traces, Logs])
         {
             string prefix = NameOf(signal, "");
@@ -79,7 +86,7 @@ internal sealed class OtlpVariables
             options.Endpoint = new Uri(endpoint);
         }
 
-        options.Headers = Find(signal, "HEADERS") ?? options.Headers;
+        options.Headers = Find(signal, "HEADERS") ?? (GeneralHeadersProblem is null ? options.Headers : null);
         if (Find(signal, "TIMEOUT") is { } timeout)
         {
             options.TimeoutMilliseconds = int.Parse(timeout, CultureInfo.InvariantCulture);
@@ -122,8 +129,7 @@ internal sealed class OtlpVariables
         "ENDPOINT" when Uri.TryCreate(value, UriKind.Absolute, out Uri? url) && url.Scheme is "http" or "https" => null,
         "ENDPOINT" => "use a URL that begins with http:// or https://",
         "PROTOCOL" => value is "grpc" or "http/protobuf" or "http/json" ? null : "use grpc or http/protobuf",
-        "HEADERS" when value.Split(',').All(pair => pair.Length == 0 || pair.Contains('=', StringComparison.Ordinal)) => null,
-        "HEADERS" => "use comma-separated NAME=VALUE pairs",
+        "HEADERS" => OtlpHeaders.FindProblem(value),
         "TIMEOUT" when int.TryParse(value, CultureInfo.InvariantCulture, out int milliseconds) && milliseconds > 0 => null,
         "TIMEOUT" => "use a number of milliseconds",
         "COMPRESSION" => value is "gzip" or "none" ? null : "use gzip or none",
