@@ -33,6 +33,8 @@ public sealed class CommandLineTests
     [InlineData("enqueue --iteratons 3 file", "Unknown flag --iteratons. Did you mean --iterations?")]
     [InlineData("restore --frce a.backup --data-dir data", "Unknown flag --frce.")]
     [InlineData("members remove --now node", "Unknown flag --now.")]
+    [InlineData("config set --bogus retention 1h", "Unknown flag --bogus. Run")]
+    [InlineData("completion --bogus bash", "Unknown flag --bogus. Run")]
     [InlineData("pull --idempotency-key ä", "only ASCII letters")]
     [InlineData("wait x --timeout soon", "'soon' for --timeout: expected a time such as")]
     [InlineData("members demote x", "demote")]

@@ -47,7 +47,7 @@ internal static class UsageErrors
         {
             Command command = parsed.CommandResult.Command;
             string hint = Suggestions.ForFlag(unknown, command);
-            bool takesFiles = command.Arguments.Any(argument => argument.Name != "ID");
+            bool takesFiles = command.Arguments.Any(argument => argument.Name is "FILE" or "DIR");
             if (hint.Length == 0 && takesFiles)
             {
                 hint = $" For a file of that name, write ./{Echo(unknown)}.";
