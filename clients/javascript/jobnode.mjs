@@ -628,7 +628,8 @@ class Semaphore {
     try {
       return await call();
     } finally {
-      this.#release();
+      // Node.js reuses a connection only in the next turn of its event loop. An earlier request would open another one.
+      (globalThis.setImmediate ?? queueMicrotask)(() => this.#release());
     }
   }
 

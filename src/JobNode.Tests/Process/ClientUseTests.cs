@@ -345,6 +345,10 @@ public sealed class ClientUseTests
         Assert.Equal("3000\n", await RunAsync(JavaScript, node.Address, """
             const jobs = Array.from({ length: 3000 }, (_, i) => cluster.enqueue(`${i}`, 1).then(job => cluster.wait(job)));
             console.log((await Promise.all(jobs)).length);
+
+            // As on a busy machine, many responses arrive in one turn of the event loop.
+            setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100), 1).unref();
+            await Promise.all(Array.from({ length: 900 }, () => cluster.wait("1")));
             """));
         Assert.InRange(maxOpen, 1, 500);
     }
