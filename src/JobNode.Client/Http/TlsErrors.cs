@@ -66,6 +66,7 @@ internal static class TlsErrors
             .SelectMany(extension => extension.EnumerateDnsNames().Concat(extension.EnumerateIPAddresses().Select(ip => $"{ip}")))
             .DefaultIfEmpty(leaf.GetNameInfo(X509NameType.SimpleName, forIssuer: false))];
         return $"its certificate is for {string.Join(", ", names)}, not for {host}. Use such a name in {settings.Node}, or "
-            + $"issue a new certificate with 'jobnode certs node NAME --address {host} --replace'.";
+            + $"issue a new certificate with 'jobnode certs node NAME --address {host} --replace'. In a cluster from "
+            + $"'jobnode init', restart the node with --allow-host {host} instead.";
     }
 }

@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
+using JobNode.Security.Enrollment;
 using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Api;
@@ -195,7 +196,8 @@ public sealed class VerdictTests
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Differs = "fromMost" }),
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of c differs from that of most voters. On c, stop "
-        + "jobnode, move its data directory away, and start it again: it will resync from the other voters.");
+        + "jobnode, move its data directory away, and start it again: it will resync from the other voters. In a cluster from "
+        + "'jobnode init', an emptied node needs 'jobnode join' before it starts.");
 
     [Fact]
     public void Without_a_matching_majority_the_leaders_data_is_kept_and_voters_are_repaired_one_at_a_time() => AssertVerdict(
@@ -206,7 +208,7 @@ public sealed class VerdictTests
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of a, b and c differs, and it is not clear which "
         + "is right. Clients have seen the leader's responses, so keep its data. On b, stop jobnode, move its data directory "
-        + "away, and start it again: it will resync from the other voters.");
+        + $"away, and start it again: it will resync from the other voters. {NodeCredentials.JoinAgain}");
 
     [Fact]
     public void No_repair_is_advised_while_another_voter_is_down() => AssertVerdict(

@@ -52,6 +52,22 @@ public sealed class SecureClusterTests
     }
 
     [Fact]
+    public async Task A_voter_whose_directory_was_emptied_returns_at_its_address_by_joining_again()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 3);
+        string job = await cluster.SucceedAsync($"enqueue {Repository.PathOf("LICENSE")} --iterations 1");
+
+        await cluster.Nodes.StopAsync(0);
+        cluster.Nodes.Wipe(0);
+        await cluster.UntilPrintedAsync($"jobs {job}", "completed");
+        Succeed(await cluster.JoinAsync(0, await cluster.SucceedAsync("invite node")));
+        await cluster.ServeAsync(0);
+
+        await cluster.UntilPrintedAsync("status", "All is well");
+        await cluster.Nodes.AssertConvergedAsync();
+    }
+
+    [Fact]
     public async Task Certificates_renew_themselves_and_follow_a_changed_address()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);

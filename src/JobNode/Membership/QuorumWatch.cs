@@ -3,6 +3,7 @@ using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
+using JobNode.Security.Enrollment;
 using JobNode.Storage;
 
 namespace JobNode.Membership;
@@ -89,7 +90,8 @@ internal sealed class QuorumWatch(
         if (replies.Any(reply => reply.IsHalted))
         {
             problem = "have lost their data or cannot use it";
-            others = "Once it has all jobs, stop the others, move their data directories away, and start them again.";
+            others = "Once it has all jobs, stop the others, move their data directories away, and start them again. "
+                + NodeCredentials.JoinAgain;
         }
 
         return $"{lost} of {voters.Count} voters {problem}, so the cluster has lost its quorum. This node still has the jobs. "

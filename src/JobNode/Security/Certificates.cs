@@ -299,7 +299,7 @@ internal sealed class Certificates(
         // The names are untrusted: strip control characters to prevent log forging and terminal escape injection.
         string names = string.Concat(
             $"{certificate.Subject}, issued by {certificate.Issuer}".Select(c => char.IsControl(c) ? ' ' : c));
-        const string Remedy = "Create a new one with 'jobnode certs node'.";
+        const string Remedy = "Create a new one with 'jobnode certs node'. In a cluster from 'jobnode init', use 'jobnode join'.";
         if (isUntrusted)
         {
             return $"its certificate ({names}) was not signed by the cluster's CA. {Remedy}";

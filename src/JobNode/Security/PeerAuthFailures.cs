@@ -14,6 +14,9 @@ internal sealed class PeerAuthFailures(TimeProvider time)
 {
     private const int MaxEntries = 32;
 
+    private const string UseCertificates = "In a cluster from 'jobnode init', run 'jobnode join' where it is missing. Otherwise, "
+        + "start all nodes with --cluster-ca, --cluster-cert and --cluster-key.";
+
     /// <summary>Peers retry within a second, so an ongoing failure never expires.</summary>
     private static readonly TimeSpan Ttl = TimeSpan.FromSeconds(10);
 
@@ -58,12 +61,10 @@ internal sealed class PeerAuthFailures(TimeProvider time)
         {
             (_, PeerRejectedException failure) => failure.Message,
             (HttpRequestError.SecureConnectionError, AuthenticationException { InnerException: null }) =>
-                "it has no certificate, but others have. Start all nodes with --cluster-ca, --cluster-cert and --cluster-key.",
+                $"it has no certificate, but others have. {UseCertificates}",
             (HttpRequestError.InvalidResponse, _) when scheme == Uri.UriSchemeHttps =>
                 "it rejects the certificate of another node. Its log says why.",
-            (HttpRequestError.InvalidResponse, _) =>
-                "it has a certificate, but others have none. Start all nodes with --cluster-ca, --cluster-cert and "
-                + "--cluster-key.",
+            (HttpRequestError.InvalidResponse, _) => $"it has a certificate, but others have none. {UseCertificates}",
             _ => null,
         };
 

@@ -11,7 +11,7 @@ groups:
           summary: "{{ $labels.instance }} is unreachable"
           description: >-
             Restart jobnode there; it rejoins as the same member. Its log shows why it stopped (journalctl -u jobnode). If the
-            machine is lost, start a new one with an empty data directory and the same --peers. If you removed the node
+            machine is lost, start a new one with an invitation, or with the same --peers. If you removed the node
             permanently, remove it from prometheus.yml too.
 
       # Service discovery drops the targets that are gone, so a cluster is remembered for an hour after its last one.
@@ -81,8 +81,8 @@ groups:
         annotations:
           summary: "One more failure stops {{ $labels.job }}"
           description: >-
-            'jobnode status' names the voter that has failed, and says what to do. Or add a node with the same --peers, which
-            the leader promotes to voter automatically.
+            'jobnode status' names the voter that has failed, and says what to do. Or add a node, which the leader
+            promotes to voter automatically.
 
       # This covers every finding of the status, including those that have no alert of their own.
       - alert: JobnodeNeedsAttention
@@ -185,4 +185,4 @@ groups:
         annotations:
           summary: Scale to {{ $value }} nodes to finish each job within --drain-target, or give it a lane
           description: >-
-            Start more nodes with the same --peers, or accept that the queue takes longer to drain.
+            Add nodes, or accept that the queue takes longer to drain.

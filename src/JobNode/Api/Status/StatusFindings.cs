@@ -1,6 +1,7 @@
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
 namespace JobNode.Api.Status;
@@ -115,7 +116,7 @@ internal static class StatusFindings
         MemberStatus next = diverged.First(voter => hasMajority || voter.Role != "leader");
         string choice = hasMajority ? "" : " Clients have seen the leader's responses, so keep its data.";
         return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move its data directory away, and start it again: it "
-            + "will resync from the other voters.";
+            + $"will resync from the other voters. {NodeCredentials.JoinAgain}";
     }
 
     /// <summary>Says if the cluster has too few voters, and which workers cannot take a voter's place.</summary>
