@@ -43,6 +43,8 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.18")]
     [InlineData("0.19")]
     [InlineData("0.22")]
+    [InlineData("0.25")]
+    [InlineData("0.26")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -61,6 +63,8 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.18")]
     [InlineData("0.19")]
     [InlineData("0.22")]
+    [InlineData("0.25")]
+    [InlineData("0.26")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -101,6 +105,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.18")]
     [InlineData("0.19")]
     [InlineData("0.22")]
+    [InlineData("0.25")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -177,6 +182,18 @@ public sealed class FormatTests : IDisposable
                 JobStateMachineTests.ListAll(tables, listed).Select(job => tables.Labels.NameOf(job.Id)));
             Assert.Equal(3, tables.ListingsOf(StoredKeys.OfBatch(batch), client: null).Single().Superseded.Retained);
         }
+    }
+
+    /// <summary>The first token and setting are in the snapshot, and the second ones in the journal.</summary>
+    [Fact]
+    public async Task The_tokens_and_settings_of_version_0_26_are_kept()
+    {
+        Unpack("0.26");
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        ClusterRules rules = ReadState().Rules.Current;
+        Assert.True(rules.RequiresTokens);
+        Assert.Equal(["first", "second"], rules.Tokens.Select(token => token.Name));
+        Assert.Equal(["retention 30d", "verify 1%"], rules.Settings.Select(setting => $"{setting.Flag} {setting.Text}"));
     }
 
     /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>
