@@ -17,7 +17,7 @@ namespace JobNode.Tests.Raft.DotNextFaults;
 
 /// <summary>
 /// Runs DotNext's raft on loopback without any of our workarounds. Each test in this folder asserts a fault of the library, so it
-/// fails once an upgrade has fixed that fault. ARCHITECTURE.md names the workaround that can then be removed.
+/// fails once an upgrade has fixed that fault. Raft/DotNext/README.md names the workaround that can then be removed.
 /// </summary>
 /// <remarks>Nodes start on standby and their messages never time out, so only the test causes elections.</remarks>
 internal sealed class BareCluster(int nodes) : IHttpMessageHandlerFactory, IAsyncDisposable
