@@ -142,6 +142,7 @@ public sealed class CertificateTests : IDisposable
         Assert.StartsWith(start, warning);
         Assert.Equal(start.Length == 0, warning.Length == 0);
         Assert.Equal(days > 0, warning.Contains("--replace") && warning.Contains("deploy/renew.sh"));
+        Assert.Equal(days > 0, warning.Contains("jobnode init"));
     }
 
     [Fact]

@@ -36,7 +36,8 @@ internal static class CertificateExpiry
         if (first == own)
         {
             return $"The certificate {files.Certificate} {end}. Renew it, for example with "
-                + $"'jobnode certs node NAME --replace'; no restart is needed. {Deployments}";
+                + $"'jobnode certs node NAME --replace'; no restart is needed. {Deployments} In a cluster from "
+                + "'jobnode init', a node renews its own, and 'jobnode status' says why it cannot.";
         }
 
         bool isInCaFile = authorities.Any(authority => authority.Thumbprint == first.Thumbprint);

@@ -174,7 +174,8 @@ groups:
           description: >-
             Create a new one with 'jobnode certs node NAME --replace', and copy it over the old files. The running node
             reloads it automatically. On Kubernetes or EC2, follow the steps in docs/kubernetes.md or docs/ec2.md instead.
-            If it is an issuing CA that expires first, 'jobnode status' names it.
+            If it is an issuing CA that expires first, 'jobnode status' names it. In a cluster from 'jobnode init', a node
+            renews its own, and 'jobnode status' says why it cannot.
 
       - alert: JobnodeMoreNodesWanted
         expr: >-
