@@ -190,8 +190,7 @@ test_voter_scaling() {
 
     refused 'an upgrade of its own' helm upgrade queue $chart --reset-then-reuse-values --set voters.replicas=3,image.tag=other
     # The hard case: the leader is one of the two that go.
-    quietly artifacts/jobnode transfer --node "$url" --ca "$work/ca.crt" --token-file <(secret admin-token) \
-        --to "$name-4.$name-peers.$namespace.svc.cluster.local:5001"
+    quietly admin transfer --to "$name-4.$name-peers.$namespace.svc.cluster.local:5001"
     upgrade --set voters.replicas=3
     quietly kubectl wait --for=delete pod/$name-3 pod/$name-4
     first=$(leader)

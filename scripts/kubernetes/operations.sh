@@ -21,6 +21,7 @@ follow() {
 
 printed() { grep -q "$1" "$work/last.log" || fail "the manual's commands did not print '$1': $(cat "$work/last.log")"; }
 client() { artifacts/jobnode "$@" --node "$url" --ca "$work/ca.crt" --token-file "$work/client-token"; }
+admin() { artifacts/jobnode "$@" --node "$url" --ca "$work/ca.crt" --token-file <(secret admin-token); }
 has_results() { api status | jq -e ".queue.completed == $1"; }
 enqueue() { call client enqueue?iterations=3 --data-raw "$1"; }
 add_results() {
@@ -117,7 +118,7 @@ has_no_endpoints() {
 fill() {
     seq 20000 | awk '{ printf "{\"text\": \"%d\", \"iterations\": 2, \"name\": \"%0250d\"}\n", $1, $1 }' |
         call client jobs --max-time 60 --data-binary @- >/dev/null
-    api status | jq -e '[.nodes[].warnings | any(contains("of memory"))] | all'
+    api status | jq -e '[.nodes[].warnings | any(contains("--max-memory"))] | all'
 }
 
 test_full_queue() {
@@ -132,6 +133,8 @@ test_full_queue() {
     jobs=$(api status | jq '.queue | .pending + .running + .completed')
     until_true has_results "$jobs"
     [ "$(client pull --all --json | wc -l)" = "$jobs" ] || fail "not all of the $jobs results could be pulled"
+    # Pulled jobs would otherwise stay for ten minutes.
+    quietly admin config set retention 5s
     until_true enqueue accepted
     step "$jobs jobs filled the voters' memory, and were pulled through the Service; new ones are accepted again"
 }
