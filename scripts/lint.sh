@@ -45,4 +45,6 @@ dotnet restore JobNode.sln --force -warnaserror:NU1901,NU1902,NU1903,NU1904 -v q
 echo "lint: code"
 # This also checks the formatting: IDE0055 is an error, like every warning.
 dotnet build JobNode.sln -c Release --no-restore -v quiet --nologo '-clp:ErrorsOnly;NoSummary'
+# The solution does not include these, and the tests compile them without their directives.
+for example in examples/*.cs; do dotnet build "$example" -c Release -v quiet --nologo '-clp:ErrorsOnly;NoSummary'; done
 echo "lint: clean"
