@@ -11,4 +11,4 @@ if (args is ["enqueue", ..])
     GCSettings.LatencyMode = GCLatencyMode.Batch;
 }
 
-return await new CommandLine(NodeHost.RunAsync).RunAsync(args);
+return await new CommandLine(NodeHost.RunAsync) { StateFolders = StateFolders.OfProcess() }.RunAsync(args);

@@ -1,4 +1,5 @@
 using JobNode.Cli;
+using JobNode.Platform;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 
@@ -17,8 +18,16 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
         OfAsync(time, answers: null, words, variables);
 
     /// <summary>With answers, the session is interactive.</summary>
-    public static async Task<CliRun> OfAsync(
-        TimeProvider time, TextReader? answers, string[] words, params (string Name, string Value)[] variables)
+    public static Task<CliRun> OfAsync(
+        TimeProvider time, TextReader? answers, string[] words, params (string Name, string Value)[] variables) =>
+        RunAsync(StateFolders.None, time, answers, words, variables);
+
+    /// <summary>Runs a command on a machine that keeps records of its nodes.</summary>
+    public static Task<CliRun> OnAsync(StateFolders machine, string line, params (string Name, string Value)[] variables) =>
+        RunAsync(machine, new LenientClock(), answers: null, line.Split(' ', StringSplitOptions.RemoveEmptyEntries), variables);
+
+    private static async Task<CliRun> RunAsync(
+        StateFolders machine, TimeProvider time, TextReader? answers, string[] words, (string Name, string Value)[] variables)
     {
         using var output = new StringWriter();
         using var errors = new StringWriter();
@@ -33,6 +42,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             Output = TextWriter.Synchronized(output),
             Error = TextWriter.Synchronized(errors),
             Variables = new Variables(variables),
+            StateFolders = machine,
             Time = time,
             Answers = answers,
         };

@@ -1,5 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
+using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Tests.Cli;
@@ -50,24 +51,26 @@ internal sealed class SecureCluster(int nodes) : IAsyncDisposable
 
     public string DataOf(int node) => Nodes.OptionsOf(node).DataDirectory;
 
+    public StateFolders MachineOf(int node) => new() { Machine = _home.CreateSubdirectory($"machine-{node}").FullName };
+
     public NodeCredentials CredentialsOf(int node) => NodeCredentials.Find(DataOf(node))!;
 
     public X509Certificate2 CertificateOf(int node) => CredentialsOf(node).ReadCertificate();
 
     public async Task InitAsync(int node = 0)
     {
-        JsonNode printed = JsonNode.Parse(Succeed(await CliRun.OfAsync($"init --json {FlagsOf(node)}")))!;
+        JsonNode printed = JsonNode.Parse(Succeed(await CliRun.OnAsync(MachineOf(node), $"init --json {FlagsOf(node)}")))!;
         NodeInvitation = $"{printed["node"]}";
         ClientInvitation = $"{printed["client"]}";
     }
 
     public Task<CliRun> JoinAsync(int node, string invitation, string flags = "") =>
-        CliRun.OfAsync($"join {invitation} {FlagsOf(node)} {flags}");
+        CliRun.OnAsync(MachineOf(node), $"join {invitation} {FlagsOf(node)} {flags}");
 
     /// <summary>Starts a node with what <c>jobnode serve</c> reads from its data directory.</summary>
     public async Task ServeAsync(int node, string flags = "")
     {
-        CliRun run = await CliRun.OfAsync($"serve --data-dir {DataOf(node)} --threads 1 {flags}");
+        CliRun run = await CliRun.OnAsync(MachineOf(node), $"serve --data-dir {DataOf(node)} --threads 1 {flags}");
         Succeed(run);
         Nodes.Change(node, _ => run.Served! with { OwnsProcess = false });
         await Nodes.StartAsync(node);

@@ -21,6 +21,9 @@ public sealed class ChildEnvironment
         Environment.SetEnvironmentVariable("npm_config_update_notifier", "false");
         Environment.SetEnvironmentVariable("NODE_EXTRA_CA_CERTS", null);
 
+        // Nodes must neither obey the user's records, nor leave records and backups in the user's home.
+        Environment.SetEnvironmentVariable("XDG_STATE_HOME", Repository.PathOf($"artifacts/test-state/{Guid.NewGuid():N}"));
+
         // Python compiles the client once for all tests, and keeps the bytecode out of the source tree.
         Environment.SetEnvironmentVariable("PYTHONDONTWRITEBYTECODE", null);
         Environment.SetEnvironmentVariable("PYTHONPYCACHEPREFIX", Repository.PathOf("artifacts/pycache"));

@@ -22,6 +22,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
 
     public Variables Variables { get; init; } = Variables.FromEnvironment();
 
+    public StateFolders StateFolders { get; init; } = StateFolders.None;
+
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
     public async Task<int> RunAsync(IReadOnlyList<string> arguments)
@@ -83,6 +85,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             Output = Output,
             Error = Error,
             Answers = Answers,
+            StateFolders = StateFolders,
             UsedVariables = [.. arguments.UsedVariables.Select(used => used.Name)],
             EnableDefaultExceptionHandler = false,
             ProcessTerminationTimeout = null,

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Platform;
 
 namespace JobNode.Cli;
 
@@ -70,6 +71,8 @@ internal sealed class VerbInvocation(TimeProvider time, Variables variables) : I
     public TimeProvider Time => time;
 
     public Variables Variables => variables;
+
+    public required StateFolders StateFolders { get; init; }
 
     /// <inheritdoc cref="CommandLine.Answers"/>
     public TextReader? Answers { get; init; }

@@ -46,9 +46,11 @@ internal static partial class NodeHost
         if (NodeCredentials.Of(options) is { IsFounding: false } && options.Peers.Count == 0
             && !DataDirectory.KnowsCluster(options.DataDirectory))
         {
+            var commands = new NodeCommands(options.StateFolders, options.DataDirectory);
             throw new IOException(
-                $"{options.DataDirectory} has a node's credentials, but has lost its data. Run 'jobnode join' with a new "
-                + "invitation. If the whole cluster is gone, run 'jobnode restore' into this directory.");
+                $"{options.DataDirectory} has a node's credentials, but has lost its data. Run "
+                + $"{commands.Quote("join INVITATION")} with a new invitation. If the whole cluster is gone, run "
+                + $"{commands.Quote("restore BACKUP")}.");
         }
     }
 
@@ -78,6 +80,10 @@ internal static partial class NodeHost
             {
                 await app.Services.GetRequiredService<OwnAddressCheck>().RequireUnusedAsync();
                 await new OldPeers(app.Services).RequireNoneAsync();
+                if (RecordFile.Save(options) is { } warning)
+                {
+                    run.Lifetime.Warn(warning);
+                }
             }
 
             await run.StartAsync();

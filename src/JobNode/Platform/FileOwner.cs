@@ -21,6 +21,16 @@ internal readonly record struct FileOwner(uint User, uint Group)
         ? status.Owner
         : throw new IOException($"cannot determine the owner of {path}");
 
+    /// <summary>Whether a file or directory exists, and this process may read it.</summary>
+    public static bool MayRead(string path)
+    {
+        const int Read = 4;
+        return OperatingSystem.IsWindows() ? Path.Exists(path) : Libc.Access(path, Read) == 0;
+    }
+
+    /// <summary>Returns the home directory of a local user, or null.</summary>
+    public static string? HomeOf(uint user) => FindAccount(user) is [_, _, _, _, _, ['/', ..] home, ..] ? home : null;
+
     /// <summary>Checks that this process can use a data directory and everything in it.</summary>
     /// <exception cref="IOException">It cannot. The message gives the remedy.</exception>
     public static void RequireUsable(string directory)
@@ -78,8 +88,14 @@ internal readonly record struct FileOwner(uint User, uint Group)
     }
 
     /// <summary>Returns the UID if the user has no name.</summary>
-    private static string NameOf(uint user) => File.ReadLines("/etc/passwd").Select(line => line.Split(':'))
-        .FirstOrDefault(fields => fields.ElementAtOrDefault(2) == $"{user}")?[0] ?? $"{user}";
+    private static string NameOf(uint user) => FindAccount(user)?[0] ?? $"{user}";
+
+    private static string[]? FindAccount(uint user)
+    {
+        const string Accounts = "/etc/passwd";
+        IEnumerable<string> lines = MayRead(Accounts) ? File.ReadLines(Accounts) : [];
+        return lines.Select(line => line.Split(':')).FirstOrDefault(fields => fields.ElementAtOrDefault(2) == $"{user}");
+    }
 
     /// <summary>Skips ext4's lost+found, which only root can read.</summary>
     private static IEnumerable<string> EnumerateEntries(string directory) =>

@@ -1,4 +1,5 @@
 using JobNode.Jobs.Sharing;
+using JobNode.Platform;
 
 namespace JobNode.Settings;
 
@@ -13,6 +14,8 @@ internal sealed record NodeOptions
 
     /// <summary>The directory for the node's identity, log and snapshots. It is created if missing.</summary>
     public required string DataDirectory { get; init; }
+
+    public StateFolders StateFolders { get; init; } = StateFolders.None;
 
     public HostPort Listen { get; init; } = new("127.0.0.1", HostPort.DefaultApiPort);
     public HostPort ClusterListen { get; init; } = new("127.0.0.1", HostPort.DefaultClusterPort);

@@ -170,14 +170,13 @@ internal sealed partial class DataDirectory : IDisposable
         && !LegacyDirectory.HasLegacyId(path);
 
     /// <summary>Whether the directory has a log, a restored snapshot or voters to look for. This needs no lock.</summary>
-    public static bool KnowsCluster(string path)
+    public static bool KnowsCluster(string path) => HasContent(path, "known-voters") || HasState(path);
+
+    /// <summary>Whether the directory has a voter's log or a restored snapshot. This needs no lock.</summary>
+    public static bool HasState(string path)
     {
         string snapshots = Path.Combine(path, "snapshots");
-        return HasContent("voters")
-            || HasContent("known-voters")
-            || (Directory.Exists(snapshots) && SnapshotFile.FindNewest(snapshots) is not null);
-
-        bool HasContent(string name) => new FileInfo(Path.Combine(path, name)) is { Exists: true, Length: > 0 };
+        return HasContent(path, "voters") || (Directory.Exists(snapshots) && SnapshotFile.FindNewest(snapshots) is not null);
     }
 
     /// <summary>Returns the error for a data directory or a backup that needs a newer version.</summary>
@@ -324,6 +323,9 @@ internal sealed partial class DataDirectory : IDisposable
     private static partial Regex ClusterIdPattern();
 
     public byte[] ReadRules() => ReadBytes(Rules);
+
+    private static bool HasContent(string path, string name) =>
+        new FileInfo(Path.Combine(path, name)) is { Exists: true, Length: > 0 };
 
     private static byte[] ReadBytes(string path) => File.Exists(path) ? File.ReadAllBytes(path) : [];
 

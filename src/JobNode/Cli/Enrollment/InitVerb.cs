@@ -2,9 +2,7 @@ using System.CommandLine;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
-using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
-using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
@@ -30,14 +28,12 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
             "jobnode init --data-dir /var/lib/jobnode --advertise 10.0.0.1");
         var flags = new ListenFlags(verb);
         verb.DefineJson("Print a line of JSON: {\"detail\", \"node\", \"client\"}. The last two are the invitations.");
-        return verb.WithAction((parsed, _) =>
-            DataVerbs.AsOwnerAsync(flags.DataDirectory(parsed), new InitVerb(parsed, flags).RunAsync));
+        return verb.WithAction((parsed, _) => flags.EnrollAsync(parsed, NodeVerb.Init, new InitVerb(parsed, flags).RunAsync));
     }
 
     private Task RunAsync()
     {
-        Crypto.RequireTls();
-        string serve = $"jobnode serve{flags.Repeat(parsed)}";
+        string serve = flags.StartCommand(parsed);
         if (NodeCredentials.Find(_path) is { } existing)
         {
             string detail = $"{_path} already belongs to a cluster, so none was founded.{flags.Update(parsed, existing)}";
@@ -62,13 +58,17 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
             return parsed.WriteAsync("", new FoundedCluster(founded, node.Word, client.Word), CliJson.Default.FoundedCluster);
         }
 
+        // The other machines probably have the package too.
+        var commands = new NodeCommands(parsed.StateFolders, _path);
+        string join = commands.IsService ? $"{commands.Line("join")} {node.Word}" : node.Command;
+
         // The commands are not wrapped, so that they can be copied.
         return parsed.Out.WriteLineAsync($"""
             {Terminal.Format(parsed.Out, founded)}
 
-            To add a machine, run this on it, and then 'jobnode serve':
+            To add a machine, run this on it, and then '{(commands.IsService ? serve : "jobnode serve")}':
 
-              {node.Command}
+              {join}
 
             To use and manage the cluster from your own computer:
 

@@ -9,7 +9,6 @@ using Grpc.Net.Client;
 using JobNode.Api;
 using JobNode.Api.Rules;
 using JobNode.Cli.Http;
-using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Platform;
 using JobNode.Protocol;
@@ -44,7 +43,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         return verb.WithAction((parsed, cancellation) =>
         {
             var join = new JoinVerb(parsed, flags, invitation.Read(parsed, isForClient: false));
-            return DataVerbs.AsOwnerAsync(flags.DataDirectory(parsed), () => join.RunAsync(cancellation));
+            return flags.EnrollAsync(parsed, NodeVerb.Join, () => join.RunAsync(cancellation));
         });
     }
 
@@ -62,7 +61,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
             outcome = await JoinAsync(existing, cancellation);
         }
 
-        await parsed.WriteDetailAsync($"{outcome} Start its node with 'jobnode serve{flags.Repeat(parsed)}'.");
+        await parsed.WriteDetailAsync($"{outcome} Start its node with '{flags.StartCommand(parsed)}'.");
     }
 
     /// <summary>

@@ -29,10 +29,33 @@ internal sealed class ListenFlags(Verb verb)
 
     public string DataDirectory(ParseResult parsed) => parsed.GetValue(_dataDir) ?? "jobnode-data";
 
-    /// <summary>The flag that the next command needs to find the same directory, with a leading space.</summary>
-    public string Repeat(ParseResult parsed) => parsed.GetValue(_dataDir) is { } path && !parsed.IsFromVariable(_dataDir)
-        ? $" --data-dir {Shell.Quote(path)}"
-        : "";
+    /// <summary>The command that starts the node from here.</summary>
+    public string StartCommand(ParseResult parsed)
+    {
+        if (new NodeCommands(parsed.StateFolders, DataDirectory(parsed)).IsService)
+        {
+            return NodeCommands.StartService;
+        }
+
+        return parsed.GetValue(_dataDir) is { } path && !parsed.IsFromVariable(_dataDir)
+            ? $"jobnode serve --data-dir {Shell.Quote(path)}"
+            : "jobnode serve";
+    }
+
+    /// <summary>Runs <c>init</c> or <c>join</c> unless this machine's record objects, and then records the node.</summary>
+    public Task EnrollAsync(ParseResult parsed, NodeVerb command, Func<Task> enroll) =>
+        DataVerbs.AsOwnerAsync(DataDirectory(parsed), async () =>
+        {
+            Crypto.RequireTls();
+            NodeCredentials? existing = NodeCredentials.Find(DataDirectory(parsed));
+            NodeOptions options = ToOptions(parsed, Read(parsed, existing is null ? new Listening() : Listening.Read(existing)));
+            new RecordCheck(options, command).RequireFree();
+            await enroll();
+            if (RecordFile.Save(options) is { } warning)
+            {
+                parsed.WriteNotice(warning);
+            }
+        });
 
     /// <summary>Returns the settings, with the flags that are given in place of theirs.</summary>
     /// <exception cref="CliException">A node could not run with them.</exception>
@@ -56,7 +79,7 @@ internal sealed class ListenFlags(Verb verb)
     }
 
     public NodeOptions ToOptions(ParseResult parsed, Listening settings) =>
-        settings.ApplyTo(new NodeOptions { DataDirectory = DataDirectory(parsed) });
+        settings.ApplyTo(new NodeOptions { DataDirectory = DataDirectory(parsed), StateFolders = parsed.StateFolders });
 
     /// <summary>Records flags that a repeated command has changed.</summary>
     /// <returns>A sentence that says so, with a leading space; empty if nothing has changed.</returns>

@@ -62,10 +62,17 @@ internal sealed class ConnectionFlags(Verb verb)
     {
         string? given = ValueOf(parsed, flags => flags._node);
         string? ca = ValueOf(parsed, flags => flags._ca);
+        var logins = new RecordedLogins(parsed.Variables, parsed.StateFolders);
 
         // With another CA, the saved token could reach another cluster.
-        SavedLogin? login = ca is null ? await LoginChoice.ChooseAsync(parsed.Variables, given, parsed.Time) : null;
+        SavedLogin? login = ca is null ? await LoginChoice.ChooseAsync(logins, given, parsed.Time) : null;
         ca ??= login?.CaPath;
+        bool isDefault = given is null && ca is null;
+        if (isDefault)
+        {
+            logins.RequireNone();
+        }
+
         string list = given ?? (login is null ? NodeAddress.Default : string.Join(',', login.ReadNodes()));
         Uri[] nodes = NodeAddress.ParseList(list, ca is null ? "http" : "https")!;
         if (NodeAddress.Split(list).Any(node => NodeAddress.WithoutUser(node) != node))
@@ -87,7 +94,7 @@ internal sealed class ConnectionFlags(Verb verb)
         {
             Token = token ?? login?.ReadToken(),
             ReadToken = canReread ? () => ReadToken(tokenFile!) : null,
-            Origin = login?.Origin,
+            Origin = isDefault ? logins.Hint : login?.Origin,
         };
         return new ApiClient(new Connection(settings)) { Login = login };
     }

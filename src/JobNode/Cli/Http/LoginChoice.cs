@@ -12,12 +12,13 @@ internal static class LoginChoice
 {
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(2);
 
-    /// <param name="variables">Say where logins are.</param>
+    /// <param name="logins">The candidates.</param>
     /// <param name="addresses">The value of <c>--node</c>, or null.</param>
     /// <param name="time">The clock.</param>
-    public static async Task<SavedLogin?> ChooseAsync(Variables variables, string? addresses, TimeProvider time)
+    public static async Task<SavedLogin?> ChooseAsync(RecordedLogins logins, string? addresses, TimeProvider time)
     {
-        foreach (SavedLogin login in SavedLogin.Find(variables.Find))
+        int? port = addresses is null ? null : NodeAddress.ParseList(addresses, "https")![0].Port;
+        foreach (SavedLogin login in logins.Find(port))
         {
             if (addresses is null || login.Lists(addresses) || await HasNodeAtAsync(login, addresses, time))
             {

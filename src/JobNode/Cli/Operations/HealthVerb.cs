@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Net.Sockets;
+using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
 using JobNode.Security.Enrollment;
@@ -24,7 +25,8 @@ internal static class HealthVerb
         verb.DefineJson();
         return verb.WithAction(async (parsed, cancellation) =>
         {
-            SavedLogin? login = SavedLogin.Find(parsed.Variables.Find).FirstOrDefault(saved => !saved.IsOfUser);
+            SavedLogin? login = new RecordedLogins(parsed.Variables, parsed.StateFolders).Find(parsed.GetValue(address)?.Port)
+                .FirstOrDefault(saved => !saved.IsOfUser);
             NodeCredentials? enrolled = login is null ? null : NodeCredentials.OfLogin(login);
             HostPort listen = parsed.GetValue(address)
                 ?? (enrolled is null ? new("127.0.0.1", HostPort.DefaultApiPort) : Listening.Read(enrolled).Listen);

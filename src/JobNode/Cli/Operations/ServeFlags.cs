@@ -1,4 +1,5 @@
 using System.CommandLine;
+using JobNode.Cli.Output;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
@@ -130,6 +131,7 @@ internal sealed class ServeFlags(Verb verb)
         HostPort[] allowedHosts = parsed.GetValue(_allowHost) ?? [];
         return defaults with
         {
+            StateFolders = parsed.StateFolders,
             Listen = parsed.GetValue(_listen) ?? defaults.Listen,
             ClusterListen = parsed.GetValue(_clusterListen) ?? defaults.ClusterListen,
             Advertise = parsed.GetValue(_advertise) ?? defaults.Advertise,

@@ -1,3 +1,4 @@
+using JobNode.Cli.Enrollment;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Operations;
@@ -28,6 +29,7 @@ internal static class ServeVerb
             }
 
             NodeOptions options = flags.Read(parsed);
+            new RecordCheck(options, NodeVerb.Serve).RequireFree();
             Validate(options);
             return serve(options, cancellation);
         });

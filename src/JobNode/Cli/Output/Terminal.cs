@@ -31,6 +31,8 @@ internal static class Terminal
 
         public Variables Variables => parsed.Invocation.Variables;
 
+        public StateFolders StateFolders => parsed.Invocation.StateFolders;
+
         public TimeProvider Time => parsed.Invocation.Time;
 
         /// <summary>Where to read the answer to a prompt; null if nobody is there to answer.</summary>

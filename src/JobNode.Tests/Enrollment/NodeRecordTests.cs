@@ -1,0 +1,197 @@
+using JobNode.Cli;
+using JobNode.Cli.Http;
+using JobNode.Platform;
+using JobNode.Security.Enrollment;
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+using static JobNode.Tests.Enrollment.SecureCluster;
+
+namespace JobNode.Tests.Enrollment;
+
+/// <summary>No node runs here, and no port is opened.</summary>
+public sealed class NodeRecordTests : IDisposable
+{
+    private const string OwnPorts = "--listen 127.0.0.1:6000 --cluster-listen 127.0.0.1:6001";
+
+    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private StateFolders _machine;
+
+    public NodeRecordTests() => _machine = new() { Home = PathOf("state"), TrustedUsers = [FileOwner.Of(_root).User] };
+
+    private RecordFile Recorded => Assert.Single(RecordFile.List(_machine));
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    [Theory]
+    [InlineData("", "serve")]
+    [InlineData("", "init")]
+    [InlineData("", "serve --listen 127.0.0.1:6000")]
+    [InlineData("--listen 127.0.0.2:5000 --cluster-listen 127.0.0.2:5001", "serve")]
+    public async Task Another_directory_gets_the_nodes_ports_only_once_the_record_is_deleted(string flags, string command)
+    {
+        await AcceptAsync($"init {flags}", "real");
+
+        string refusal = await RefuseAsync(command, "other");
+
+        Assert.Contains($"'jobnode serve --data-dir {PathOf("real")}'", refusal);
+        Assert.Contains($"delete {Recorded.FullName}", refusal);
+        Assert.False(Directory.Exists(PathOf("other")));
+        File.Delete(Recorded.FullName);
+        await AcceptAsync(command, "other");
+    }
+
+    [Theory]
+    [InlineData("serve")]
+    [InlineData("init")]
+    public async Task An_emptied_directory_founds_no_cluster_on_any_port(string command)
+    {
+        _machine = _machine with { ServiceData = PathOf("real") };
+        await AcceptAsync($"init {OwnPorts}", "real");
+        Directory.Delete(PathOf("real"), recursive: true);
+
+        Assert.Contains($"'sudo jobnode join INVITATION --data-dir {PathOf("real")}'", await RefuseAsync(command, "real"));
+    }
+
+    [Fact]
+    public async Task Nodes_with_their_own_ports_coexist_and_commands_do_not_guess_between_them()
+    {
+        await AcceptAsync($"init {OwnPorts}", "a");
+        await AcceptAsync("serve", "open");
+        Assert.Equal(["a"], Followed(port: null));
+
+        await AcceptAsync($"init {OwnPorts.Replace("600", "700")}", "b");
+        Assert.Empty(Followed(port: null));
+        Assert.Equal(["b"], Followed(7000));
+
+        await AcceptAsync("init", "c");
+        Assert.Equal(["c"], Followed(port: null));
+    }
+
+    [Fact]
+    public async Task A_copy_is_refused_until_the_original_is_gone()
+    {
+        await AcceptAsync("init", "real");
+        ClusterUnderTest.CopyDirectory(PathOf("real"), PathOf("copy"));
+        await RefuseAsync("serve", "copy");
+
+        Directory.Delete(PathOf("real"), recursive: true);
+        await AcceptAsync("serve", "copy");
+
+        Assert.Equal(PathOf("copy"), Recorded.Node!.Directory);
+    }
+
+    [Fact]
+    public async Task A_link_leads_to_the_same_node()
+    {
+        Needs.Unix();
+        await AcceptAsync("init", "real");
+        Directory.CreateSymbolicLink(PathOf("link"), PathOf("real"));
+
+        await AcceptAsync("serve", "link/");
+
+        Assert.Single(RecordFile.List(_machine));
+    }
+
+    [Fact]
+    public async Task Another_clusters_data_in_the_directory_is_neither_served_nor_followed()
+    {
+        await AcceptAsync("init", "real");
+        Directory.Delete(PathOf("real"), recursive: true);
+        Succeed(await CliRun.OfAsync($"init --data-dir {PathOf("real")}"));
+
+        Assert.Contains("another cluster", await RefuseAsync("serve", "real"));
+        Assert.Empty(Followed(port: null));
+    }
+
+    [Fact]
+    public async Task A_node_from_before_records_gets_one_without_its_token_and_keeps_it()
+    {
+        Succeed(await CliRun.OfAsync($"init --data-dir {PathOf("real")}"));
+
+        await AcceptAsync("serve", "real");
+        RecordFile first = Recorded;
+        await AcceptAsync("serve", "real");
+
+        Assert.Equal(first, Recorded);
+        Assert.DoesNotContain(NodeCredentials.Find(PathOf("real"))!.ReadLocalToken(), first.Node!.Text);
+    }
+
+    [Fact]
+    public async Task A_damaged_record_still_guards_its_port_and_the_node_repairs_it()
+    {
+        await AcceptAsync("init", "real");
+        string text = Recorded.Node!.Text;
+        Assert.All(Enumerable.Range(0, text.Length), length => Assert.Null(NodeRecord.Parse(text[..length])));
+        await File.WriteAllBytesAsync(Recorded.FullName, new byte[text.Length]);
+
+        Assert.Contains("damaged", await RefuseAsync("serve", "other"));
+        await AcceptAsync($"serve {OwnPorts}", "other");
+        await AcceptAsync("serve", "real");
+        Assert.Equal(text, Recorded.Node!.Text);
+    }
+
+    [Fact]
+    public async Task Another_users_record_is_not_followed_and_stops_only_a_new_cluster()
+    {
+        Succeed(await CliRun.OfAsync($"init --data-dir {PathOf("real")}"));
+        await AcceptAsync("init", "planted");
+        _machine = _machine with { TrustedUsers = [] };
+
+        Assert.Empty(Followed(port: null));
+        Assert.DoesNotContain("planted", await RefuseAsync("serve", "other"));
+        await AcceptAsync("serve", "real");
+    }
+
+    [Fact]
+    public async Task Machines_that_share_a_home_have_their_own_records()
+    {
+        await AcceptAsync("init", "a");
+        _machine = _machine with { MachineId = "b" };
+
+        await AcceptAsync("init", "b");
+
+        Assert.Equal(["b"], Followed(port: null));
+        Assert.Equal(2, Directory.GetFiles(PathOf("state")).Length);
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData("real/state")]
+    [InlineData("file/state")]
+    public async Task Without_a_usable_home_a_node_works_and_warns(string? home)
+    {
+        await File.WriteAllTextAsync(PathOf("file"), "");
+        _machine = _machine with { Home = home is null ? null : PathOf(home) };
+
+        CliRun run = await CliRun.OnAsync(_machine, $"init --data-dir {PathOf("real")}");
+
+        Succeed(run);
+        Assert.Contains("could not be recorded", run.Errors);
+    }
+
+    private string PathOf(string name) => Path.Combine(_root, name);
+
+    private string[] Followed(int? port) =>
+    [
+        .. new RecordedLogins(new Variables([]), _machine).Find(port).Where(login => FullPaths.IsWithin(login.Root, _root))
+            .Select(login => Directory.GetParent(login.Root)!.Name),
+    ];
+
+    private async Task AcceptAsync(string command, string directory)
+    {
+        CliRun run = await CliRun.OnAsync(_machine, $"{command} --data-dir {PathOf(directory)}");
+        Succeed(run);
+        if (run.Served is { } options)
+        {
+            Assert.Null(RecordFile.Save(options));
+        }
+    }
+
+    private async Task<string> RefuseAsync(string command, string directory)
+    {
+        CliRun run = await CliRun.OnAsync(_machine, $"{command} --data-dir {PathOf(directory)}");
+        Assert.Equal(ExitCode.Failed, run.Code);
+        return run.Errors;
+    }
+}

@@ -1,0 +1,61 @@
+using JobNode.Platform;
+using JobNode.Security.Enrollment;
+using JobNode.Storage;
+
+namespace JobNode.Cli.Enrollment;
+
+/// <summary>Says where a recorded node is, and how to get it running.</summary>
+internal static class RecordAdvice
+{
+    public static string Describe(RecordFile file, StateFolders folders)
+    {
+        if (!file.IsTrusted)
+        {
+            return $"another user of this machine has a node on port {file.Port}. Start it as the owner of {file.FullName}, "
+                + "which names its directory.";
+        }
+
+        if (file.Node is not { } node)
+        {
+            return $"this machine has a node on port {file.Port}, but its record is damaged or unreadable. Start that node with "
+                + "its --data-dir, which repairs the record.";
+        }
+
+        var commands = new NodeCommands(folders, node.Directory);
+        string subject = $"this machine's node on port {file.Port}";
+        return node.Locate() switch
+        {
+            Presence.Present => $"{subject} has its data in {node.Directory}. Start it with {commands.Start}.",
+            Presence.Hidden when commands.IsService => $"{subject} is the service. Start it with {commands.Start}.",
+            Presence.Hidden => $"{subject} has its data in {node.Directory}. Start it as its owner, with {commands.Start}.",
+            Presence.Replaced => $"{subject} belongs to another cluster than the data that is now in {node.Directory}. Put its "
+                + $"own data back, and run {commands.Start}.",
+            _ => $"{subject} {DescribeLoss(file, node, commands, folders)}",
+        };
+    }
+
+    private static string DescribeLoss(RecordFile file, NodeRecord node, NodeCommands commands, StateFolders folders)
+    {
+        string rejoin = commands.Rejoin(node.IsComputeOnly);
+        if (DataDirectory.HasState(node.Directory))
+        {
+            return $"has data in {node.Directory}, but no credentials. If it is the only node, or that is a restored backup, "
+                + $"stop it, and run {commands.Quote("init")}. If its cluster still runs, empty that directory, {rejoin}.";
+        }
+
+        string lost = $"has lost its data in {node.Directory}. If that was moved or is not mounted, bring it back, or name its "
+            + $"new place in --data-dir. If its cluster still runs, {rejoin}.";
+        if (node.IsComputeOnly)
+        {
+            return lost;
+        }
+
+        if (new RescueFiles(folders, node.Directory).FindLast(File.GetLastWriteTimeUtc(file.FullName)) is { } backup)
+        {
+            return $"{lost} It has saved its memory to a backup. If no other voter has the jobs, {commands.Restore(backup)}.";
+        }
+
+        return $"{lost} If no other voter has the jobs, leave it running until its log names a backup, and restore that or your "
+            + "own: see docs/operations.md#files-were-deleted.";
+    }
+}

@@ -1,0 +1,97 @@
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Client.Http;
+using JobNode.Platform;
+using JobNode.Settings;
+
+namespace JobNode.Security.Enrollment;
+
+/// <summary>What a machine remembers about an enrolled node, outside its data directory. Nothing in it is secret.</summary>
+/// <param name="Directory">The full path of the data directory.</param>
+/// <param name="Cluster">The fingerprint of the CA, which outlasts a restore. It is empty without credentials.</param>
+/// <param name="IsComputeOnly">Whether its invitation was for a compute-only node.</param>
+/// <param name="Listen">The API's listen address.</param>
+/// <param name="ClusterListen">The listen address for other nodes.</param>
+/// <param name="Machine">See <see cref="StateFolders.MachineId"/>.</param>
+internal sealed record NodeRecord(
+    string Directory, string Cluster, bool IsComputeOnly, HostPort Listen, HostPort ClusterListen, string Machine)
+{
+    public bool IsEnrolled => Cluster.Length > 0;
+
+    /// <summary>The directory comes last, since its name may have line breaks.</summary>
+    public string Text => $"cluster {Cluster}\nkind {(IsComputeOnly ? "compute-only" : "node")}\nlisten {Listen}\n"
+        + $"cluster-listen {ClusterListen}\nmachine {Machine}\ndata-dir {Directory}\n";
+
+    /// <summary>Describes the node that would run with these options.</summary>
+    public static NodeRecord Of(NodeOptions options)
+    {
+        NodeCredentials? credentials = NodeCredentials.Find(options.DataDirectory);
+        return new NodeRecord(
+            FullPaths.Of(options.DataDirectory),
+            credentials is null ? "" : ReadCluster(credentials.Tls.Ca!),
+            credentials?.ReadIdentity().IsComputeOnly ?? false,
+            options.Listen,
+            options.ClusterListen,
+            options.StateFolders.MachineId);
+    }
+
+    /// <returns>Null if the text is damaged.</returns>
+    public static NodeRecord? Parse(string text)
+    {
+        string[] values = [.. text.Split('\n', 6).Select(line => line.Split(' ', 2)[^1])];
+        if (values is not [{ Length: > 0 } cluster, var kind, var api, var peers, var machine, [.. var directory, '\n']]
+            || !HostPort.TryParse(api, null, out HostPort listen, out _)
+            || !HostPort.TryParse(peers, null, out HostPort clusterListen, out _))
+        {
+            return null;
+        }
+
+        var record = new NodeRecord(directory, cluster, kind == "compute-only", listen, clusterListen, machine);
+        return record.Text == text && Path.IsPathFullyQualified(directory) && !text.Contains('\0') ? record : null;
+    }
+
+    public bool SharesDirectory(NodeRecord other) => FullPaths.AreSame(Directory, other.Directory);
+
+    /// <summary>Whether the two could not run at the same time.</summary>
+    public bool Excludes(NodeRecord other) => SharesDirectory(other) || Occupies(other.Listen) || Occupies(other.ClusterListen);
+
+    /// <summary>Looks for the node in its directory.</summary>
+    public Presence Locate()
+    {
+        string ca = SavedLogin.OfNode(Directory).CaPath;
+        if (!FileOwner.MayRead(FullPaths.NearestExisting(ca)))
+        {
+            return Presence.Hidden;
+        }
+
+        if (!File.Exists(ca))
+        {
+            return Presence.Lost;
+        }
+
+        return ReadCluster(ca) == Cluster ? Presence.Present : Presence.Replaced;
+    }
+
+    /// <summary>Clients trust every certificate in the file, so an added one makes it another cluster's.</summary>
+    private static string ReadCluster(string caFile)
+    {
+        X509Certificate2Collection all = CertificateFile.Read(caFile);
+        return string.Join(',', all.Select(ca => Convert.ToHexStringLower(NodeCredentials.FingerprintOf(ca).Span)));
+    }
+
+    private bool Occupies(HostPort address) => address.Port != 0 && new[] { Listen, ClusterListen }.Any(own =>
+        own.Port == address.Port && (own.IsWildcard || address.IsWildcard || own.Host == address.Host));
+}
+
+internal enum Presence
+{
+    Present,
+
+    /// <summary>This user may not look into the directory.</summary>
+    Hidden,
+
+    /// <summary>The directory is gone, or has no credentials.</summary>
+    Lost,
+
+    /// <summary>The directory has the credentials of another cluster.</summary>
+    Replaced,
+}

@@ -1,0 +1,33 @@
+using System.Globalization;
+using System.IO.Hashing;
+using System.Security.Cryptography;
+using System.Text;
+using JobNode.Platform;
+
+namespace JobNode.Storage;
+
+/// <summary>Names and finds the backups that a node saves by itself when its files vanish.</summary>
+internal sealed class RescueFiles(StateFolders folders, string dataDirectory)
+{
+    private readonly string _directory = FullPaths.Of(dataDirectory);
+
+    /// <summary>The places to try, in order. The temporary directory is none: a service's is deleted when it stops.</summary>
+    public IEnumerable<string> Folders => folders.ToWrite(_directory).Append(Path.GetDirectoryName(_directory)).OfType<string>();
+
+    private string Prefix => $"jobnode-rescue-{XxHash32.HashToUInt32(Encoding.UTF8.GetBytes(_directory)):x8}-";
+
+    /// <summary>The random part keeps other users of the folder from putting a link in its way.</summary>
+    public string CreateName(DateTimeOffset now) => Prefix
+        + now.UtcDateTime.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture)
+        + $"-{RandomNumberGenerator.GetHexString(6, lowercase: true)}.backup";
+
+    /// <returns>The path of the last one that was saved from this time on, or null.</returns>
+    public string? FindLast(DateTime sinceUtc) => Folders.Union(folders.ToRead()).Where(FileOwner.MayRead)
+        .SelectMany(folder => Directory.GetFiles(folder, $"{Prefix}*.backup").Where(path => IsTrusted(folder, path)))
+        .Where(path => File.GetLastWriteTimeUtc(path) >= sinceUtc)
+        .MaxBy(File.GetLastWriteTimeUtc);
+
+    private bool IsTrusted(string folder, string path) =>
+        FileSystem.Current.Stat(Encoding.UTF8.GetBytes(path), followsLinks: false) is { Type: FileType.Regular } status
+        && folders.Trusts(folder, status.Owner);
+}
