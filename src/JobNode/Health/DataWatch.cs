@@ -1,6 +1,7 @@
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Runtime;
+using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
 
@@ -8,13 +9,14 @@ namespace JobNode.Health;
 
 /// <summary>
 /// Watches the files of a running node. If they are deleted or replaced, its memory may be the only copy of the jobs. So it
-/// halts, and does not restart unless the files return. A halted voter neither leads nor campaigns.
+/// halts, saves a backup, and does not restart unless the files return. A halted voter neither leads nor campaigns.
 /// </summary>
 internal sealed class DataWatch(
     DataDirectory directory,
     RaftLog log,
     ReplicatedJobs jobs,
     LeadershipTransfer transfer,
+    Rescue rescue,
     NodeOptions options,
     NodeLifetime lifetime,
     TimeProvider time) : BackgroundService
@@ -24,17 +26,39 @@ internal sealed class DataWatch(
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
-    private volatile bool _hasHalted;
+    /// <summary>Which file has vanished; null until the node halts.</summary>
+    private volatile string? _problem;
+    private volatile string? _announced;
     private volatile IReadOnlyList<SetAsideData> _setAside = [];
 
     /// <summary>The newest folders that were set aside in the data directory.</summary>
     public IReadOnlyList<SetAsideData> SetAside => _setAside;
+
+    private bool HoldsJobs => log.IsOpen && directory.Voters.Names.Count > 0;
 
     public override Task StartAsync(CancellationToken cancellationToken)
     {
         // A write into a deleted directory may fail before the next poll, and ask for a restart.
         lifetime.MayRestart = CheckFiles;
         return base.StartAsync(cancellationToken);
+    }
+
+    /// <summary>The files may have vanished since the last poll. The backup takes its time, whatever the host's timeout.
+    /// </summary>
+    public override async Task StopAsync(CancellationToken cancellationToken)
+    {
+        await base.StopAsync(cancellationToken);
+        if (!HoldsJobs || lifetime.WillRestart)
+        {
+            return;
+        }
+
+        Task checking = DedicatedThread.RunAsync(CheckFiles);
+        await checking.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_problem is not null)
+        {
+            await DedicatedThread.RunAsync(SaveAndAnnounce);
+        }
     }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -44,7 +68,7 @@ internal sealed class DataWatch(
         {
             // These calls can block on a hung disk, so keep them off the thread pool.
             bool areInPlace = await DedicatedThread.RunAsync(Inspect).WaitAsync(stoppingToken);
-            if (areInPlace && _hasHalted)
+            if (areInPlace && _problem is not null)
             {
                 lifetime.Restart("its files were missing for a while");
             }
@@ -52,6 +76,11 @@ internal sealed class DataWatch(
             {
                 isOnStandby = true;
                 await transfer.StandByAsync();
+            }
+
+            if (!areInPlace && rescue.IsDue)
+            {
+                await DedicatedThread.RunAsync(SaveAndAnnounce).WaitAsync(stoppingToken);
             }
 
             await Task.Delay(PollInterval, time, stoppingToken);
@@ -96,26 +125,67 @@ internal sealed class DataWatch(
             return true;
         }
 
-        if (!_hasHalted)
+        if (_problem is null)
         {
-            _hasHalted = true;
-            string problem = $"{lost} was deleted or replaced while this node was running, so it can store nothing.";
-            log.Fail(new IOException(problem));
-            lifetime.Halt($"{problem} {Advise()}");
+            _problem = $"{lost} was deleted or replaced while this node was running, so it can store nothing.";
+            log.Fail(new IOException(_problem));
+            Announce();
         }
 
         return false;
     }
 
-    private string Advise()
+    private void SaveAndAnnounce()
     {
-        if (!log.IsOpen || directory.Voters.Names.Count == 0)
+        if (HoldsJobs)
         {
-            return "Restart it.";
+            rescue.Save();
         }
 
-        return "If the other voters have a leader, restart this node, and it copies the jobs from them. Otherwise, do not stop "
-            + "it yet: its memory may hold the only copy. First save that with 'jobnode backup', and then see "
-            + "docs/operations.md#files-were-deleted.";
+        Announce();
+    }
+
+    /// <summary>The advice changes once there is a backup, and if more files vanish.</summary>
+    private void Announce()
+    {
+        string reason = $"{_problem} {Advise()}";
+        if (reason != _announced)
+        {
+            _announced = reason;
+            lifetime.Halt(reason);
+        }
+    }
+
+    private string Advise()
+    {
+        var commands = new NodeCommands(options.StateFolders, directory.Root);
+        bool lacksCredentials = options.IsEnrolled && NodeCredentials.Find(directory.Root) is null;
+        bool mustJoin = lacksCredentials || (options.IsEnrolled && !DataDirectory.KnowsCluster(directory.Root));
+        string restart = mustJoin ? commands.Rejoin(options.ComputeOnly) : "restart it";
+        if (!HoldsJobs)
+        {
+            return $"To bring it back, {restart}.";
+        }
+
+        bool isAlone = directory.Voters.Names.Count == 1;
+        string next = isAlone ? "Unless the files return," : $"If the other voters have a leader, {restart}. Otherwise,";
+        if (rescue.Saved is { } backup)
+        {
+            string restore = lacksCredentials
+                ? commands.Restore(backup.Name)
+                : "restore that backup as docs/operations.md#files-were-deleted says";
+            string choice = isAlone ? "" : " if no other voter has a higher index,";
+            return $"It has saved {HumanFormat.Count(backup.Jobs, "job")} to {backup.Name} (index {backup.Index}). "
+                + $"{next}{choice} {restore}.";
+        }
+
+        if (rescue.Failure is { } failure)
+        {
+            string login = lacksCredentials ? " from a machine that has logged in" : "";
+            return $"It cannot save a backup ({failure}), and keeps trying. {next} leave it running, since its memory may hold "
+                + $"the only copy: make one of those places writable, or run 'jobnode backup'{login}.";
+        }
+
+        return "Do not stop it yet: it is saving its memory to a backup.";
     }
 }

@@ -7,6 +7,7 @@ internal static class HealthRegistration
     public static IServiceCollection AddHealth(this IServiceCollection services) => services
         .AddSingleton<MemoryBudget>()
         .AddSingleton<DiskBudget>()
+        .AddSingleton<Rescue>()
         .AddHostedSingleton<DataWatch>()
         .AddHostedSingleton<NodeHealth>()
         .AddHostedSingleton<CommitProber>()

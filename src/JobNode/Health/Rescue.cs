@@ -1,0 +1,70 @@
+using JobNode.Raft;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Health;
+
+/// <summary>Saves the memory of a voter whose files have vanished, as a backup outside its data directory.</summary>
+internal sealed class Rescue(ReplicatedJobs jobs, ClusterIdentity cluster, NodeOptions options, TimeProvider time)
+{
+    /// <summary>An attempt may fill a disk for a moment.</summary>
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(15);
+
+    /// <summary>Serializes the attempts: the last one, at shutdown, may find another still writing.</summary>
+    private readonly Lock _saving = new();
+    private long _attemptedAt;
+    private string? _name;
+
+    /// <summary>The backup under its full path; null while there is none.</summary>
+    public BackupSummary? Saved { get; private set; }
+
+    /// <summary>Why the last attempt has failed, or null.</summary>
+    public string? Failure { get; private set; }
+
+    public bool IsDue => Failure is null || time.GetElapsedTime(_attemptedAt) >= RetryDelay;
+
+    /// <summary>Writes the backup, unless it is current. Entries may be applied after a halt, and a cleanup may delete it.
+    /// </summary>
+    public void Save()
+    {
+        using Lock.Scope scope = _saving.EnterScope();
+        if (Saved is not null && Saved.Index >= jobs.AppliedIndex && File.Exists(Saved.Name))
+        {
+            return;
+        }
+
+        var files = new RescueFiles(options.StateFolders, options.DataDirectory);
+        _name ??= files.CreateName(time.GetUtcNow());
+        var failures = new List<string>();
+        foreach (string folder in files.Folders)
+        {
+            string path = Path.Combine(folder, _name);
+            try
+            {
+                options.StateFolders.Prepare(folder);
+                DurableFile.CreateDirectory(folder);
+                Saved = Write(path);
+                Failure = null;
+                return;
+            }
+            catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+            {
+                // The system's reason, without the file's long name.
+                failures.Add($"{folder}: {error.GetBaseException().Message.Split(" : ")[0].TrimEnd('.')}");
+            }
+        }
+
+        Saved = null;
+        Failure = string.Join("; ", failures);
+        _attemptedAt = time.GetTimestamp();
+    }
+
+    private BackupSummary Write(string path)
+    {
+        using FrozenStates.State state = jobs.Freeze(cluster.Id).State;
+        DurableFile.Write(path, state.Write);
+        BackupSummary written = BackupSummary.Read(path) ?? throw new IOException("the backup was deleted at once");
+        return written with { Name = path };
+    }
+}
