@@ -7,7 +7,7 @@ binary=${1:?usage: image-tree.sh BINARY LIBRARIES FOLDER}
 libraries=${2:?usage: image-tree.sh BINARY LIBRARIES FOLDER}
 tree=${3:?usage: image-tree.sh BINARY LIBRARIES FOLDER}
 
-mkdir -p "$tree/etc/ssl/certs" "$tree/tmp" "$tree/data"
+mkdir -p "$tree/etc/ssl/certs" "$tree/tmp" "$tree/data" "$tree/var/lib/jobnode-state"
 install -D "$binary" "$tree/usr/bin/jobnode"
 # The linked libraries, plus those loaded at run time for TLS and DNS.
 needed=$(readelf -d "$binary" | sed -n 's/.*Shared library: \[\(.*\)\]/\1/p')

@@ -3,7 +3,7 @@
 # Install it for one user, in ~/.local/bin:         curl -fsSL RELEASE/install.sh | sh -s RELEASE
 # Uninstall it, but keep its data:                  curl -fsSL RELEASE/install.sh | sudo sh -s -- --uninstall
 #
-# With sudo, this also installs a systemd service but does not start it: configure /etc/jobnode/jobnode.env first. To upgrade,
+# With sudo, this also installs a systemd service but does not start it: run 'jobnode init' or 'join' first. To upgrade,
 # install the new release the same way, which restarts the service. Without systemd, root gets only the binary, in ~/.local/bin,
 # or on a Mac in /usr/local/bin.
 set -eu
@@ -112,7 +112,10 @@ else
         fi
         if [ ! -e /etc/jobnode/jobnode.env ]; then
             cp /usr/lib/jobnode/jobnode.env /etc/jobnode/jobnode.env
-            echo "To start this node: edit /etc/jobnode/jobnode.env, then run 'systemctl enable --now jobnode'."
+            echo "To found a cluster here:  sudo jobnode init --data-dir /var/lib/jobnode"
+            echo "Or to join one:           sudo jobnode join INVITATION --data-dir /var/lib/jobnode"
+            echo "Then start the node:      sudo systemctl enable --now jobnode"
+            echo "Open port 5000 for clients and nodes, and 5001 for nodes. Other settings are in /etc/jobnode/jobnode.env."
         fi
     fi
 fi

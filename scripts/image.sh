@@ -24,10 +24,10 @@ done
 bash deploy/image-tree.sh "artifacts/jobnode${suffix:+-$suffix}" "$work/libraries" "$work/tree"
 
 time=$(git log -1 --format=%ct)
-# Every file belongs to root, except the data directory.
+# Every file belongs to root, except the directories that the node writes.
 tar=(tar -C "$work/tree" --sort=name --mtime="@$time" --numeric-owner -f "$work/layer")
-"${tar[@]}" --owner=0 --group=0 --exclude=./data -c .
-"${tar[@]}" --owner=65532 --group=65532 -r ./data
+"${tar[@]}" --owner=0 --group=0 --exclude=./data --exclude=./var/lib/jobnode-state -c .
+"${tar[@]}" --owner=65532 --group=65532 -r ./data ./var/lib/jobnode-state
 
 # An OCI image layout, plus manifest.json for older Docker versions. add moves a file into the blob store and prints its digest.
 blobs=$work/image/blobs/sha256

@@ -69,6 +69,37 @@ public sealed class PackageTests
     }
 
     [Fact]
+    public async Task The_service_starts_no_second_cluster_whoever_has_set_up_the_machines_node()
+    {
+        await s_packages.Value;
+        string output = await RunInCopyAsync("""
+            dpkg -i /srv/release/jobnode_*_$(dpkg --print-architecture).deb
+            install -d -o jobnode -g jobnode -m 700 /var/lib/jobnode
+            install -d -o nobody -m 700 /srv/nobody
+            as() { setpriv --reuid="$1" --regid=nogroup --clear-groups env -C "$2" HOME="$2" timeout 20 jobnode "${@:3}" 2>&1; }
+            service() { as jobnode /var/lib/jobnode serve --data-dir /var/lib/jobnode || true; }
+
+            as nobody /srv/nobody init >/dev/null
+            service
+            rm -r /srv/nobody/jobnode-data /var/lib/jobnode-state/users/node-*
+
+            (umask 077 && jobnode init --data-dir /var/lib/jobnode)
+            as nobody /srv/nobody serve || true
+            as nobody /srv/nobody status || true
+            rm -r /var/lib/jobnode/*
+            service
+            dpkg --purge jobnode
+            find /var/lib -name "jobnode*" -printf "left: %p\n"
+            """);
+        Assert.Contains("To found a cluster here:  sudo jobnode init", output);
+        Assert.Contains("another user of this machine has a node on port 5000", output);
+        Assert.Contains("is the service. Start it with 'sudo systemctl enable --now jobnode'", output);
+        Assert.Contains("which this user may not read. Use sudo", output);
+        Assert.Contains("has lost its data in /var/lib/jobnode", output);
+        Assert.DoesNotContain("left:", output);
+    }
+
+    [Fact]
     public async Task Both_packages_can_be_upgraded_and_removed_even_if_systemctl_fails()
     {
         await s_packages.Value;
