@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the steps of docs/ec2.md and the README against a mock of AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts. Each
-# host is a network namespace with an overlay of this machine's file system, booted by systemd. Requires root.
+# Runs the steps of docs/ec2.md and the README against a mock of AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts.
+# scripts/hosts.sh makes those. Requires root.
 # Usage: scripts/ec2-rehearsal.sh [readme] [newcomer] [student] [regions] [bucket] [team] [private] [open] [update] [-- COMMAND...]
 # Runs the named scenarios (default: all), or runs COMMAND in a sandbox that can reach only the mock.
 set -euo pipefail
@@ -18,13 +18,14 @@ if [ "${1:-}" != inside ]; then
         part=("$1")
         [ "$1" != -- ] || part=("$@")
         shift ${#part[@]}
-        # Separate namespaces ensure that all processes die with the first one, and that nothing can reach the real AWS.
-        unshare --net --mount --pid --mount-proc --fork --kill-child bash "$0" inside "${part[@]}"
+        work=artifacts/ec2/${part[0]/--/sandbox}
+        rm -rf "$work"
+        bash scripts/hosts.sh sandbox "$work" bash scripts/ec2-rehearsal.sh inside "${part[@]}"
     done
     exit
 fi
 shift
-work=$PWD/artifacts/ec2/${1/--/sandbox}
+work=$SANDBOX
 
 readonly ON_A_NODE="echo jobnode status | sudo -i"
 
@@ -37,8 +38,8 @@ fail() {
     exit 1
 }
 
-# shellcheck source=scripts/ec2-rehearsal/hosts.sh
-. scripts/ec2-rehearsal/hosts.sh
+# shellcheck source=scripts/ec2-rehearsal/instances.sh
+. scripts/ec2-rehearsal/instances.sh
 
 api() { curl -fsS --max-time 5 "$address/$1" "${@:2}"; }
 voters_are() { [ "$(api status | grep -o '"role":"[a-z]*","alive"' | grep -c 'voter\|leader')" = "$1" ]; }
@@ -197,10 +198,10 @@ terminate_last() {
 }
 
 let_a_minute_pass() {
-    for id in "${!unshared[@]}"; do inside "$id" systemctl start jobnode-publish 2>/dev/null || true; done
+    for id in "${!launched[@]}"; do inside "$id" systemctl start jobnode-publish 2>/dev/null || true; done
 }
 count_iterations() {
-    for id in "${!unshared[@]}"; do
+    for id in "${!launched[@]}"; do
         inside "$id" curl -fsS http://127.0.0.1:5000/metrics 2>/dev/null || true
     done | awk '/^jobnode_iterations_total/ { sum += $2 } END { printf "%.0f", sum }'
 }
@@ -303,7 +304,6 @@ all_done() { api status | grep -q "\"completed\":$1,"; }
 # shellcheck source=scripts/ec2-rehearsal/vpcs.sh
 . scripts/ec2-rehearsal/vpcs.sh
 
-rm -rf "$work"
 start_cloud
 case $1 in
     --) "${@:2}" ;;

@@ -1,17 +1,10 @@
-# Sourced by scripts/ec2-rehearsal.sh. Simulates AWS and its instances with namespaces. $work is an empty directory.
+# Sourced by scripts/ec2-rehearsal.sh. Simulates AWS and its instances. $work is the directory of the sandbox.
 # shellcheck shell=bash disable=SC2154
 
 # The address of the machine that calls the API and AWS.
 readonly CALLER=172.31.255.254
 
-# Cgroups outlive their processes, and can be removed only once they are empty.
-remove_cgroups() {
-    kill -KILL "${unshared[@]}" 2>/dev/null || true
-    for _ in {1..50}; do
-        find "$cgroup" -depth -type d -exec rmdir {} + 2>/dev/null && break
-        sleep 0.1
-    done
-}
+readonly HOSTS=$PWD/scripts/hosts.sh
 
 # until_true COMMAND...: retries the command until it succeeds, for up to 15 minutes.
 until_true() {
@@ -43,14 +36,7 @@ OPENSSL
 }
 
 start_cloud() {
-    mkdir -p "$work"/{hosts,cgroup,bin,home,account}
-    mount -t tmpfs tmpfs /run
-    mount -t tmpfs tmpfs "$work/hosts"
-    mount -t cgroup2 cgroup2 "$work/cgroup"
-    cgroup=$work/cgroup/jobnode-rehearsal-$RANDOM
-    mkdir -p "$cgroup"
-    trap remove_cgroups EXIT
-    ip link set lo up
+    mkdir -p "$work"/{bin,home,account}
     ip link add hosts type bridge
     ip addr add $CALLER/16 dev hosts
     ip link set hosts up
@@ -72,8 +58,7 @@ AWS
 #!/usr/bin/env bash
 [ "\$1" != --version ] || exec echo 1.2.707.0
 target=\$(sed 's/.*"Target": "\([^"]*\)".*/\1/' <<<"\$5")
-exec nsenter --target "\$(pgrep --parent "\$(<"$work/\$target.pid")")" --all --root --wd \\
-    env -i HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin sh
+SANDBOX="$SANDBOX" exec bash "$HOSTS" run "\$target" sh
 PLUGIN
     cat >"$work/bin/curl" <<CURL
 #!/usr/bin/env bash
@@ -99,20 +84,14 @@ is_cloud_up() {
 }
 
 # inside INSTANCE COMMAND...
-declare -A unshared=()
-inside() {
-    local first
-    first=$(pgrep --parent "${unshared[$1]}")
-    shift
-    nsenter --target "$first" --all --root --wd \
-        env -i HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin "$@"
-}
+inside() { bash "$HOSTS" run "$@"; }
 
 # launch INSTANCE ADDRESS ZONE PUBLIC-ADDRESS PUBLIC-NAME GROUP: boots a host for an instance that the mock has created, and
 # runs its user data.
+declare -A launched=()
 launch() {
-    local id=$1 number=${#unshared[@]} data=$work/hosts/$1/metadata tree=$work/hosts/$1/tree
-    mkdir -p "$data" "$work/hosts/$id/"{upper,scratch,tree}
+    local id=$1 number=${#launched[@]} data=$work/hosts/$1/metadata tree=$work/hosts/$1/tree
+    mkdir -p "$data"
     echo "$2" >"$data/local-ipv4"
     echo "$3" >"$data/placement-availability-zone"
     echo "$AWS_REGION" >"$data/placement-region"
@@ -136,7 +115,7 @@ launch() {
     fi
     ip netns exec "$id" python3 scripts/ec2-rehearsal/metadata.py "$data" &
 
-    mount -t overlay overlay -o "lowerdir=/,upperdir=$work/hosts/$id/upper,workdir=$work/hosts/$id/scratch" "$tree"
+    bash "$HOSTS" create "$id"
     # The first call collides with the SSM agent's update, as it can on Amazon Linux 2023.
     install /dev/stdin "$tree/usr/local/bin/dnf" <<'DNF'
 #!/bin/sh
@@ -154,27 +133,17 @@ DNF
     printf '#!/bin/sh\nexec bash -l\n' | install /dev/stdin "$tree/usr/local/bin/sudo"
     aws ec2 describe-instance-attribute --instance-id "$id" --attribute userData --output text --query UserData.Value |
         base64 -d >"$tree/root/user-data"
-    mkdir "$cgroup/$id"
-    (
-        echo "$BASHPID" >"$cgroup/$id/cgroup.procs"
-        exec ip netns exec "$id" unshare --mount --uts --ipc --cgroup --pid --fork --kill-child \
-            bash scripts/ec2-rehearsal/boot.sh "$tree" >"$work/$id.boot.log" 2>&1
-    ) &
-    unshared[$id]=$!
-    echo $! >"$work/$id.pid"
-    disown
-    until_true is_up "$id"
+    bash "$HOSTS" boot "$id" || fail "$id did not boot"
+    launched[$id]=yes
     inside "$id" systemd-run --quiet /usr/local/bin/aws --serve
     inside "$id" bash /root/user-data >>"$tree/var/log/cloud-init-output.log" 2>&1 &
 }
-
-is_up() { inside "$1" systemctl is-system-running 2>/dev/null | grep -q 'running\|degraded'; }
 
 # launch_new: boots a host for each instance that does not have one yet.
 launch_new() {
     local instance
     while read -r -a instance; do
-        [ -n "${unshared[${instance[0]}]:-}" ] || launch "${instance[@]}"
+        [ -n "${launched[${instance[0]}]:-}" ] || launch "${instance[@]}"
     done < <(aws ec2 describe-instances --filters Name=instance-state-name,Values=pending,running --output text --query \
         "Reservations[].Instances[].[InstanceId,PrivateIpAddress,Placement.AvailabilityZone,PublicIpAddress,PublicDnsName,
         Tags[?Key=='Name']|[0].Value]")
@@ -187,7 +156,7 @@ stop_terminated() {
     for id in $(aws ec2 describe-instances --filters Name=instance-state-name,Values=terminated --output text \
         --query 'Reservations[].Instances[].InstanceId'); do
         # The host may be gone before it replies.
-        [[ -z ${unshared[$id]:-} || -n ${stopped[$id]:-} ]] || inside "$id" systemctl poweroff || true
+        [[ -z ${launched[$id]:-} || -n ${stopped[$id]:-} ]] || inside "$id" systemctl poweroff || true
         stopped[$id]=yes
     done
 }
@@ -211,7 +180,7 @@ run_commands() {
     while IFS=$'\t' read -r id targets command; do
         [ ! -e "$work/account/$id" ] || continue
         runs=() status=Success
-        for host in "${!unshared[@]}"; do
+        for host in "${!launched[@]}"; do
             [[ -z ${stopped[$host]:-} && ($targets = None || $targets = "$host") ]] || continue
             inside "$host" sh -c "$command" </dev/null >>"$work/command.log" 2>&1 &
             runs+=($!)
