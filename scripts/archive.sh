@@ -1,16 +1,18 @@
 #!/usr/bin/env bash
 # Packages a published binary as artifacts/jobnode-linux-x64.tar.gz, to be unpacked in /. Needs no tool of any one distribution.
-# Leaves the files in artifacts/build/tree-amd64, for scripts/deb.sh. Usage: scripts/archive.sh [amd64|arm64]
+# Leaves the files in artifacts/build/tree-amd64, for scripts/deb.sh. Usage: scripts/archive.sh [amd64|arm64] [DIRECTORY]
+# A DIRECTORY takes the place of artifacts, for the binary and for the results.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-bash scripts/require-published.sh
+artifacts=${2:-artifacts}
+[ "$artifacts" != artifacts ] || bash scripts/require-published.sh
 
 # Only the native binary can run here, so it generates the man page and completions for both architectures.
-binary=artifacts/jobnode
+binary=$artifacts/jobnode
 own=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 machine=${1:-$own}
-tree=artifacts/build/tree-$machine
-archive=artifacts/jobnode-linux-${machine/amd64/x64}.tar.gz
+tree=$artifacts/build/tree-$machine
+archive=$artifacts/jobnode-linux-${machine/amd64/x64}.tar.gz
 # For reproducible builds. A source archive has no history.
 time=$(git log -1 --format=%ct 2>/dev/null || stat -c %Y CHANGELOG.md)
 

@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
 # Packages a published binary as artifacts/jobnode_VERSION_amd64.deb: the files of scripts/archive.sh, which it runs first, plus
-# Debian's own. Usage: scripts/deb.sh [amd64|arm64]
+# Debian's own. Usage: scripts/deb.sh [amd64|arm64] [DIRECTORY]
 set -euo pipefail
 cd "$(dirname "$0")/.."
-bash scripts/require-published.sh
+bash scripts/archive.sh "$@"
 
-version=$(artifacts/jobnode version | sed 's/jobnode \([^+]*\).*/\1/')
 debian=${1:-$(dpkg --print-architecture)}
-tree=artifacts/build/tree-$debian
-package=artifacts/jobnode_${version}_$debian.deb
+artifacts=${2:-artifacts}
+version=$("$artifacts/jobnode" version | sed 's/jobnode \([^+]*\).*/\1/')
+tree=$artifacts/build/tree-$debian
+package=$artifacts/jobnode_${version}_$debian.deb
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || stat -c %Y CHANGELOG.md)
 export SOURCE_DATE_EPOCH
 
 # Remove stale packages, so that they cannot end up in a release.
-rm -f artifacts/jobnode_*_"$debian".deb
-bash scripts/archive.sh "$debian"
+rm -f "$artifacts"/jobnode_*_"$debian".deb
 umask 022
 install -D -m 644 deploy/systemd/jobnode.env "$tree/etc/jobnode/jobnode.env"
 install -D -m 644 deploy/debian/lintian-overrides "$tree/usr/share/lintian/overrides/jobnode"
