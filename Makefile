@@ -26,7 +26,7 @@ SOURCES := $(shell find src/JobNode src/JobNode.Client src/JobNode.Kernel512 doc
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
-	mistakes soak kernels archive deb deb-tools dist ec2 kubernetes alerts lint clean install uninstall windows linux native
+	mistakes soak kernels archive deb deb-tools dist ec2 machines kubernetes alerts lint clean install uninstall windows linux native
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -143,6 +143,11 @@ windows: linux publish ## test the Windows build under Wine, also in a cluster w
 ec2: archive ## follow docs/ec2.md on simulated hosts, with a mock of AWS
 	@bash scripts/install-tools.sh ip=iproute2 python3
 	@bash scripts/ec2-rehearsal.sh
+
+machines: linux $(if $(JOBNODE_BINARY),,native) ## follow the manual on simulated hosts, with faults (SEED=, JOBNODE_BINARY=)
+	@bash scripts/install-tools.sh ip=iproute2 nft=nftables dnsmasq=dnsmasq-base networkctl=systemd dbus-daemon=dbus \
+		pgrep=procps python3 sudo
+	@SEED="$(SEED)" JOBNODE_BINARY="$(JOBNODE_BINARY)" bash scripts/machines.sh
 
 kubernetes: native ## test the Helm chart under load, against a real control plane
 	@bash scripts/install-tools.sh ip=iproute2 iptables python3 curl jq openssl socat readelf=binutils promtool=prometheus
