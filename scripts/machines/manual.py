@@ -34,6 +34,6 @@ def set_flag(machine: Machine, flag: str, value: str) -> None:
 
 
 def find_invitation(verb: str, output: str) -> str:
-    if not (found := re.search(rf"jobnode {verb} (jobnode-\S+)", output)):
+    if not (found := re.search(rf"jobnode {verb}.* (jobnode-\S+)", output)):
         raise Finding(f"the first machine printed no invitation for 'jobnode {verb}': {output}")
     return found[1]
