@@ -2,6 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using JobNode.Hosting;
 using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hosting;
 
@@ -24,6 +26,30 @@ public sealed class PortTests
     [InlineData("2001:db8::1")]
     public void An_address_of_another_machine_is_explained(string address) =>
         Assert.Contains("this machine has no such address", MessageFor(new HostPort(address, 0)), StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("192.0.2.1", true)]
+    [InlineData("192.0.2.2", false)]
+    public async Task A_node_waits_for_a_missing_address_only_if_it_has_listened_there(string host, bool waits)
+    {
+        string root = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var stop = new CancellationTokenSource();
+        using (var directory = new DataDirectory(root))
+        {
+            directory.KnownVoters = [$"{VoterName.Of(directory.NodeId).Authority} 192.0.2.1:5001"];
+            var options = new NodeOptions { DataDirectory = root, ClusterListen = new(host, 5001) };
+            string said = "";
+
+            Task<bool> waiting =
+                Ports.WaitForAddressesAsync(options, directory, text => said = text, new ManualClock(), stop.Token);
+            await stop.CancelAsync();
+
+            Assert.Equal(waits, !await waiting);
+            Assert.Equal(waits, said.Contains($"lacks its address {host}", StringComparison.Ordinal));
+        }
+
+        Directory.Delete(root, recursive: true);
+    }
 
     private static string MessageFor(HostPort endpoint)
     {

@@ -16,11 +16,12 @@ public sealed class AdvertisedAddressTests
     [InlineData("spare", "own", "")]
     [InlineData("spare", null, "cannot reach this worker at a:5001")]
     [InlineData("compute-only", null, "")]
-    [InlineData("compute-only", "other", "leads to another node")]
+    [InlineData("compute-only", "other", "")]
+    [InlineData("compute-only", "twin", "which advertises the same address")]
     public void An_address_must_lead_to_no_other_node_and_that_of_a_spare_must_answer(string role, string? answers, string part)
     {
         var node = new Member { Id = "own", Address = "a:5001", ComputeOnly = role == "compute-only" };
-        GreetReply? reply = answers is null ? null : new GreetReply { Node = answers, Address = "b:5001" };
+        GreetReply? reply = answers is null ? null : new() { Node = answers, Address = answers == "twin" ? "a:5001" : "b:5001" };
         string? problem = AddressCheck.FindProblem(node, isVoter: role == "voter", reply);
         Assert.Equal(part.Length == 0, problem is null);
         Assert.Contains(part, problem ?? "");
@@ -79,6 +80,23 @@ public sealed class AdvertisedAddressTests
         await cluster.Get<OwnAddressCheck>(0).RequireUnusedAsync();
 
         await cluster.UntilHealthyAsync();
+    }
+
+    [Fact]
+    public async Task A_voter_that_advertises_a_dead_address_keeps_the_one_that_works_and_is_a_finding()
+    {
+        await using ClusterUnderTest cluster = await StartVotersAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        int voter = (leader + 1) % 3;
+        HostPort dead = cluster.OptionsOf(3).ClusterListen;
+        await cluster.StopAsync(voter);
+        cluster.Change(voter, options => options with { Advertise = dead });
+
+        await cluster.StartAsync(voter);
+
+        await cluster.UntilFindingAsync($"The voter at {cluster.OptionsOf(voter).ClusterListen} advertises {dead}");
+        await cluster.EnqueueAsync(leader);
+        await cluster.AssertConvergedAsync();
     }
 
     /// <summary>Starts three voters, and leaves a fourth node to the test.</summary>

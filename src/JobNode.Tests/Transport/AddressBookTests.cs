@@ -1,3 +1,4 @@
+using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -56,6 +57,41 @@ public sealed class AddressBookTests : IDisposable
         Assert.True(addresses.IsRetired("10.0.0.2:5001"));
         addresses.Learn("node-3", "10.0.0.2:5001");
         Assert.False(addresses.IsRetired("10.0.0.2:5001"));
+    }
+
+    [Theory]
+    [InlineData("node-2", "10.0.0.2:5001", true)]
+    [InlineData("node-2", "127.0.0.1:5001", false)]
+    [InlineData("worker", "10.0.0.2:5001", false)]
+    [InlineData("worker", "10.0.0.9:5001", true)]
+    public void No_voter_loses_its_address_to_an_untested_claim(string name, string address, bool isTaken)
+    {
+        AddressBook addresses = Open("10.0.0.1:5001");
+        addresses.Learn("node-2", "10.0.0.2:5001");
+        addresses.LearnVoters([Self, "node-2"]);
+
+        Assert.Equal(isTaken, addresses.TryLearnUntested(name, address));
+
+        Assert.Equal(isTaken, addresses.Find(name) == address);
+        Assert.Equal("10.0.0.2:5001", addresses.Find("node-2"));
+    }
+
+    [Fact]
+    public void A_node_that_waits_for_an_address_keeps_its_last_one_on_disk()
+    {
+        Open("10.0.0.1:5001").LearnVoters([Self]);
+        OwnAddresses self = OwnAddresses.Of(new NodeOptions { DataDirectory = "", ClusterListen = new("0.0.0.0", 5001) });
+        var addresses = new AddressBook(_directory, self);
+
+        addresses.MoveSelf(null);
+        Assert.False(self.IsUsable);
+        Assert.Equal([$"{Self} 10.0.0.1:5001"], _directory.KnownVoters);
+        addresses.MoveSelf("10.0.0.1");
+        Assert.Null(addresses.MovedFrom);
+
+        addresses.MoveSelf("fd00::1");
+        Assert.Equal(("[fd00::1]:5001", "10.0.0.1:5001"), (self.Cluster, addresses.MovedFrom));
+        Assert.Equal([$"{Self} [fd00::1]:5001"], _directory.KnownVoters);
     }
 
     public void Dispose()

@@ -18,6 +18,8 @@ internal sealed class LeaderDiscovery(
     VoterSet voters,
     ClusterNetwork network,
     AddressBook addresses,
+    AddressClaims claims,
+    AddressLearner learner,
     DataDirectory directory,
     OwnAddresses self,
     NodeLifetime lifetime,
@@ -100,7 +102,7 @@ internal sealed class LeaderDiscovery(
         peer.HasConfigurationVersion && peer.ConfigurationVersion < voters.Configuration.Version;
 
     /// <summary>Whether the last probe of this address failed, or found a node that is halted or of another cluster.</summary>
-    public bool IsUnreachable(string address) => _unreachable.ContainsKey(address);
+    public bool IsUnreachable(string address) => address != self.Cluster && _unreachable.ContainsKey(address);
 
     /// <summary>Call this for each report received from the leader.</summary>
     public void OnReport(string leader)
@@ -232,7 +234,7 @@ internal sealed class LeaderDiscovery(
             witness = source;
         }
 
-        if (witness is null || witness.Leader != source.Leader || !MayFollow)
+        if (witness is null || (witness.Leader != source.Leader && witness.Leader != witness.Address) || !MayFollow)
         {
             return false;
         }
@@ -254,7 +256,10 @@ internal sealed class LeaderDiscovery(
             return false;
         }
 
-        _discovered = source.Leader;
+        // The leader may not answer at the address that it advertises.
+        bool isLeader = witness.Leader == witness.Address;
+        string? known = isLeader ? addresses.Find(VoterName.Of(witness.VoterName, witness.Address)) : null;
+        _discovered = known ?? source.Leader;
         return true;
     }
 
@@ -265,13 +270,19 @@ internal sealed class LeaderDiscovery(
     /// <returns>Null if the node does not reply within a second.</returns>
     public Task<GreetReply?> GreetAsync(string address, CancellationToken token) => GreetAsync(address, isCallback: false, token);
 
-    /// <summary>Greets a node that has greeted this one, without making it do so again.</summary>
+    /// <summary>Greets a node without making it greet this one, should it belong to another cluster.</summary>
     /// <inheritdoc cref="GreetAsync(string, CancellationToken)"/>
     public Task<GreetReply?> CallBackAsync(string address, CancellationToken token) =>
         GreetAsync(address, isCallback: true, token);
 
     private async Task<GreetReply?> GreetAsync(string address, bool isCallback, CancellationToken token)
     {
+        if (!self.IsUsable && !await learner.TryDialAsync(address, token))
+        {
+            _unreachable[address] = true;
+            return null;
+        }
+
         var request = new GreetRequest
         {
             Address = self.Cluster,
@@ -294,22 +305,42 @@ internal sealed class LeaderDiscovery(
                 _unreachable[address] = true;
                 authFailures.Record(address, $"it has halted. {reply.NotReadyReason}");
             }
+            else if (address != self.Cluster && reply.Address == self.Cluster && reply.Node == directory.NodeId)
+            {
+                // Whichever node was expected there, the address leads back to this one.
+                _unreachable[address] = true;
+            }
             else
             {
                 _unreachable.TryRemove(address, out _);
-                if (reply.Duplicate.Length > 0 && await MustYieldAsync(reply, token))
+
+                // A node that has moved during the call is no copy of itself.
+                if (reply.Duplicate.Length > 0 && await MustYieldAsync(reply, token) && request.Address == self.Cluster)
                 {
                     lifetime.FailAsDuplicate(reply.Duplicate);
                 }
             }
 
-            addresses.Learn(VoterName.Of(reply.VoterName, reply.Address), reply.Address);
+            Learn(address, reply);
             return reply;
         }
         catch (RpcException) when (!token.IsCancellationRequested)
         {
             _unreachable[address] = true;
             return null;
+        }
+    }
+
+    private void Learn(string called, GreetReply reply)
+    {
+        string name = VoterName.Of(reply.VoterName, reply.Address);
+        if (reply.Address == called)
+        {
+            addresses.Learn(name, called);
+        }
+        else
+        {
+            claims.Add(name, reply.Address);
         }
     }
 

@@ -26,6 +26,7 @@ internal sealed partial class NodeHealth(
     VoterSet voters,
     CredentialStatus credentials,
     OwnAddressCheck address,
+    AddressClaims claims,
     RulesSync rules,
     CertificateRenewal renewal,
     EffectiveSettings settings,
@@ -214,7 +215,7 @@ internal sealed partial class NodeHealth(
             yield break;
         }
 
-        if (address.Warning is { } misdirection)
+        if ((address.Warning ?? claims.Warning) is { } misdirection)
         {
             yield return misdirection;
         }

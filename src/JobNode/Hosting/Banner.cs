@@ -25,13 +25,13 @@ internal static partial class Banner
 
         var self = node.GetRequiredService<OwnAddresses>();
         string scheme = options.ApiTls is null ? "http" : "https";
-        IEnumerable<string> peers = options.IsEnrolled ? node.GetRequiredService<AddressBook>().LastVoterAddresses : self.Peers;
+        IEnumerable<string> peers = options.IsEnrolled ? node.GetRequiredService<AddressBook>().OtherVoterAddresses : self.Peers;
         string[] others = [.. peers.Where(peer => peer != self.Cluster)];
         int threads = node.GetRequiredService<NodeHealth>().Threads;
         string text = $"""
             jobnode {BuildInfo.Version} is running
 
-              page and API  {scheme}://{self.Api}
+              page and API  {scheme}://{self.Api}{(self.IsUsable ? "" : " (waiting for the network)")}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}
               hashing       {HumanFormat.Count(threads, "thread")}, {kernel.Baseline.Name}
               data          {options.DataDirectory}

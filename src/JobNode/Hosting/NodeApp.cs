@@ -133,6 +133,9 @@ internal static class NodeApp
         var joinToken = app.Services.GetRequiredService<JoinToken>();
         var certificates = app.Services.GetRequiredService<Certificates>();
         var identity = app.Services.GetRequiredService<ClusterIdentity>();
+
+        // Creating it sets this node's address, which must come before any service starts.
+        var learner = app.Services.GetRequiredService<AddressLearner>();
         app.Use((http, next) => http.Connection.LocalPort == clusterPort && http.Request.Path == TokenProof.Path
             ? joinToken.ProveAsync(http, certificates.Binding)
             : RouteByPort(http, next, clusterPort));
@@ -144,6 +147,7 @@ internal static class NodeApp
                 ? next(http)
                 : Problems.Forbidden("A compute-only node takes no part in raft.").ExecuteAsync(http));
             nodes.Use(identity.CheckAsync);
+            nodes.Use(learner.ObserveAsync);
         });
     }
 

@@ -23,6 +23,11 @@ internal static partial class NodeHost
         ResourceLimits.RequireEnough();
         using var directory = new DataDirectory(options.DataDirectory);
         RequireCluster(options);
+        if (!await Ports.WaitForAddressesAsync(options, directory, Console.Error.WriteLine, TimeProvider.System, signals.Stop))
+        {
+            return 0;
+        }
+
         Ports.RequireUsable(options);
         options = FitLog(options);
         KernelCatalog kernel = KernelCatalog.Create(

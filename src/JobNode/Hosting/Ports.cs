@@ -1,7 +1,10 @@
 using System.Net;
 using System.Net.Sockets;
 using JobNode.Platform;
+using JobNode.Security.Enrollment;
 using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
@@ -15,6 +18,37 @@ internal static class Ports
     {
         RequireUsable("--listen", options.Listen);
         RequireUsable("--cluster-listen", options.ClusterListen);
+    }
+
+    /// <summary>
+    /// Waits while the machine lacks an address that this node has listened at before, since DHCP or a VPN may yet bring it. Any
+    /// other missing address is more likely a mistake.
+    /// </summary>
+    /// <returns>False if the node was stopped meanwhile.</returns>
+    public static async Task<bool> WaitForAddressesAsync(
+        NodeOptions options, DataDirectory directory, Action<string> onWait, TimeProvider time, CancellationToken stop)
+    {
+        string name = VoterName.Of(directory.NodeId).Authority;
+        List<string> used = [.. directory.KnownVoters.Select(line => line.Split(' '))
+            .Where(fields => fields[0] == name)
+            .Select(fields => OwnAddresses.HostOf(fields[^1]))];
+        if (NodeCredentials.Of(options) is { IsFounding: false } credentials)
+        {
+            Listening recorded = Listening.Read(credentials);
+            used.AddRange(recorded.Listen.Host, recorded.ClusterListen.Host);
+        }
+
+        foreach (string host in used.Intersect([options.Listen.Host, options.ClusterListen.Host]).Where(IsMissing))
+        {
+            onWait($"Waiting for the network: this machine lacks its address {host}. If that is gone for good, restart this node "
+                + "with another --listen and --cluster-listen.");
+            while (IsMissing(host) && !stop.IsCancellationRequested)
+            {
+                await Task.Delay(TimeSpan.FromSeconds(1), time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        return !stop.IsCancellationRequested;
     }
 
     public static void Listen(KestrelServerOptions kestrel, HostPort endpoint, Action<ListenOptions> configure)
@@ -49,6 +83,26 @@ internal static class Ports
         catch (SocketException error)
         {
             throw new IOException($"{flag} {endpoint} cannot be used: {Explain(flag, endpoint, error)}", error);
+        }
+    }
+
+    /// <summary><see cref="RequireUsable(NodeOptions)"/> reports all other errors.</summary>
+    private static bool IsMissing(string host)
+    {
+        if (!IPAddress.TryParse(host, out IPAddress? address))
+        {
+            return false;
+        }
+
+        try
+        {
+            using var socket = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            socket.Bind(new IPEndPoint(address, 0));
+            return false;
+        }
+        catch (SocketException error)
+        {
+            return error.SocketErrorCode == SocketError.AddressNotAvailable;
         }
     }
 

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Membership;
 
@@ -54,7 +55,9 @@ internal sealed class AddressCheck(ClusterMonitor monitor, VoterSet voters, Addr
     {
         if (reply is not null)
         {
-            return reply.Node == node.Id ? null : AddressProbe.DescribeMisdirection(node.Address, reply);
+            // An address behind a NAT, such as a virtual machine's, may also exist in the leader's networks.
+            bool mayBePrivate = node.ComputeOnly && reply.Address != node.Address;
+            return reply.Node == node.Id || mayBePrivate ? null : AddressProbe.DescribeMisdirection(node.Address, reply);
         }
 
         // The LivenessTracker reports a voter that is out of reach. A node that never votes may be behind a NAT.

@@ -22,6 +22,7 @@ internal sealed partial class ClusterJoiner(
     ReplicatedJobs jobs,
     LeaderDiscovery discovery,
     AddressBook addresses,
+    AddressClaims claims,
     Bootstrap bootstrap,
     QuorumWatch quorum,
     RivalClusters rivals,
@@ -98,7 +99,7 @@ internal sealed partial class ClusterJoiner(
         if (duplicate is null)
         {
             // Its address may have changed.
-            addresses.Learn(name, request.Address);
+            claims.Add(name, request.Address);
         }
 
         bool isAlone = voters.IsSoleVoter;
@@ -200,7 +201,7 @@ internal sealed partial class ClusterJoiner(
     private async Task<string?> FindDuplicateAsync(string name, string address)
     {
         string? known = addresses.Find(name);
-        if (known is null || known == address)
+        if (known is null || known == address || claims.IsUnderTest(name, address))
         {
             return null;
         }

@@ -28,6 +28,7 @@ internal sealed partial class ClusterMonitor(
     LeaderClient leader,
     LeaderDiscovery discovery,
     AddressBook addresses,
+    AddressClaims claims,
     PeerAuthFailures authFailures,
     OwnAddresses self,
     NodeLifetime lifetime,
@@ -142,7 +143,7 @@ internal sealed partial class ClusterMonitor(
         Member[] reported = [.. report.Members.Where(member => member.IsVoter)];
         foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
         {
-            addresses.Learn(VoterName.Of(voter), voter.Address);
+            claims.Add(VoterName.Of(voter), voter.Address);
         }
 
         addresses.LearnVoters([.. reported.Select(VoterName.Of).Order(StringComparer.Ordinal)]);
@@ -203,7 +204,7 @@ internal sealed partial class ClusterMonitor(
 
     public async Task RunAsync(CancellationToken leading)
     {
-        using var tracker = new LivenessTracker(raft, log, voters, discovery, addresses, time);
+        using var tracker = new LivenessTracker(raft, log, voters, discovery, addresses, claims, time);
         using var timer = new PeriodicTimer(ReportInterval, time);
         var settingsCheck = new SettingsCheck(ReportInterval);
         tracker.ExpectVoters(Report);

@@ -11,8 +11,13 @@ namespace JobNode.Membership;
 /// <summary>The leader's failure detector for one term: the latest session of every node, and the progress of every
 /// other voter.</summary>
 internal sealed class LivenessTracker(
-    RaftNode raft, RaftLog log, VoterSet voters, LeaderDiscovery discovery, AddressBook addresses, TimeProvider time)
-    : IDisposable
+    RaftNode raft,
+    RaftLog log,
+    VoterSet voters,
+    LeaderDiscovery discovery,
+    AddressBook addresses,
+    AddressClaims claims,
+    TimeProvider time) : IDisposable
 {
     /// <summary>A voter lags only if it lacks entries that are this many reports old. Newer ones may be in flight.</summary>
     private const int LagToleranceReports = 5;
@@ -64,7 +69,7 @@ internal sealed class LivenessTracker(
             }
 
             // The voter counts as disconnected until it opens a session of its own.
-            var placeholder = new NodeSession(expected, addresses, time);
+            var placeholder = new NodeSession(expected, claims, time);
             _sessions[name] = placeholder;
             placeholder.Dispose();
             _progress[name] = new VoterProgress(TimeSpan.FromSeconds(member.StallSeconds));
@@ -83,7 +88,7 @@ internal sealed class LivenessTracker(
             return null;
         }
 
-        var session = new NodeSession(member, addresses, time);
+        var session = new NodeSession(member, claims, time);
         session.OnHeartbeat(member);
         Find(session.Name)?.Dispose();
         _sessions[session.Name] = session;

@@ -21,7 +21,7 @@ internal sealed record NodeOptions
     public HostPort ClusterListen { get; init; } = new("127.0.0.1", HostPort.DefaultClusterPort);
     public HostPort? Advertise { get; init; }
 
-    /// <summary>Without <see cref="Advertise"/>, the address to advertise for as long as this machine has it.</summary>
+    /// <summary>Without <see cref="Advertise"/>, the address that an enrolled node has advertised so far.</summary>
     public string? PreferredHost { get; init; }
 
     /// <summary>Whether <c>jobnode init</c> or <c>jobnode join</c> has put credentials into the data directory.</summary>

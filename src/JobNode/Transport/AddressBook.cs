@@ -12,6 +12,7 @@ internal sealed class AddressBook
 {
     private readonly DataDirectory _directory;
     private readonly BackgroundWriter? _writer;
+    private readonly OwnAddresses _own;
     private readonly string _self;
     private readonly Lock _lock = new();
 
@@ -34,6 +35,7 @@ internal sealed class AddressBook
     {
         _directory = directory;
         _writer = writer;
+        _own = self;
         _self = directory.VoterName!.Authority;
         _saved = directory.KnownVoters;
 
@@ -48,18 +50,28 @@ internal sealed class AddressBook
         _protocols = lines.Where(fields => fields.Length > 2)
             .ToImmutableDictionary(fields => fields[0], fields => uint.TryParse(fields[1], out uint known) ? known : 0);
         _voters = [.. _addresses.Keys];
-        MovedFrom = Find(_self) is { } last && last != self.Cluster ? last : null;
-        Set(_self, self.Cluster);
+        LastOwnAddress = Find(_self);
+        if (!self.IsLearned)
+        {
+            SetOwn();
+        }
     }
 
+    /// <summary>The last usable address of this node, which may be from its last run; null if unknown.</summary>
+    public string? LastOwnAddress { get; private set; }
+
     /// <summary>This node's previous address, or null if it has not moved.</summary>
-    public string? MovedFrom { get; }
+    public string? MovedFrom { get; private set; }
 
     /// <summary>The addresses of the last known voters.</summary>
     public IEnumerable<string> VoterAddresses => _voters.Select(Find).OfType<string>();
 
     /// <summary>The same, including addresses that other nodes have taken over.</summary>
     public IEnumerable<string> LastVoterAddresses => KnownVoters.Select(voter => voter.Address);
+
+    /// <summary>The same, without this node.</summary>
+    public IEnumerable<string> OtherVoterAddresses =>
+        KnownVoters.Where(voter => voter.Name != _self).Select(voter => voter.Address);
 
     /// <summary>The last known voters that have an address.</summary>
     public IEnumerable<KnownVoter> KnownVoters =>
@@ -88,6 +100,34 @@ internal sealed class AddressBook
     /// <summary>Returns the protocol version that a voter last reported; 0 if unknown.</summary>
     public uint ProtocolOf(string name) => _protocols.GetValueOrDefault(name);
 
+    /// <summary>Changes the host in <see cref="OwnAddresses"/>. Null means that this node has no usable one.</summary>
+    public void MoveSelf(string? host)
+    {
+        lock (_lock)
+        {
+            _own.MoveTo(host);
+            SetOwn();
+        }
+    }
+
+    /// <summary>Records an address on a node's word, unless a voter would lose its own by that.</summary>
+    /// <returns>False if it must be tested first (<see cref="AddressClaims"/>).</returns>
+    public bool TryLearnUntested(string name, string address)
+    {
+        if (name != _self && Find(name) != address)
+        {
+            bool movesVoter = IsVoter(name) && _addresses.ContainsKey(name);
+            if (movesVoter || _voters.Any(voter => Find(voter) == address))
+            {
+                return false;
+            }
+        }
+
+        Learn(name, address);
+        return true;
+    }
+
+    /// <summary>Records an address at which the node has answered.</summary>
     public void Learn(string name, string address)
     {
         if ((Find(name) != address || IsRetired(address)) && name != _self)
@@ -131,6 +171,21 @@ internal sealed class AddressBook
         }
     }
 
+    private void SetOwn()
+    {
+        if (LastOwnAddress != _own.Cluster)
+        {
+            MovedFrom = LastOwnAddress;
+        }
+        else if (MovedFrom == _own.Cluster)
+        {
+            MovedFrom = null;
+        }
+
+        LastOwnAddress = _own.IsUsable ? _own.Cluster : LastOwnAddress;
+        Set(_self, _own.Cluster);
+    }
+
     private void Set(string name, string address)
     {
         lock (_lock)
@@ -147,7 +202,8 @@ internal sealed class AddressBook
     private string LineOf(string name)
     {
         uint protocol = ProtocolOf(name);
-        return protocol > 0 ? $"{name} {protocol} {_addresses[name]}" : $"{name} {_addresses[name]}";
+        string address = name == _self && LastOwnAddress is { } own ? own : _addresses[name];
+        return protocol > 0 ? $"{name} {protocol} {address}" : $"{name} {address}";
     }
 
     private void Save()

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using Grpc.Core;
 using Grpc.Net.Client;
+using JobNode.Client.Http;
 using JobNode.Protocol;
 using JobNode.Runtime;
 
@@ -36,9 +37,11 @@ internal sealed class ClusterNetwork(
     public Nodes.NodesClient ClientOf(string address) => new(_channels.GetOrAdd(address, _ => OpenChannel(UriOf(address))));
 
     /// <summary>Creates a channel that is not shared. The caller disposes of it.</summary>
-    public GrpcChannel OpenChannel(Uri node) => GrpcChannel.ForAddress(node, new GrpcChannelOptions
+    /// <param name="node">Its target.</param>
+    /// <param name="onConnected">Receives the local address of each connection.</param>
+    public GrpcChannel OpenChannel(Uri node, Action<IPAddress>? onConnected = null) => GrpcChannel.ForAddress(node, new()
     {
-        HttpHandler = createHandler(),
+        HttpHandler = onConnected is null ? createHandler() : CreateReportingHandler(onConnected),
         DisposeHttpClient = true,
 
         // gRPC's default backoff of up to two minutes would keep a restarted node out.
@@ -65,13 +68,7 @@ internal sealed class ClusterNetwork(
     public HttpMessageInvoker CreateBulkClient()
     {
         HttpMessageHandler handler = createHandler();
-        HttpMessageHandler inner = handler;
-        while (inner is DelegatingHandler outer)
-        {
-            inner = outer.InnerHandler!;
-        }
-
-        var sockets = (SocketsHttpHandler)inner;
+        SocketsHttpHandler sockets = SocketsOf(handler);
         sockets.KeepAlivePingDelay = Timeout.InfiniteTimeSpan;
         sockets.PooledConnectionIdleTimeout = BulkIdleTimeout;
         return new HttpMessageInvoker(handler);
@@ -116,5 +113,20 @@ internal sealed class ClusterNetwork(
     {
         Reconnect();
         Http.Dispose();
+    }
+
+    private static SocketsHttpHandler SocketsOf(HttpMessageHandler handler) =>
+        handler is DelegatingHandler outer ? SocketsOf(outer.InnerHandler!) : (SocketsHttpHandler)handler;
+
+    private HttpMessageHandler CreateReportingHandler(Action<IPAddress> onConnected)
+    {
+        HttpMessageHandler handler = createHandler();
+        SocketsOf(handler).ConnectCallback = async (context, token) =>
+        {
+            var stream = (NetworkStream)await Dialer.ConnectAsync(context.DnsEndPoint, failureClock, token);
+            onConnected(((IPEndPoint)stream.Socket.LocalEndPoint!).Address);
+            return stream;
+        };
+        return handler;
     }
 }

@@ -14,7 +14,7 @@ internal sealed record Listening
 
     public HostPort? Advertise { get; init; }
 
-    /// <summary>The address of this machine that was in use then. It is advertised for as long as the machine has it.</summary>
+    /// <summary>The address of this machine that has worked last, or that <c>jobnode init</c> has chosen.</summary>
     public string? Preferred { get; init; }
 
     public IReadOnlyList<string> AllowedHosts { get; init; } = [];
@@ -46,17 +46,24 @@ internal sealed record Listening
     public static string[] HostsOf(NodeOptions options)
     {
         OwnAddresses self = OwnAddresses.Of(options);
-        string[] hosts =
+        string?[] hosts =
         [
-            HostOf(self.Cluster), HostOf(self.Api), .. options.AllowedHosts, Environment.MachineName, "localhost", "127.0.0.1",
-            .. LocalAddress.List(),
+            OwnAddresses.HostOf(self.Cluster), OwnAddresses.HostOf(self.Api), options.PreferredHost, .. options.AllowedHosts,
+            Environment.MachineName, "localhost", "127.0.0.1", .. LocalAddress.List(),
         ];
-        return [.. hosts.Where(Authority.IsHost).Distinct().Take(Authority.MaxHosts)];
-
-        static string HostOf(string address) => address[..address.LastIndexOf(':')].Trim('[', ']');
+        return [.. hosts.OfType<string>().Where(Authority.IsHost).Distinct().Take(Authority.MaxHosts)];
     }
 
+    public static void WritePreferred(NodeCredentials credentials, string host) =>
+        (Read(credentials) with { Preferred = host }).WriteFile(credentials);
+
     public void Write(NodeCredentials credentials)
+    {
+        WriteFile(credentials);
+        credentials.WriteLocalAddress(Listen);
+    }
+
+    private void WriteFile(NodeCredentials credentials)
     {
         string?[] lines =
         [
@@ -67,7 +74,6 @@ internal sealed record Listening
             .. AllowedHosts.Select(host => $"allow-host {host}"),
         ];
         DurableFile.WriteText(credentials.ListeningFile, string.Concat(lines.OfType<string>().Select(line => $"{line}\n")));
-        credentials.WriteLocalAddress(Listen);
     }
 
     public NodeOptions ApplyTo(NodeOptions options) => options with

@@ -1,38 +1,57 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using JobNode.Platform;
 
 namespace JobNode.Transport;
 
-/// <summary>Picks the address to advertise when this node listens on all interfaces.</summary>
+/// <summary>The addresses of this machine.</summary>
 internal static class LocalAddress
 {
-    /// <summary>
-    /// Returns the first of these names and addresses that is this machine's, or else the first of <see cref="List"/>.
-    /// </summary>
-    public static string Find(IEnumerable<string> preferred)
-    {
-        string[] hosts = List();
-        return preferred.FirstOrDefault(
-                host => hosts.Contains(host) || host.Equals(Environment.MachineName, StringComparison.OrdinalIgnoreCase))
-            ?? hosts.FirstOrDefault(IPAddress.Loopback.ToString());
-    }
+    /// <summary>Interfaces with these prefixes usually lead only to this machine's containers and virtual machines.</summary>
+    private static readonly string[] GuestBridges = ["docker", "br-", "virbr", "lxcbr", "lxdbr", "podman", "cni"];
 
-    /// <summary>This machine's addresses, except loopback; those of an interface with a gateway first.</summary>
+    /// <summary>A machine gives itself one of these while DHCP does not answer.</summary>
+    private static readonly IPNetwork SelfAssigned = IPNetwork.Parse("169.254.0.0/16");
+
+    public static bool IsMachineName(string host) => host.Equals(Environment.MachineName, StringComparison.OrdinalIgnoreCase);
+
+    public static IPAddress Unmap(IPAddress address) => address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
+
+    /// <summary>All except loopback. Those that other machines are most likely to reach come first.</summary>
     public static string[] List()
     {
-        IPInterfaceProperties[] networks = [.. NetworkInterface.GetAllNetworkInterfaces()
+        IPAddress[] temporary = TemporaryAddresses.List();
+        return [.. NetworkInterface.GetAllNetworkInterfaces()
             .Where(network => network is
             {
                 OperationalStatus: OperationalStatus.Up or OperationalStatus.Unknown,
                 NetworkInterfaceType: not NetworkInterfaceType.Loopback,
             })
-            .Select(network => network.GetIPProperties())
-            .OrderBy(network => network.GatewayAddresses.Count == 0)];
-        return [.. networks.SelectMany(network => network.UnicastAddresses)
-            .Select(own => own.Address)
-            .Where(address => !address.IsIPv6LinkLocal)
-            .OrderBy(address => address.AddressFamily == AddressFamily.InterNetworkV6)
-            .Select(address => address.ToString())];
+            .SelectMany(network => network.GetIPProperties().UnicastAddresses.Select(own => (own.Address, Network: network)))
+            .Where(own => !own.Address.IsIPv6LinkLocal)
+            .OrderBy(own => IsGuestBridge(own.Network) || SelfAssigned.Contains(own.Address) || temporary.Contains(own.Address))
+            .ThenBy(own => own.Address.AddressFamily == AddressFamily.InterNetworkV6)
+            .ThenBy(own => !HasGateway(own.Network))
+            .Select(own => own.Address.ToString())];
     }
+
+    /// <summary>Returns the host for the local end of an outgoing connection. A temporary address would not outlast a reboot, so
+    /// a stable one in its subnet stands for it.</summary>
+    public static string OfSource(IPAddress source)
+    {
+        if (!TemporaryAddresses.List().Contains(source))
+        {
+            return $"{Unmap(source)}";
+        }
+
+        const int SubnetBytes = 8;
+        byte[] subnet = source.GetAddressBytes()[..SubnetBytes];
+        return Array.Find(List(), host => IPAddress.Parse(host).GetAddressBytes().AsSpan().StartsWith(subnet)) ?? $"{source}";
+    }
+
+    private static bool HasGateway(NetworkInterface network) => network.GetIPProperties().GatewayAddresses.Count > 0;
+
+    private static bool IsGuestBridge(NetworkInterface network) =>
+        !HasGateway(network) && Array.Exists(GuestBridges, prefix => network.Name.StartsWith(prefix, StringComparison.Ordinal));
 }

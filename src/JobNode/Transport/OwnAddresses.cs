@@ -3,35 +3,76 @@ using JobNode.Settings;
 
 namespace JobNode.Transport;
 
-/// <summary>The addresses of this node and its peers, each as host:port.</summary>
-/// <param name="Cluster">The cluster address that this node advertises.</param>
-/// <param name="Listening">Where this node can reach itself, even behind NAT or after its network has changed.</param>
-/// <param name="Api">This node's API address.</param>
-/// <param name="Peers">The cluster addresses in <c>--peers</c>, sorted.</param>
-internal sealed record OwnAddresses(string Cluster, string Listening, string Api, IReadOnlyList<string> Peers)
+/// <summary>The addresses of this node and its peers, each as host:port. Its own may change while it runs.</summary>
+internal sealed class OwnAddresses(string cluster, string listening, string api, IReadOnlyList<string> peers)
 {
+    private static readonly string Loopback = IPAddress.Loopback.ToString();
+
+    /// <summary>The cluster address that this node advertises.</summary>
+    public string Cluster { get; private set; } = cluster;
+
+    /// <summary>Where this node can reach itself, even behind NAT or after its network has changed.</summary>
+    public string Listening => listening;
+
+    /// <summary>This node's API address.</summary>
+    public string Api { get; private set; } = api;
+
+    /// <summary>The cluster addresses in <c>--peers</c>, sorted.</summary>
+    public IReadOnlyList<string> Peers => peers;
+
     /// <summary>The URI scheme of all cluster ports.</summary>
     public string Scheme { get; init; } = Uri.UriSchemeHttp;
+
+    /// <summary>Whether no flag gives the host, so that the <see cref="AddressLearner"/> sets it.</summary>
+    public bool IsLearned => Options is { Advertise: null, ClusterListen.IsWildcard: true };
+
+    /// <summary>False while this node waits for an address. Its own are then on loopback, and it announces none.</summary>
+    public bool IsUsable { get; private set; } = true;
 
     /// <summary>Whether <c>--peers</c> has an address other than this node's. It may still lead to this node.</summary>
     public bool HasPeers => Peers.Any(peer => peer != Cluster);
 
+    private NodeOptions? Options { get; init; }
+
+    /// <summary>Returns the addresses as far as they can be told without a connection.</summary>
     public static OwnAddresses Of(NodeOptions options)
     {
-        HostPort cluster = options.Advertise ?? options.ClusterListen;
-        if (cluster.IsWildcard)
+        HostPort advertised = options.Advertise ?? options.ClusterListen;
+        if (advertised.IsWildcard)
         {
-            IEnumerable<string?> preferred = options.Peers.Select(peer => peer.Host).Append(options.PreferredHost);
-            cluster = cluster with { Host = LocalAddress.Find(preferred.OfType<string>()) };
+            var choice = new AddressChoice([.. options.Peers.Select(peer => peer.Host)], options.PreferredHost);
+            choice.Update(LocalAddress.List(), needsNetwork: false);
+            advertised = advertised with { Host = choice.Host! };
         }
 
-        HostPort listening = options.ClusterListen.IsWildcard
-            ? options.ClusterListen with { Host = IPAddress.Loopback.ToString() }
-            : options.ClusterListen;
-        HostPort api = options.Listen.IsWildcard ? options.Listen with { Host = cluster.Host } : options.Listen;
-        return new OwnAddresses($"{cluster}", $"{listening}", $"{api}", [.. options.Peers.Select(peer => $"{peer}").Order()])
+        return new OwnAddresses(
+            $"{advertised}",
+            Resolve(options.ClusterListen, Loopback),
+            Resolve(options.Listen, advertised.Host),
+            [.. options.Peers.Select(peer => $"{peer}").Order()])
         {
             Scheme = options.ClusterTls is null ? Uri.UriSchemeHttp : Uri.UriSchemeHttps,
+            Options = options,
         };
     }
+
+    public static string HostOf(string address) =>
+        HostPort.TryParse(address, HostPort.DefaultClusterPort, out HostPort parsed, out _) ? parsed.Host : address;
+
+    /// <summary>The API addresses at which a newcomer may find this node, the advertised one first.</summary>
+    public string[] ListApis() =>
+        IsLearned ? [.. LocalAddress.List().Select(host => Resolve(Options!.Listen, host)).Prepend(Api).Distinct()] : [Api];
+
+    /// <summary>Only <see cref="AddressBook.MoveSelf"/> calls this.</summary>
+    public void MoveTo(string? host)
+    {
+        // No reader may take the loopback address for usable.
+        IsUsable &= host is not null;
+        Cluster = Resolve(Options!.ClusterListen, host ?? Loopback);
+        Api = Resolve(Options.Listen, host ?? Loopback);
+        IsUsable = host is not null;
+    }
+
+    private static string Resolve(HostPort listen, string host) =>
+        $"{(listen.IsWildcard ? listen with { Host = host } : listen)}";
 }

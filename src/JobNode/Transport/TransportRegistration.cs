@@ -21,6 +21,9 @@ internal static class TransportRegistration
             .AddSingleton<AddressBook>()
             .AddSingleton<ClusterIdentity>()
             .AddSingleton(CreateNetwork)
+            .AddSingleton<AddressProbe>()
+            .AddSingleton<AddressLearner>()
+            .AddHostedSingleton<AddressClaims>()
             .AddSingleton<PeerDialer>()
             .AddSingleton<IConnectionListenerFactory, PeerListener>();
     }

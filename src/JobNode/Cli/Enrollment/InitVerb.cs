@@ -43,7 +43,7 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
                 CliJson.Default.FoundedCluster);
         }
 
-        Listening listening = flags.Read(parsed, new Listening { Preferred = LocalAddress.Find([]) });
+        Listening listening = flags.Read(parsed, new Listening { Preferred = LocalAddress.List().FirstOrDefault() });
         NodeOptions options = flags.ToOptions(parsed, listening);
         string api = OwnAddresses.Of(options).Api;
         (Invitation node, Invitation client) = Found(listening, options, api);

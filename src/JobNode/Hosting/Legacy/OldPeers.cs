@@ -73,8 +73,8 @@ internal sealed class OldPeers(IServiceProvider node)
     {
         try
         {
-            GreetReply reply = await _network.ClientOf(address).GreetAsync(
-                new GreetRequest { Address = _self.Cluster, VoterName = _name.ToString() }, cancellationToken: token);
+            GreetRequest request = _self.IsUsable ? new() { Address = _self.Cluster, VoterName = _name.ToString() } : new();
+            GreetReply reply = await _network.ClientOf(address).GreetAsync(request, cancellationToken: token);
 
             // A node of another cluster may have taken over a voter's address.
             if (knowsVoters && !_addresses.IsVoter(VoterName.Of(reply.VoterName, reply.Address)))

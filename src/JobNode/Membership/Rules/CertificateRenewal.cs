@@ -14,8 +14,8 @@ using JobNode.Transport;
 namespace JobNode.Membership.Rules;
 
 /// <summary>
-/// Renews an enrolled node's certificate at each start and once a day, for the addresses that the node has then. A node that may
-/// vote signs its own, so a cluster that was off for a year still starts. The leader signs the others, and records all.
+/// Renews an enrolled node's certificate at each start, once a day, and when its machine gets an address. A node that may vote
+/// signs its own, so a cluster that was off for a year still starts. The leader signs the others, and records all.
 /// </summary>
 internal sealed class CertificateRenewal(
     LeaderClient leader,
@@ -31,6 +31,7 @@ internal sealed class CertificateRenewal(
     private static readonly TimeSpan Interval = TimeSpan.FromDays(1);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan AddressPollInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>A timer stands still while its machine is suspended, so the wall clock is read this often.</summary>
     private static readonly TimeSpan PollInterval = TimeSpan.FromMinutes(1);
@@ -73,6 +74,30 @@ internal sealed class CertificateRenewal(
             return;
         }
 
+        while (true)
+        {
+            using var round = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
+            Task moving = WaitForNewAddressAsync(round.Token);
+            Task renewing = RenewDailyAsync(credentials, round.Token);
+            Task first = await Task.WhenAny(moving, renewing);
+            await round.CancelAsync();
+            await Task.WhenAll(moving, renewing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await first;
+        }
+    }
+
+    private async Task WaitForNewAddressAsync(CancellationToken token)
+    {
+        string advertised = self.Cluster;
+        HashSet<string> known = [.. LocalAddress.List()];
+        while (self.Cluster == advertised && (!options.Listen.IsWildcard || known.IsSupersetOf(LocalAddress.List())))
+        {
+            await Task.Delay(AddressPollInterval, time, token);
+        }
+    }
+
+    private async Task RenewDailyAsync(NodeCredentials credentials, CancellationToken token)
+    {
         DateTimeOffset? renewedAt = null;
         int failures = 0;
         while (true)
@@ -80,13 +105,13 @@ internal sealed class CertificateRenewal(
             DateTimeOffset now = time.GetUtcNow();
             if (renewedAt is not { } last || (now - last).Duration() >= Interval)
             {
-                string? failure = await TryRenewAsync(credentials, now, stoppingToken);
+                string? failure = await TryRenewAsync(credentials, now, token);
                 renewedAt = failure is null ? now : null;
                 failures = failure is null ? 0 : failures + 1;
                 Warning = failures < FailuresBeforeWarning ? null : $"Cannot renew this node's certificate: {failure}";
             }
 
-            await Task.Delay(renewedAt is null ? RetryDelay : PollInterval, time, stoppingToken);
+            await Task.Delay(renewedAt is null ? RetryDelay : PollInterval, time, token);
         }
     }
 
@@ -109,8 +134,6 @@ internal sealed class CertificateRenewal(
             var request = new EnrollRequest
             {
                 Node = directory.NodeId,
-                Address = self.Cluster,
-                ApiAddress = self.Api,
                 Hosts = { Listening.HostsOf(options) },
                 PublicKey = ByteString.CopyFrom(key?.ExportSubjectPublicKeyInfo() ?? []),
             };
@@ -133,6 +156,9 @@ internal sealed class CertificateRenewal(
     private async ValueTask<string> EnrollAsync(
         Leader target, NodeIdentity identity, EnrollRequest request, CancellationToken token)
     {
+        // This node may have got its address only while it was waiting for a leader.
+        request.Address = self.Cluster;
+        request.ApiAddress = self.Api;
         if (target.IsSelf)
         {
             return await registrar.EnrollAsync(identity, request, ByteString.Empty, token);

@@ -1,14 +1,13 @@
+using System.Net;
 using Grpc.Net.Client;
 using JobNode.Protocol;
 using JobNode.Runtime;
-using JobNode.Storage;
-using JobNode.Transport;
 
-namespace JobNode.Membership;
+namespace JobNode.Transport;
 
-/// <summary>Finds out which node an advertised address leads to. Every version answers.</summary>
-internal sealed class AddressProbe(
-    ClusterNetwork network, DataDirectory directory, OwnAddresses self, [FailureClock] TimeProvider failureClock)
+/// <summary>Finds out which node an address leads to. Every version answers. The greeting names no caller, so that the other node
+/// learns no address from it.</summary>
+internal sealed class AddressProbe(ClusterNetwork network, OwnAddresses self, [FailureClock] TimeProvider failureClock)
 {
     /// <summary>This allows for a new connection with its handshakes.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
@@ -23,16 +22,20 @@ internal sealed class AddressProbe(
 
     /// <summary>Uses a connection of its own, so that the leader does not keep one open to every worker.</summary>
     /// <returns>Null if no node of this cluster's credentials answers.</returns>
-    public async Task<GreetReply?> GreetAsync(string address, CancellationToken token)
+    public Task<GreetReply?> GreetAsync(string address, CancellationToken token) => GreetAsync(address, onConnected: null, token);
+
+    /// <summary>Also reports the local address of the connection.</summary>
+    /// <inheritdoc cref="GreetAsync(string, CancellationToken)"/>
+    public async Task<GreetReply?> GreetAsync(string address, Action<IPAddress>? onConnected, CancellationToken token)
     {
-        var request = new GreetRequest
+        if (!Uri.TryCreate($"{self.Scheme}://{address}/", UriKind.Absolute, out Uri? node))
         {
-            Address = self.Cluster,
-            VoterName = directory.VoterName!.ToString(),
-            IsCallback = true,
-        };
+            return null;
+        }
+
+        var request = new GreetRequest { IsCallback = true };
         using var timeout = new TimeoutTokenSource(Timeout, failureClock, token);
-        using GrpcChannel channel = network.OpenChannel(new Uri($"{self.Scheme}://{address}/"));
+        using GrpcChannel channel = network.OpenChannel(node, onConnected);
         try
         {
             return await new Nodes.NodesClient(channel).GreetAsync(request, cancellationToken: timeout.Token);

@@ -1,0 +1,98 @@
+using JobNode.Forwarding;
+using JobNode.Runtime;
+using JobNode.Security.Enrollment;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Membership;
+
+/// <summary>Follows the machine's interfaces for the <see cref="AddressLearner"/>, and announces and records a new address.
+/// </summary>
+internal sealed class AddressWatch(
+    AddressLearner learner,
+    LeaderDiscovery discovery,
+    OwnAddresses self,
+    NodeOptions options,
+    BackgroundWriter writer,
+    NodeLifetime lifetime,
+    TimeProvider time) : BackgroundService
+{
+    /// <summary><c>--peers</c> may list hundreds of nodes.</summary>
+    private const int MaxOthers = 8;
+
+    /// <summary>Routes change too, so an unconfirmed address is tested again after this many polls.</summary>
+    private const int PollsPerDial = 15;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+
+    private string? _recorded = options.PreferredHost;
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        self.IsLearned ? WatchAsync(stoppingToken) : Task.CompletedTask;
+
+    private async Task WatchAsync(CancellationToken token)
+    {
+        string announced = self.Cluster;
+        string[] known = [];
+        long nextDial = 0;
+        using var polls = new PeriodicTimer(PollInterval, time);
+        for (long poll = 0; await polls.WaitForNextTickAsync(token); poll++)
+        {
+            string[] local = learner.Poll();
+            nextDial = local.SequenceEqual(known) ? nextDial : poll;
+            known = local;
+            if (learner.ConfirmedHost is null && poll >= nextDial && await TryDialAsync(token))
+            {
+                nextDial = poll + PollsPerDial;
+            }
+
+            if (self.IsUsable && self.Cluster != announced)
+            {
+                announced = self.Cluster;
+                await Task.WhenAll(discovery.GreetOthers(token));
+            }
+
+            Record();
+        }
+    }
+
+    private async Task<bool> TryDialAsync(CancellationToken token) =>
+        (await Task.WhenAll(learner.Others.Take(MaxOthers).Select(other => learner.TryDialAsync(other, token)))).Contains(true);
+
+    private void Record()
+    {
+        if (learner.ConfirmedHost is not { } host || host == _recorded || NodeCredentials.Of(options) is not { } credentials)
+        {
+            return;
+        }
+
+        _recorded = host;
+        writer.Post(this, () =>
+        {
+            try
+            {
+                Listening.WritePreferred(credentials, host);
+            }
+            catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+            {
+                lifetime.Warn($"Cannot record the address {host}, so the next start must find it again: {error.Message}");
+            }
+        });
+    }
+
+    private string? DescribeWait()
+    {
+        if (self.IsUsable || discovery.Current is not null)
+        {
+            return null;
+        }
+
+        string problem = learner.LastHost is { } last
+            ? $"This machine lacks its address {last}, and reaches no other node from another one."
+            : "This machine has no network address.";
+        return $"{problem} This node continues by itself once the network is up, and it reaches one of "
+            + $"{string.Join(", ", learner.Others.Take(MaxOthers))}. If all voters have new addresses, restart it with those in "
+            + "--peers.";
+    }
+}

@@ -1,0 +1,103 @@
+using System.Threading.Channels;
+using JobNode.Protocol;
+using JobNode.Storage;
+
+namespace JobNode.Transport;
+
+/// <summary>
+/// Takes what nodes say about addresses into the <see cref="AddressBook"/>. A claim that would cost a voter its address is tested
+/// first, and counts only if the node answers there.
+/// </summary>
+internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, TimeProvider time) : BackgroundService
+{
+    /// <summary>Claims are repeated with every heartbeat, so one that finds no room is only delayed.</summary>
+    private const int MaxClaims = 64;
+
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(8);
+
+    /// <summary>A claim that nobody repeats for this long is dropped.</summary>
+    private static readonly TimeSpan ClaimTtl = TimeSpan.FromSeconds(5);
+
+    /// <summary>Guards <see cref="_open"/>.</summary>
+    private readonly Lock _lock = new();
+
+    /// <summary>The claims under test, with the timestamps at which each was made first and last.</summary>
+    private readonly Dictionary<Claim, (long First, long Last)> _open = [];
+    private readonly Channel<Claim> _new = Channel.CreateUnbounded<Claim>();
+
+    /// <summary>Names a voter that keeps advertising an address at which it does not answer; null if there is none.</summary>
+    public string? Warning
+    {
+        get
+        {
+            using Lock.Scope scope = _lock.EnterScope();
+            return _open.Where(open => time.GetElapsedTime(open.Value.First, open.Value.Last) > WarningDelay)
+                .Select(open => open.Key)
+                .Where(claim => addresses.IsVoter(claim.Name))
+                .Select(claim => $"The voter at {addresses.AddressOf(claim.Name)} advertises {claim.Address}, but does not "
+                    + "answer there. Open that address to the other nodes, or restart that voter with the right --advertise.")
+                .FirstOrDefault();
+        }
+    }
+
+    public bool IsUnderTest(string name, string address)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        return _open.ContainsKey(new Claim(name, address));
+    }
+
+    /// <param name="name">See <see cref="VoterName"/>.</param>
+    /// <param name="address">Where that node is said to be; empty in the greeting of an <see cref="AddressProbe"/>.</param>
+    public void Add(string name, string address)
+    {
+        if (address.Length == 0 || addresses.TryLearnUntested(name, address))
+        {
+            return;
+        }
+
+        var claim = new Claim(name, address);
+        long now = time.GetTimestamp();
+        using Lock.Scope scope = _lock.EnterScope();
+        if (_open.TryGetValue(claim, out (long First, long Last) made))
+        {
+            _open[claim] = (made.First, now);
+        }
+        else if (_open.Count < MaxClaims)
+        {
+            _open[claim] = (now, now);
+            _new.Writer.TryWrite(claim);
+        }
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) => Parallel.ForEachAsync(
+        _new.Reader.ReadAllAsync(stoppingToken),
+        new ParallelOptions { MaxDegreeOfParallelism = MaxClaims, CancellationToken = stoppingToken },
+        TestAsync);
+
+    private async ValueTask TestAsync(Claim claim, CancellationToken token)
+    {
+        while (IsRepeated(claim))
+        {
+            GreetReply? reply = await probe.GreetAsync(claim.Address, token);
+            if (reply?.Address == claim.Address && VoterName.Of(reply.VoterName, reply.Address) == claim.Name)
+            {
+                addresses.Learn(claim.Name, claim.Address);
+                break;
+            }
+
+            await Task.Delay(RetryDelay, time, token);
+        }
+
+        using Lock.Scope scope = _lock.EnterScope();
+        _open.Remove(claim);
+    }
+
+    private bool IsRepeated(Claim claim)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        return time.GetElapsedTime(_open[claim].Last) < ClaimTtl;
+    }
+
+    private sealed record Claim(string Name, string Address);
+}
