@@ -29,7 +29,7 @@ internal static class Ports
         NodeOptions options, DataDirectory directory, Action<string> onWait, TimeProvider time, CancellationToken stop)
     {
         string name = VoterName.Of(directory.NodeId).Authority;
-        List<string> used = [.. directory.KnownVoters.Select(line => line.Split(' '))
+        List<string> used = [.. AddressBook.Parse(directory.KnownVoters)
             .Where(fields => fields[0] == name)
             .Select(fields => OwnAddresses.HostOf(fields[^1]))];
         if (NodeCredentials.Of(options) is { IsFounding: false } credentials)

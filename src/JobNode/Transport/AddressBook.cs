@@ -38,12 +38,7 @@ internal sealed class AddressBook
         _own = self;
         _self = directory.VoterName!.Authority;
         _saved = directory.KnownVoters;
-
-        // Line format: "name [protocol] address". Up to version 0.3, a line held only the address, which was also the name.
-        // Corrupt lines are skipped.
-        string[][] lines = [.. _saved.Select(line => line.Split(' '))
-            .Where(fields => Uri.TryCreate($"http://{fields[^1]}/", UriKind.Absolute, out _))
-            .DistinctBy(fields => fields[0])];
+        string[][] lines = Parse(_saved);
         _addresses = lines.ToImmutableDictionary(fields => fields[0], fields => fields[^1]);
         _names = ImmutableDictionary.CreateRange(
             lines.DistinctBy(fields => fields[^1]).Select(fields => KeyValuePair.Create(fields[^1], fields[0])));
@@ -85,6 +80,15 @@ internal sealed class AddressBook
     public static string[] LinesOf(GreetReply node) => node.Voters.Count > 0
         ? [.. node.Voters.Select(voter => $"{voter.Name} {voter.Address}")]
         : [$"{VoterName.Of(node.VoterName, node.Address)} {node.Address}"];
+
+    /// <summary>Splits saved lines, "name [protocol] address", and skips corrupt ones. Up to version 0.3, a line held only the
+    /// address, which was also the name.</summary>
+    public static string[][] Parse(IEnumerable<string> lines) =>
+    [
+        .. lines.Select(line => line.Split(' '))
+            .Where(fields => Uri.TryCreate($"http://{fields[^1]}/", UriKind.Absolute, out _))
+            .DistinctBy(fields => fields[0]),
+    ];
 
     public bool IsVoter(string name) => _voters.Contains(name);
 

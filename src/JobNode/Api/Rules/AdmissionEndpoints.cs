@@ -32,8 +32,7 @@ internal sealed class AdmissionEndpoints(
 
     public static void Map(IEndpointRouteBuilder routes, IEndpointRouteBuilder onLeader)
     {
-        routes.MapGet("/ca.pem", (NodeOptions node) => Results.Text(
-                $"{InvitationEndpoints.RequireCredentials(node).ReadCa().ExportCertificatePem()}\n"))
+        routes.MapGet("/ca.pem", ReadCa)
             .AllowAnonymous()
             .WithName("ReadCa")
             .WithSummary("Get the certificate of the CA that 'jobnode init' has created")
@@ -53,6 +52,11 @@ internal sealed class AdmissionEndpoints(
             .Produces<LoginView>();
     }
 
+    /// <summary>A newcomer asks for this first, and so passes over a node that has been removed.</summary>
+    private static IResult ReadCa(NodeOptions node, Revocation revocation) => revocation.IsRevoked
+        ? Problems.NodeRemoved()
+        : Results.Text($"{InvitationEndpoints.RequireCredentials(node).ReadCa().ExportCertificatePem()}\n");
+
     /// <param name="http">The request.</param>
     /// <param name="encoded">An <see cref="EnrollRequest"/> in base64url.</param>
     /// <param name="identity">The one that the caller has from an earlier join. It then only asks about that.</param>
@@ -62,20 +66,21 @@ internal sealed class AdmissionEndpoints(
         ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
         if (identity is not null)
         {
-            bool isRevoked = stored.Nodes.Any(node => node.Identity == identity && node.IsRevoked);
-            return new JsonResponse(new AdmissionView(Certificate: null, ClusterId: "", Voters: [], isRevoked));
+            return new JsonResponse(DescribeIdentity(http, stored, identity));
         }
 
         Grant invitation = FindInvitation(http, stored, isForClient: false);
         (EnrollRequest request, HostPort address) = Parse(encoded);
-        if (await Callback.FindProblemAsync(address, request.PublicKey.ToByteArray(), time) is { } problem)
+        var node = NodeIdentity.Create(isComputeOnly: invitation.Kind == InvitationKind.ComputeOnly);
+
+        // A node that never votes only dials out, so it may be behind a NAT or a firewall.
+        if (!node.IsComputeOnly && await Callback.FindProblemAsync(address, request.PublicKey.ToByteArray(), time) is { } problem)
         {
             return Problems.InvitationRefused(
                 $"The leader {self.Api} cannot call the new node at {address}: {problem}. Open that port to the cluster's nodes, "
-                + "or name the right address with --advertise.");
+                + "or name the right address with --advertise. A node from 'jobnode invite compute-only' needs no open port.");
         }
 
-        var node = NodeIdentity.Create(isComputeOnly: invitation.Kind == InvitationKind.ComputeOnly);
         string certificate;
         try
         {
@@ -88,10 +93,32 @@ internal sealed class AdmissionEndpoints(
 
         string role = node.IsComputeOnly ? "a compute-only node" : "a node that may vote";
         log.Add(http, $"was admitted at {address} as {role}, with the invitation {Secrets.IdOf(invitation)}", request.Node);
-        IEnumerable<KnownVoter> voters = addresses.KnownVoters.OrderBy(voter => voter.Address != self.Cluster);
-        return new JsonResponse(
-            new AdmissionView(certificate, cluster.Id, [.. voters.Select(voter => new VoterView(voter.Name, voter.Address))]));
+        return new JsonResponse(new AdmissionView(certificate, cluster.Id, ListVoters()));
     }
+
+    /// <summary>Anybody may learn of a revocation, but more only with a valid invitation for nodes.</summary>
+    private AdmissionView DescribeIdentity(HttpContext http, ClusterRules stored, string identity)
+    {
+        EnrolledNode? enrolled = stored.Nodes.FirstOrDefault(node => node.Identity == identity);
+        var view = new AdmissionView(Certificate: null, ClusterId: "", Voters: [], enrolled is { IsRevoked: true });
+        if (view.IsRevoked || CheckInvitation(http, stored, isForClient: false, out _) is not null)
+        {
+            return view;
+        }
+
+        return view with
+        {
+            ClusterId = cluster.Id,
+            Voters = ListVoters(),
+            IsConnected = monitor.Nodes.Any(node => node.IsConnected && node.Member.Id == enrolled?.Node),
+        };
+    }
+
+    private VoterView[] ListVoters() =>
+    [
+        .. addresses.KnownVoters.OrderBy(voter => addresses.Find(voter.Name) != self.Cluster)
+            .Select(voter => new VoterView(voter.Name, voter.Address)),
+    ];
 
     private async Task<IResult> LogInAsync(HttpContext http)
     {
@@ -131,16 +158,21 @@ internal sealed class AdmissionEndpoints(
     }
 
     /// <exception cref="ProblemException">The request has no valid invitation of this kind.</exception>
-    private Grant FindInvitation(HttpContext http, ClusterRules stored, bool isForClient)
+    private Grant FindInvitation(HttpContext http, ClusterRules stored, bool isForClient) =>
+        CheckInvitation(http, stored, isForClient, out Grant? invitation) is { } refusal
+            ? throw new ProblemException(refusal)
+            : invitation!;
+
+    private Problem? CheckInvitation(HttpContext http, ClusterRules stored, bool isForClient, out Grant? invitation)
     {
         ByteString hash = Secrets.Hash(ApiTokens.BearerOf(http));
-        Grant? invitation = stored.Invitations.FirstOrDefault(known => known.Hash == hash);
+        invitation = stored.Invitations.FirstOrDefault(known => known.Hash == hash);
         if (!_guesses.TryAttempt(Caller.Of(http).Name, isKnown: invitation is not null))
         {
-            throw new ProblemException(Problems.TooManyGuesses());
+            return Problems.TooManyGuesses();
         }
 
-        Problem? refusal = invitation switch
+        return invitation switch
         {
             null => Unknown(),
             _ when invitation.ExpiresMs <= time.GetUtcNow().ToUnixTimeMilliseconds() => Problems.InvitationRefused(
@@ -152,6 +184,5 @@ internal sealed class AdmissionEndpoints(
                 Problems.InvitationRefused("This invitation is for nodes: use it with 'jobnode join'."),
             _ => null,
         };
-        return refusal is null ? invitation! : throw new ProblemException(refusal);
     }
 }

@@ -13,9 +13,6 @@ namespace JobNode.Api.Rules;
 /// <summary>The routes that make, list and revoke invitations. <see cref="AdmissionEndpoints"/> takes them.</summary>
 internal static class InvitationEndpoints
 {
-    /// <summary>More addresses would only make the word longer.</summary>
-    private const int MaxAddresses = 3;
-
     public static void Map(IEndpointRouteBuilder routes)
     {
         routes.MapGet("/invitations", ListAsync).RequireScope("admin")
@@ -62,9 +59,8 @@ internal static class InvitationEndpoints
     {
         RequireCredentials(options);
         ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
-        var invitation =
-            new Invitation(
-                ParseKind(kind), stored.Authority, Secrets.Create(), [.. monitor.ListVoterApis(self.Api).Take(MaxAddresses)]);
+        string[] apis = [.. monitor.ListVoterApis(self.Api).Union(self.ListApis()).Take(Invitation.MaxAddresses)];
+        var invitation = new Invitation(ParseKind(kind), stored.Authority, Secrets.Create(), apis);
         Grant grant = invitation.ToGrant(http.Time.GetUtcNow(), ParseLifetime(expires));
         if (invitation.Kind == InvitationKind.Client)
         {

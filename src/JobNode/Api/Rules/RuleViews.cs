@@ -56,8 +56,9 @@ internal sealed record SettingView(string Name, string Value, bool Stored, IRead
 /// <param name="ClusterId">The cluster.</param>
 /// <param name="Voters">The name and the cluster address of each voter, the leader first.</param>
 /// <param name="IsRevoked">Whether that identity is revoked.</param>
+/// <param name="IsConnected">Whether a node with that identity is running; null unless the invitation is valid.</param>
 internal sealed record AdmissionView(
-    string? Certificate, string ClusterId, IReadOnlyList<VoterView> Voters, bool IsRevoked = false);
+    string? Certificate, string ClusterId, IReadOnlyList<VoterView> Voters, bool IsRevoked = false, bool? IsConnected = null);
 
 internal sealed record VoterView(string Name, string Address);
 

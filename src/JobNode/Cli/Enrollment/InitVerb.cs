@@ -31,6 +31,16 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
         return verb.WithAction((parsed, _) => flags.EnrollAsync(parsed, NodeVerb.Init, new InitVerb(parsed, flags).RunAsync));
     }
 
+    /// <param name="hosts">See <see cref="LocalAddress.List"/>.</param>
+    /// <returns>Null if there was nothing to choose.</returns>
+    internal static string? DescribeChoice(string[] hosts) => hosts switch
+    {
+        [] => "this machine has no network address. Once it has one, 'jobnode invite' makes invitations for other machines.",
+        [_] => null,
+        _ => $"this node advertises {hosts[0]}, but the machine also has {string.Join(", ", hosts[1..])}. To make the other "
+            + "nodes use one of those, repeat this command with --advertise ADDRESS.",
+    };
+
     private Task RunAsync()
     {
         string serve = flags.StartCommand(parsed);
@@ -45,11 +55,17 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
 
         Listening listening = flags.Read(parsed, new Listening { Preferred = LocalAddress.List().FirstOrDefault() });
         NodeOptions options = flags.ToOptions(parsed, listening);
-        string api = OwnAddresses.Of(options).Api;
-        (Invitation node, Invitation client) = Found(listening, options, api);
+        OwnAddresses self = OwnAddresses.Of(options);
+        string api = self.Api;
+        (Invitation node, Invitation client) = Found(listening, options, [.. self.ListApis().Take(Invitation.MaxAddresses)]);
         if (HostPort.TryParse(api, null, out HostPort address, out _) && address.IsLoopback)
         {
             parsed.WriteNotice($"the invitations name {api}, so they work only on this machine.");
+        }
+
+        if (self.IsLearned && DescribeChoice(LocalAddress.List()) is { } choice)
+        {
+            parsed.WriteNotice(choice);
         }
 
         string founded = $"Founded a cluster at {api}. Start its first node with '{serve}'.";
@@ -78,7 +94,7 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
             """);
     }
 
-    private (Invitation Node, Invitation Client) Found(Listening listening, NodeOptions options, string api)
+    private (Invitation Node, Invitation Client) Found(Listening listening, NodeOptions options, string[] apis)
     {
         using var directory = new DataDirectory(_path);
         RequireAlone(directory);
@@ -86,8 +102,8 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
         using ECDsa key = Authority.CreateKey();
         using X509Certificate2 ca = Authority.Create(key, now, Authority.DefaultDays);
         ByteString fingerprint = NodeCredentials.FingerprintOf(ca);
-        var node = new Invitation(InvitationKind.Node, fingerprint, Secrets.Create(), [api]);
-        var client = new Invitation(InvitationKind.Client, fingerprint, Secrets.Create(), [api]);
+        var node = new Invitation(InvitationKind.Node, fingerprint, Secrets.Create(), apis);
+        var client = new Invitation(InvitationKind.Client, fingerprint, Secrets.Create(), apis);
         var asOperator = new Grant(client.ToGrant(now, Invitation.DefaultLifetime)) { Name = OperatorName, Scopes = { "admin" } };
         NodeCredentials.Create(_path, ca.ExportCertificatePem(), credentials =>
         {

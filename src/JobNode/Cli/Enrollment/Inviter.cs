@@ -13,6 +13,8 @@ using JobNode.Platform;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
+using JobNode.Settings;
+using JobNode.Transport;
 
 namespace JobNode.Cli.Enrollment;
 
@@ -29,13 +31,11 @@ internal sealed class Inviter : IDisposable
     private static readonly SettingNames Names = new(Node: "--via", Address: "--via", Ca: "the invitation");
     private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly ParseResult _parsed;
     private readonly HttpClient _http;
     private readonly Connection _connection;
 
     private Inviter(ParseResult parsed, Invitation invitation, string address, X509Certificate2 ca)
     {
-        _parsed = parsed;
         Address = address;
         Ca = ca;
         _http = CreateClient(parsed.Time, TrustVotersOf(ca));
@@ -56,47 +56,81 @@ internal sealed class Inviter : IDisposable
     public X509Certificate2 Ca { get; }
 
     /// <summary>The address of this machine from which it has reached the cluster.</summary>
-    public IPAddress? LocalAddress { get; private set; }
+    public string? LocalHost { get; private init; }
 
+    /// <summary>Runs an exchange with a node of the invitation's cluster. If it fails, the next one gets its turn.</summary>
+    /// <exception cref="JobNodeException">All attempts have failed, or the cluster refuses.</exception>
+    public static Task<T> UseAsync<T>(
+        ParseResult parsed, Invitation invitation, Func<Inviter, Task<T>> exchange, CancellationToken cancellation)
+    {
+        // A node that is just starting refuses connections at once. A firewall makes each attempt wait.
+        RetryPolicy search = Retries.ForRequest(parsed) with
+        {
+            Timeout = FetchTimeout,
+            OnOutage = _ => parsed.WriteNotice($"no answer from {string.Join(" or ", invitation.Addresses)} yet; trying again."),
+        };
+        bool isSearching = false;
+        RetryPolicy usual = Retries.ForRequest(parsed);
+        RetryPolicy retries = usual with
+        {
+            IsFinal = (failure, attempt) => isSearching || usual.IsFinal!(failure, attempt),
+            OnOutage = failure => parsed.WriteNotice($"{failure.Message} Trying again."),
+        };
+        return retries.RunAsync(AttemptAsync, cancellation);
+
+        async Task<T> AttemptAsync()
+        {
+            isSearching = true;
+            using Inviter inviter = await search.RunAsync(() => FindAsync(parsed, invitation, cancellation), cancellation);
+            isSearching = false;
+            invitation = invitation with { Addresses = [.. invitation.Addresses.OrderBy(address => address == inviter.Address)] };
+            return await exchange(inviter);
+        }
+    }
+
+    /// <summary>Returns the first of the invitation's nodes that is ready, or else the first that answers.</summary>
     /// <exception cref="JobNodeException">No node of the invitation's cluster answers at any of its addresses.</exception>
     public static async Task<Inviter> FindAsync(ParseResult parsed, Invitation invitation, CancellationToken cancellation)
     {
         Crypto.RequireTls();
-        IPAddress? local = null;
-
-        // Nothing that this client receives is trusted, and it sends nothing but the path.
-        using HttpClient anybody = CreateClient(
-            parsed.Time,
-            new() { RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null },
-            onConnected: address => local = address);
-        List<string> problems = [];
-        bool isAnySilent = false;
-        foreach (string address in invitation.Addresses)
+        using var timeout = new TimeoutTokenSource(FetchTimeout, parsed.Time, cancellation);
+        using var decided = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token);
+        Task<Probe>[] probes =
+            [.. invitation.Addresses.Select(address => ProbeAsync(address, invitation, parsed.Time, decided.Token))];
+        foreach (Task<Probe> probe in probes)
         {
-            try
+            if ((await probe).IsReady)
             {
-                X509Certificate2? ca = await FetchCaAsync(anybody, address, parsed.Time, cancellation);
-                if (ca is not null && NodeCredentials.FingerprintOf(ca) == invitation.Fingerprint)
-                {
-                    return new Inviter(parsed, invitation, address, ca) { LocalAddress = local };
-                }
-
-                problems.Add($"{address} is not a node of this invitation's cluster");
-            }
-            catch (Exception error) when (
-                error is HttpRequestException or OperationCanceledException && !cancellation.IsCancellationRequested)
-            {
-                isAnySilent = true;
-                string reason = error is HttpRequestException ? error.GetBaseException().Message.TrimEnd('.') : "timed out";
-                problems.Add($"no answer over HTTPS from {address} ({reason})");
+                await decided.CancelAsync();
             }
         }
 
+        Probe[] results = await Task.WhenAll(probes);
+        cancellation.ThrowIfCancellationRequested();
+        if (results.Where(result => result.Ca is not null).MaxBy(result => result.IsReady) is { } best)
+        {
+            return new Inviter(parsed, invitation, best.Address, best.Ca!) { LocalHost = LocalAddress.OfSource(best.Local!) };
+        }
+
+        IEnumerable<string> problems = results.Select(result => result.Failure is { } reason
+            ? $"no answer over HTTPS from {result.Address} ({reason})"
+            : $"{result.Address} is not a node of this invitation's cluster");
+        bool isAnySilent = Array.Exists(results, result => result.Failure is not null);
+        string check = isAnySilent
+            ? "Check that no firewall blocks that port, and that 'jobnode serve' runs there."
+            : "Ask for a new invitation.";
         throw new JobNodeException(
             isAnySilent ? JobNodeException.Unreachable : JobNodeException.UnexpectedResponse,
-            $"{string.Join("; ", problems)}. The invitation's secret was not sent. Check that 'jobnode serve' runs there, or "
-            + "name another voter with --via.");
+            $"{string.Join("; ", problems)}. The invitation's secret was not sent. "
+            + $"{DescribeOwnAddress(invitation.Addresses) ?? check} To try another address of a voter, name it with --via.");
     }
+
+    /// <summary>Explains addresses that lead to no other machine, because this one has them all; otherwise null.</summary>
+    public static string? DescribeOwnAddress(IEnumerable<string> addresses) =>
+        addresses.Select(OwnAddresses.HostOf).Except(LocalAddress.List()).Any()
+            ? null
+            : "This machine has that address itself. If the node is here, check that 'jobnode serve' runs. Otherwise, start it "
+                + "with an --advertise that this machine can reach.";
 
     public static SslClientAuthenticationOptions TrustVotersOf(X509Certificate2 ca) => new()
     {
@@ -104,14 +138,15 @@ internal sealed class Inviter : IDisposable
         RemoteCertificateValidationCallback = RequireVoter,
     };
 
+    /// <summary>Returns the host that has answered, with the port of a cluster address.</summary>
+    public string WithPortOf(string address) =>
+        $"{new HostPort(OwnAddresses.HostOf(Address), new Uri($"https://{address}/").Port)}";
+
     /// <summary>Sends a request with the invitation's secret.</summary>
-    public async Task<T> PresentAsync<T>(string path, JsonTypeInfo<T> type, int attempts, CancellationToken cancellation)
+    public async Task<T> PresentAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation)
     {
         var request = new Request(HttpMethod.Post, path) { Timeout = TimeSpan.FromSeconds(30) };
-        RetryPolicy retries = Retries.ForRequest(_parsed, attempts);
-        string json = await retries.RunAsync(
-            () => _connection.SendAsync(request, Responses.ReadTextAsync, cancellation), cancellation);
-        return Responses.Parse(json, type);
+        return Responses.Parse(await _connection.SendAsync(request, Responses.ReadTextAsync, cancellation), type);
     }
 
     public void Dispose()
@@ -120,15 +155,41 @@ internal sealed class Inviter : IDisposable
         _http.Dispose();
     }
 
-    /// <returns>Null if the answer is no certificate.</returns>
-    private static async Task<X509Certificate2?> FetchCaAsync(
-        HttpClient anybody, string address, TimeProvider time, CancellationToken cancellation)
+    private static async Task<Probe> ProbeAsync(
+        string address, Invitation invitation, TimeProvider time, CancellationToken timeout)
     {
-        using var timeout = new TimeoutTokenSource(FetchTimeout, time, cancellation);
-        using HttpResponseMessage response = await anybody.GetAsync(new Uri($"https://{address}/ca.pem"), timeout.Token);
+        var probe = new Probe(address);
         try
         {
-            return X509Certificate2.CreateFromPem(await response.ReadTextAsync(timeout.Token));
+            // Nothing that this client receives is trusted, and it sends nothing but the path.
+            using HttpClient anybody = CreateClient(
+                time,
+                new() { RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null },
+                onConnected: local => probe.Local = local);
+            X509Certificate2? ca = await FetchCaAsync(anybody, address, timeout);
+            probe.Ca = ca is not null && NodeCredentials.FingerprintOf(ca) == invitation.Fingerprint ? ca : null;
+            if (probe.Ca is not null && invitation.Addresses.Count > 1)
+            {
+                using HttpClient voter = CreateClient(time, TrustVotersOf(probe.Ca));
+                using HttpResponseMessage readiness = await voter.GetAsync(new Uri($"https://{address}/readyz"), timeout);
+                probe.IsReady = readiness.IsSuccessStatusCode;
+            }
+        }
+        catch (Exception error) when (error is HttpRequestException or OperationCanceledException)
+        {
+            probe.Failure = error is HttpRequestException ? error.GetBaseException().Message.TrimEnd('.') : "timed out";
+        }
+
+        return probe;
+    }
+
+    /// <returns>Null if the answer is no certificate.</returns>
+    private static async Task<X509Certificate2?> FetchCaAsync(HttpClient anybody, string address, CancellationToken timeout)
+    {
+        using HttpResponseMessage response = await anybody.GetAsync(new Uri($"https://{address}/ca.pem"), timeout);
+        try
+        {
+            return X509Certificate2.CreateFromPem(await response.ReadTextAsync(timeout));
         }
         catch (CryptographicException)
         {
@@ -147,8 +208,7 @@ internal sealed class Inviter : IDisposable
             ConnectCallback = async (context, cancellation) =>
             {
                 var stream = (NetworkStream)await Dialer.ConnectAsync(context.DnsEndPoint, time, cancellation);
-                IPAddress local = ((IPEndPoint)stream.Socket.LocalEndPoint!).Address;
-                onConnected?.Invoke(local.IsIPv4MappedToIPv6 ? local.MapToIPv4() : local);
+                onConnected?.Invoke(((IPEndPoint)stream.Socket.LocalEndPoint!).Address);
                 return stream;
             },
         };
@@ -169,5 +229,20 @@ internal sealed class Inviter : IDisposable
         return NodeIdentity.Of(certificate).IsComputeOnly
             ? throw new PeerRejectedException("it is a compute-only node, which admits nobody. Name a voter with --via.")
             : true;
+    }
+
+    /// <summary>What one of the invitation's addresses leads to.</summary>
+    private sealed class Probe(string address)
+    {
+        public string Address => address;
+
+        public IPAddress? Local { get; set; }
+
+        /// <summary>Null unless it is the invitation's.</summary>
+        public X509Certificate2? Ca { get; set; }
+
+        public bool IsReady { get; set; }
+
+        public string? Failure { get; set; }
     }
 }

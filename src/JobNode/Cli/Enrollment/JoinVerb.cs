@@ -4,16 +4,11 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
-using Grpc.Core;
-using Grpc.Net.Client;
 using JobNode.Api;
 using JobNode.Api.Rules;
-using JobNode.Cli.Http;
 using JobNode.Cli.Output;
-using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
@@ -26,8 +21,6 @@ namespace JobNode.Cli.Enrollment;
 /// </summary>
 internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation invitation)
 {
-    private static readonly TimeSpan KeyTimeout = TimeSpan.FromSeconds(10);
-
     private readonly string _path = flags.DataDirectory(parsed);
 
     public static Verb Create()
@@ -50,50 +43,21 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
     private async Task RunAsync(CancellationToken cancellation)
     {
         NodeCredentials? existing = NodeCredentials.Find(_path);
+        JoinStatus status = existing is null
+            ? JoinStatus.Outsider
+            : await new RepeatedJoin(parsed, invitation, _path, existing).CheckAsync(cancellation);
         string outcome;
-        if (existing is not null && await IsStillMemberAsync(existing, cancellation))
+        if (existing is not null && status == JoinStatus.Member)
         {
             RequireSameKind(existing);
             outcome = $"{_path} already belongs to this cluster.{flags.Update(parsed, existing)}";
         }
         else
         {
-            outcome = await JoinAsync(existing, cancellation);
+            outcome = await JoinAsync(existing, isStale: status == JoinStatus.Stale, cancellation);
         }
 
         await parsed.WriteDetailAsync($"{outcome} Start its node with '{flags.StartCommand(parsed)}'.");
-    }
-
-    /// <summary>
-    /// A script may run this command at every boot, long after the invitation has expired, and while the other nodes are still
-    /// down. So a node counts as a member unless the cluster says otherwise.
-    /// </summary>
-    /// <exception cref="CliException">The directory belongs to another cluster.</exception>
-    private async Task<bool> IsStillMemberAsync(NodeCredentials credentials, CancellationToken cancellation)
-    {
-        if (NodeCredentials.FingerprintOf(credentials.ReadCa()) != invitation.Fingerprint)
-        {
-            throw new CliException(
-                $"{_path} belongs to another cluster than this invitation. Choose another --data-dir, or move that one away.");
-        }
-
-        bool hasExpired = !credentials.HasSigningKey
-            && new DateTimeOffset(credentials.ReadCertificate().NotAfter) < parsed.Time.GetUtcNow();
-        if (hasExpired || (!credentials.IsFounding && !DataDirectory.KnowsCluster(_path)))
-        {
-            return false;
-        }
-
-        try
-        {
-            using Inviter inviter = await Inviter.FindAsync(parsed, invitation, cancellation);
-            string path = $"/join?identity={credentials.ReadIdentity().Name}";
-            return !(await inviter.PresentAsync(path, ApiJson.Default.AdmissionView, attempts: 1, cancellation)).IsRevoked;
-        }
-        catch (Client.JobNodeException)
-        {
-            return true;
-        }
     }
 
     private void RequireSameKind(NodeCredentials credentials)
@@ -107,7 +71,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         }
     }
 
-    private async Task<string> JoinAsync(NodeCredentials? existing, CancellationToken cancellation)
+    private async Task<string> JoinAsync(NodeCredentials? existing, bool isStale, CancellationToken cancellation)
     {
         Listening listening = flags.Read(parsed, existing is null ? new Listening() : Listening.Read(existing));
         using var directory = new DataDirectory(_path);
@@ -117,11 +81,24 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
             throw HoldsJobs(jobs);
         }
 
-        using Inviter inviter = await parsed.RetryAsync(() => Inviter.FindAsync(parsed, invitation, cancellation), cancellation);
-        listening = listening with { Preferred = inviter.LocalAddress?.ToString() };
+        if (isStale)
+        {
+            parsed.WriteNotice($"{_path} is from another machine or address, or out of date, so it joins as a new node.");
+        }
+
+        return await Inviter.UseAsync(
+            parsed, invitation, inviter => EnrollAsync(inviter, directory, listening, jobs, isStale, cancellation), cancellation);
+    }
+
+    private async Task<string> EnrollAsync(
+        Inviter inviter, DataDirectory directory, Listening listening, int jobs, bool isStale, CancellationToken cancellation)
+    {
+        listening = listening with { Preferred = inviter.LocalHost };
         NodeOptions options = flags.ToOptions(parsed, listening);
         using ECDsa key = Authority.CreateKey();
-        AdmissionView admission = await AskAsync(inviter, directory, options, key, cancellation);
+
+        // A stale directory gets its new ID only once it is admitted. Its node reports that when it starts.
+        AdmissionView admission = await AskAsync(inviter, isStale ? "" : directory.NodeId, options, key, cancellation);
         bool isOwnLog = directory.ClusterId == admission.ClusterId;
         if (jobs > 0 && !isOwnLog)
         {
@@ -129,11 +106,20 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         }
 
         using X509Certificate2 certificate = X509Certificate2.CreateFromPem(admission.Certificate).CopyWithPrivateKey(key);
-        string signingKey = await FetchSigningKeyAsync(admission.Voters[0].Address, certificate, inviter.Ca, cancellation);
+        var port = new ClusterPort(certificate, inviter.Ca, parsed.Time);
+        VoterView leader = admission.Voters[0];
+        leader = leader with { Address = await FindLeaderAsync(port, inviter, leader, cancellation) };
+
+        // The signing key travels only between nodes.
+        string signingKey = await port.ReadSigningKeyAsync(leader.Address, cancellation);
 
         // A directory that knows its voters never founds a cluster of its own.
-        string[] voters = [.. admission.Voters.Select(voter => $"{voter.Name} {voter.Address}")];
-        if (directory.HasLog && !isOwnLog)
+        string[] voters = [.. admission.Voters.Skip(1).Prepend(leader).Select(voter => $"{voter.Name} {voter.Address}")];
+        if (isStale)
+        {
+            directory.StartOver("it was a copy or out of date, and has joined as a new node", voters, keepsLog: jobs > 0);
+        }
+        else if (directory.HasLog && !isOwnLog)
         {
             directory.StartOver("it has joined another cluster", voters, keepsLog: false);
         }
@@ -157,13 +143,13 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         + "--data-dir.");
 
     private static async Task<AdmissionView> AskAsync(
-        Inviter inviter, DataDirectory directory, NodeOptions options, ECDsa key, CancellationToken cancellation)
+        Inviter inviter, string node, NodeOptions options, ECDsa key, CancellationToken cancellation)
     {
         OwnAddresses self = OwnAddresses.Of(options);
         byte[] publicKey = key.ExportSubjectPublicKeyInfo();
         var request = new EnrollRequest
         {
-            Node = directory.NodeId,
+            Node = node,
             Address = self.Cluster,
             ApiAddress = self.Api,
             Hosts = { Listening.HostsOf(options) },
@@ -185,7 +171,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         try
         {
             string path = $"/join?request={Base64Url.EncodeToString(request.ToByteArray())}";
-            return await inviter.PresentAsync(path, ApiJson.Default.AdmissionView, Retries.DefaultAttempts, cancellation);
+            return await inviter.PresentAsync(path, ApiJson.Default.AdmissionView, cancellation);
         }
         finally
         {
@@ -194,32 +180,19 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         }
     }
 
-    /// <summary>
-    /// The signing key travels only between nodes, so this calls the cluster port with the new certificate. That also shows that
-    /// the port can be reached from here.
-    /// </summary>
-    /// <returns>Empty for a compute-only node.</returns>
-    private async Task<string> FetchSigningKeyAsync(
-        string leader, X509Certificate2 certificate, X509Certificate2 ca, CancellationToken cancellation)
+    /// <summary>Returns the address at which the leader's cluster port answers: the one that it advertises, or else the host at
+    /// which its API has. A leader that has only guessed its address learns the right one from this call.</summary>
+    /// <exception cref="CliException">It answers at neither.</exception>
+    private static async Task<string> FindLeaderAsync(
+        ClusterPort port, Inviter inviter, VoterView leader, CancellationToken cancellation)
     {
-        using var handler = new SocketsHttpHandler { UseProxy = false, SslOptions = Inviter.TrustVotersOf(ca) };
-        handler.SslOptions.ClientCertificates = [Crypto.PrepareForTls(certificate)];
-        using var channel = GrpcChannel.ForAddress($"https://{leader}", new GrpcChannelOptions { HttpHandler = handler });
-        using var timeout = new TimeoutTokenSource(KeyTimeout, parsed.Time, cancellation);
-        try
+        if ((await port.GreetAsync(leader.Address, cancellation)).Failure is not { } failure)
         {
-            return (await new Nodes.NodesClient(channel).ReadSigningKeyAsync(new(), cancellationToken: timeout.Token)).Pem;
+            return leader.Address;
         }
-        catch (RpcException error)
-        {
-            cancellation.ThrowIfCancellationRequested();
-            string reason = error.StatusCode == StatusCode.Cancelled
-                ? "timed out"
-                : error.Status.DebugException?.GetBaseException().Message ?? error.Status.Detail;
-            throw new CliException(
-                ExitCode.Unreachable,
-                $"no answer from the cluster port {leader} ({reason.TrimEnd('.')}). Open it to this machine, and repeat the "
-                + "command.");
-        }
+
+        string other = inviter.WithPortOf(leader.Address);
+        bool isLeader = other != leader.Address && (await port.GreetAsync(other, cancellation)).Name == leader.Name;
+        return isLeader ? other : throw failure;
     }
 }

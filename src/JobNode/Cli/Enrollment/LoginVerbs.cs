@@ -52,17 +52,22 @@ internal static class LoginVerbs
     private static async Task LogInAsync(ParseResult parsed, Invitation invitation, CancellationToken cancellation)
     {
         SavedLogin login = PlaceOfLogin(parsed);
-        using Inviter inviter = await parsed.RetryAsync(() => Inviter.FindAsync(parsed, invitation, cancellation), cancellation);
-        LoginView granted =
-            await inviter.PresentAsync("/login", ApiJson.Default.LoginView, Retries.DefaultAttempts, cancellation);
+        (string address, string ca, LoginView granted) = await Inviter.UseAsync(
+            parsed,
+            invitation,
+            async inviter => (
+                inviter.Address,
+                inviter.Ca.ExportCertificatePem(),
+                await inviter.PresentAsync("/login", ApiJson.Default.LoginView, cancellation)),
+            cancellation);
         if (Directory.Exists(login.Root))
         {
             await GiveUpTokenAsync(parsed, login, cancellation);
         }
 
-        LoginFiles.Save(login, [inviter.Address, .. granted.Nodes], inviter.Ca.ExportCertificatePem(), granted.Token.Token!);
+        LoginFiles.Save(login, [address, .. granted.Nodes], ca, granted.Token.Token!);
         await parsed.WriteDetailAsync(
-            $"Logged in to the cluster at {inviter.Address} as {granted.Token.Name} ({string.Join(',', granted.Token.Scopes)}).\n"
+            $"Logged in to the cluster at {address} as {granted.Token.Name} ({string.Join(',', granted.Token.Scopes)}).\n"
             + $"Commands and the libraries now use it. Its CA and your token are in {login.Root}.");
         string[] overriding = ["JOBNODE_NODE", "JOBNODE_CA", "JOBNODE_TOKEN", "JOBNODE_TOKEN_FILE"];
         foreach (string name in overriding.Where(name => parsed.Variables.Find(name) is not null))

@@ -18,6 +18,9 @@ namespace JobNode.Security.Enrollment;
 /// <param name="Addresses">The API addresses of some voters.</param>
 internal sealed record Invitation(InvitationKind Kind, ByteString Fingerprint, string Secret, IReadOnlyList<string> Addresses)
 {
+    /// <summary>More addresses would only make the word longer.</summary>
+    public const int MaxAddresses = 3;
+
     public static readonly TimeSpan DefaultLifetime = TimeSpan.FromDays(1);
 
     private const int FingerprintBytes = 32;

@@ -1,0 +1,200 @@
+using System.CommandLine;
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Api;
+using JobNode.Api.Rules;
+using JobNode.Cli.Output;
+using JobNode.Client;
+using JobNode.Platform;
+using JobNode.Security.Enrollment;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Cli.Enrollment;
+
+/// <summary>What a data directory is to the cluster of an invitation.</summary>
+internal enum JoinStatus
+{
+    /// <summary>It needs a certificate.</summary>
+    Outsider,
+
+    Member,
+
+    /// <summary>Another machine may have its identity, or the cluster has replaced all voters that it knows.</summary>
+    Stale,
+}
+
+/// <summary>
+/// <c>jobnode join</c> on a directory that has credentials. A script may run that at every boot, long after the invitation has
+/// expired, and while the other nodes are still down. So a node counts as a member unless the cluster shows otherwise.
+/// </summary>
+internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, string path, NodeCredentials credentials)
+{
+    /// <summary>Within this many polls, the leader notices that a node has started or died.</summary>
+    private const int MaxPolls = 6;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>Also gives a member the voters' current addresses.</summary>
+    /// <exception cref="CliException">The directory belongs to another cluster, or its node cannot reach this one.</exception>
+    public async Task<JoinStatus> CheckAsync(CancellationToken cancellation)
+    {
+        if (NodeCredentials.FingerprintOf(credentials.ReadCa()) != invitation.Fingerprint)
+        {
+            throw new CliException(
+                $"{path} belongs to another cluster than this invitation. Choose another --data-dir, or move that one away.");
+        }
+
+        bool hasExpired = !credentials.HasSigningKey
+            && new DateTimeOffset(credentials.ReadCertificate().NotAfter) < parsed.Time.GetUtcNow();
+        if (hasExpired || (!credentials.IsFounding && !DataDirectory.KnowsCluster(path)))
+        {
+            return JoinStatus.Outsider;
+        }
+
+        try
+        {
+            using Inviter inviter = await Inviter.FindAsync(parsed, invitation, cancellation);
+            return await CheckWithAsync(inviter, cancellation);
+        }
+        catch (JobNodeException failure)
+        {
+            parsed.WriteNotice($"this node keeps the voters' addresses that it knows: {failure.Message}");
+            return JoinStatus.Member;
+        }
+    }
+
+    private async Task<JoinStatus> CheckWithAsync(Inviter inviter, CancellationToken cancellation)
+    {
+        using DataDirectory? directory = OpenUnlessRunning();
+        AdmissionView view = await AskAsync(inviter, isRunning: directory is null, cancellation);
+        if (view.IsRevoked)
+        {
+            return JoinStatus.Outsider;
+        }
+
+        if (directory is null)
+        {
+            return view.IsConnected == false
+                ? throw new CliException($"the node of {path} runs, but has not reached its cluster. Stop it, and join again.")
+                : JoinStatus.Member;
+        }
+
+        if (view.ClusterId.Length > 0 && directory.ClusterId.Length > 0 && view.ClusterId != directory.ClusterId)
+        {
+            return JoinStatus.Outsider;
+        }
+
+        return IsStale(directory, view) ? JoinStatus.Stale : await FindVotersAsync(inviter, directory, view, cancellation);
+    }
+
+    private DataDirectory? OpenUnlessRunning()
+    {
+        try
+        {
+            return new DataDirectory(path);
+        }
+        catch (IOException error) when (error.InnerException is { } cause && FileSystem.Current.IsLocked(cause))
+        {
+            return null;
+        }
+    }
+
+    private async Task<AdmissionView> AskAsync(Inviter inviter, bool isRunning, CancellationToken cancellation)
+    {
+        string query = $"/join?identity={credentials.ReadIdentity().Name}";
+        try
+        {
+            for (int poll = 1; ; poll++)
+            {
+                AdmissionView view = await inviter.PresentAsync(query, ApiJson.Default.AdmissionView, cancellation);
+                if (view.IsConnected is null || view.IsConnected == isRunning || poll == MaxPolls)
+                {
+                    return view;
+                }
+
+                await Task.Delay(PollInterval, parsed.Time, cancellation);
+            }
+        }
+        catch (JobNodeException failure) when (failure.IsTransient && !isRunning)
+        {
+            // The cluster may need this very node to elect a leader, and a greeting works without one.
+            return new AdmissionView(Certificate: null, ClusterId: "", Voters: []);
+        }
+    }
+
+    private bool IsStale(DataDirectory directory, AdmissionView view)
+    {
+        if (view.IsConnected is not { } isRunningElsewhere)
+        {
+            return false;
+        }
+
+        if (directory.HasLog)
+        {
+            return isRunningElsewhere || !view.Voters.IntersectBy(ReadVoters(directory).Keys, voter => voter.Name).Any();
+        }
+
+        // While the original is off, a copy looks like a node that has moved. Without a log, either can afford a new identity.
+        return isRunningElsewhere || IsOnOtherMachine();
+    }
+
+    private bool IsOnOtherMachine() => Listening.Read(credentials).Preferred is { } host
+        && !new HostPort(host, 0).IsLoopback
+        && !LocalAddress.List().Contains(host);
+
+    /// <summary>Greets the voters wherever they may be, and records where they answer.</summary>
+    private async Task<JoinStatus> FindVotersAsync(
+        Inviter inviter, DataDirectory directory, AdmissionView view, CancellationToken cancellation)
+    {
+        using X509Certificate2 certificate = CertificateFile.ReadPair(credentials.Tls.Certificate, credentials.Tls.Key).Leaf;
+        var port = new ClusterPort(certificate, inviter.Ca, parsed.Time);
+        Dictionary<string, string[]> known = ReadVoters(directory);
+        string[] addresses = view.Voters.Count > 0
+            ? [.. view.Voters.Select(voter => voter.Address)]
+            : [.. known.Values.Select(fields => fields[^1])];
+        ClusterPort.Greeting[] greetings = await Task.WhenAll(
+            addresses.Union(addresses.Select(inviter.WithPortOf)).Select(address => port.GreetAsync(address, cancellation)));
+        if (Array.Exists(greetings, greeting => greeting.Reply?.Node == directory.NodeId))
+        {
+            return JoinStatus.Stale;
+        }
+
+        ClusterPort.Greeting[] answered =
+            [.. greetings.Where(greeting => greeting.Reply is not null).DistinctBy(found => found.Name)];
+        if (answered.Length == 0 && greetings is [{ Failure: { } failure }, ..])
+        {
+            // A node that may vote renews an expired certificate only when it starts.
+            if (new DateTimeOffset(certificate.NotAfter) > parsed.Time.GetUtcNow())
+            {
+                throw failure;
+            }
+
+            parsed.WriteNotice("this node's certificate has expired. If it does not find its cluster, stop it, and join again.");
+        }
+
+        foreach (ClusterPort.Greeting voter in answered)
+        {
+            string[] fields = known.GetValueOrDefault(voter.Name!, [voter.Name!, ""]);
+            known[voter.Name!] = [.. fields[..^1], voter.Address];
+        }
+
+        // If two voters have the same address, the first line counts.
+        directory.KnownVoters =
+        [
+            .. known.OrderBy(voter => !Array.Exists(answered, found => found.Name == voter.Key))
+                .Select(voter => string.Join(' ', voter.Value)),
+        ];
+        if (IsOnOtherMachine())
+        {
+            parsed.WriteNotice(
+                $"this node had another address before. If {path} is a copy, and the original will run again, delete it here and "
+                + "repeat the command.");
+        }
+
+        return JoinStatus.Member;
+    }
+
+    private static Dictionary<string, string[]> ReadVoters(DataDirectory directory) =>
+        AddressBook.Parse(directory.KnownVoters).ToDictionary(fields => fields[0]);
+}
