@@ -174,7 +174,7 @@ internal sealed class DataWatch(
             string restore = lacksCredentials
                 ? commands.Restore(backup.Name)
                 : "restore that backup as docs/operations.md#files-were-deleted says";
-            string choice = isAlone ? "" : " if no other voter has a higher index,";
+            string choice = isAlone ? "" : " start them. Only if most voters have lost their data, and none has a higher index,";
             return $"It has saved {HumanFormat.Count(backup.Jobs, "job")} to {backup.Name} (index {backup.Index}). "
                 + $"{next}{choice} {restore}.";
         }
