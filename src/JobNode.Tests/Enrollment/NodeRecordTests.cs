@@ -1,7 +1,9 @@
 using JobNode.Cli;
+using JobNode.Cli.Enrollment;
 using JobNode.Cli.Http;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
+using JobNode.Settings;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
@@ -79,6 +81,32 @@ public sealed class NodeRecordTests : IDisposable
         await AcceptAsync("serve", "copy");
 
         Assert.Equal(PathOf("copy"), Recorded.Node!.Directory);
+    }
+
+    [Fact]
+    public async Task A_join_elsewhere_is_sent_to_the_nodes_directory_while_that_exists()
+    {
+        await AcceptAsync("init", "real");
+        var check = new RecordCheck(new NodeOptions { DataDirectory = PathOf("other"), StateFolders = _machine }, NodeVerb.Join);
+        string advice = $"'jobnode join INVITATION --data-dir {PathOf("real")}'";
+        Assert.Contains(advice, Assert.Throws<CliException>(check.RequireFree).Message);
+
+        Directory.Delete(PathOf("real/credentials"), recursive: true);
+        Assert.Contains(advice, Assert.Throws<CliException>(check.RequireFree).Message);
+
+        Directory.Delete(PathOf("real"), recursive: true);
+        check.RequireFree();
+    }
+
+    [Fact]
+    public async Task A_lock_does_not_hide_a_record()
+    {
+        Needs.Unix();
+        await AcceptAsync("init", "real");
+
+        await using FileStream locked = File.Open(Recorded.FullName, FileMode.Open, FileAccess.Read, FileShare.None);
+
+        Assert.Equal(["real"], Followed(port: null));
     }
 
     [Fact]
@@ -190,8 +218,9 @@ public sealed class NodeRecordTests : IDisposable
 
     private async Task<string> RefuseAsync(string command, string directory)
     {
-        CliRun run = await CliRun.OnAsync(_machine, $"{command} --data-dir {PathOf(directory)}");
+        CliRun run = await CliRun.OnAsync(_machine, command, ("JOBNODE_DATA_DIR", PathOf(directory)));
         Assert.Equal(ExitCode.Failed, run.Code);
+        Assert.DoesNotContain("JOBNODE_DATA_DIR", run.Errors);
         return run.Errors;
     }
 }

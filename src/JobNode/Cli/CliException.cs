@@ -21,4 +21,7 @@ internal sealed class CliException(int code, string message) : Exception(message
     }
 
     public int Code => code;
+
+    /// <summary>Whether the remedy is certain, so that no advice to change a variable may be added.</summary>
+    public bool IsComplete { get; init; }
 }

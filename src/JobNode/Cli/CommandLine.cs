@@ -97,7 +97,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         catch (Exception error) when (error.IsCommandFailure || error is IOException)
         {
             (string? name, string value) = FindRelatedVariable(error, arguments.UsedVariables);
-            if (name is null)
+            if (name is null || error is CliException { IsComplete: true })
             {
                 throw;
             }

@@ -93,7 +93,7 @@ internal readonly record struct FileOwner(uint User, uint Group)
     private static string[]? FindAccount(uint user)
     {
         const string Accounts = "/etc/passwd";
-        IEnumerable<string> lines = MayRead(Accounts) ? File.ReadLines(Accounts) : [];
+        string[] lines = MayRead(Accounts) ? FileSystem.Current.ReadText(Accounts).Split('\n') : [];
         return lines.Select(line => line.Split(':')).FirstOrDefault(fields => fields.ElementAtOrDefault(2) == $"{user}");
     }
 

@@ -47,7 +47,8 @@ internal sealed record StateFolders
         string? home = Below(ReadPath("XDG_STATE_HOME"), "jobnode") ?? InHome(ReadPath("HOME") ?? FileOwner.HomeOf(self));
 
         // 'sudo -E' and a Mac's sudo keep the variables. A folder that root created there would shut its user out.
-        bool isCallersHome = caller != self && home is not null && FileOwner.Of(FullPaths.NearestExisting(home)).User == caller;
+        bool isCallersHome = caller != self && home is not null
+            && FileSystem.Current.Stat(FullPaths.NearestExisting(home)).Owner.User == caller;
         string? callersHome = caller == self ? null : InHome(FileOwner.HomeOf(caller));
         return new StateFolders
         {
@@ -107,7 +108,7 @@ internal sealed record StateFolders
     private static string ReadMachineId()
     {
         const string IdFile = "/etc/machine-id";
-        string id = FileOwner.MayRead(IdFile) ? File.ReadAllText(IdFile).Trim() : "";
+        string id = FileOwner.MayRead(IdFile) ? FileSystem.Current.ReadText(IdFile).Trim() : "";
         return id.Length == 0 ? "" : $"{XxHash32.HashToUInt32(Encoding.UTF8.GetBytes(id)):x8}";
     }
 }

@@ -25,9 +25,10 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
 
         string records = HumanFormat.List([.. objecting.Select(file => Shell.Quote(file.FullName))]);
         string second = isRecorded ? "" : " A second node needs its own --data-dir, --listen and --cluster-listen.";
-        throw new CliException(
+        string message =
             $"{RecordAdvice.Describe(first, options.StateFolders)}{SuggestJoin(first)} To forget that node and start afresh in "
-            + $"{_wanted.Directory}, stop it, and delete {records}.{second}");
+            + $"{_wanted.Directory}, stop it, and delete {records}.{second}";
+        throw new CliException(message) { IsComplete = true };
     }
 
     /// <summary>An open node at the default address would get this machine's jobs, whichever interface the other has.</summary>

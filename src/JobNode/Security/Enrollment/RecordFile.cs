@@ -87,7 +87,7 @@ internal sealed record RecordFile(string FullName, int Port, NodeRecord? Node, b
     {
         try
         {
-            return NodeRecord.Parse(File.ReadAllText(path));
+            return NodeRecord.Parse(FileSystem.Current.ReadText(path));
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
