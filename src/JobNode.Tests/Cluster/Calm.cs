@@ -29,18 +29,17 @@ internal sealed class Calm(ClusterUnderTest cluster)
     /// <summary>Adds to the hooks of a node's outgoing connections.</summary>
     public NetworkHooks Wrap(int node, NetworkHooks hooks) => hooks with
     {
-        Http = inner =>
-        {
-            if (_failureClock.IsStopped)
-            {
-                var sockets = (SocketsHttpHandler)inner;
-                sockets.ConnectTimeout = Timeout.InfiniteTimeSpan;
-                sockets.KeepAlivePingDelay = Timeout.InfiniteTimeSpan;
-            }
-
-            return new PreVoteGate(this, node, hooks.Http(inner));
-        },
+        Http = inner => new PreVoteGate(this, node, hooks.Http(_failureClock.IsStopped ? RemoveTimeouts(inner) : inner)),
     };
+
+    /// <summary>These timers of a node's HTTP handler run in real time, whichever clock the node has.</summary>
+    public static HttpMessageHandler RemoveTimeouts(HttpMessageHandler handler)
+    {
+        var sockets = (SocketsHttpHandler)handler;
+        sockets.ConnectTimeout = Timeout.InfiniteTimeSpan;
+        sockets.KeepAlivePingDelay = Timeout.InfiniteTimeSpan;
+        return sockets;
+    }
 
     /// <summary>Whether an election that began before this leader won is about to depose it.</summary>
     public bool IsChallenged(int leader) => cluster

@@ -11,6 +11,7 @@ using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
+using JobNode.Transport;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -88,7 +89,8 @@ public sealed class OldNodeTests
         var kernel = KernelCatalog.Create("scalar");
         using (var directory = new DataDirectory(data.FullName))
         {
-            await using WebApplication node = NodeApp.Create(options, directory, kernel, new LenientClock());
+            NetworkHooks hooks = NetworkHooks.None with { Http = Calm.RemoveTimeouts };
+            await using WebApplication node = NodeApp.Create(options, directory, kernel, new LenientClock(), hooks);
 
             Exception? error = await Record.ExceptionAsync(new OldPeers(node.Services).RequireNoneAsync);
 
