@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.IO.Hashing;
 using System.Text;
 using JobNode.Storage;
@@ -39,7 +40,8 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
     /// <summary>Each sample is a copy of the files. On a real disk, that would take most of the time.</summary>
     private static readonly string Memory = Directory.Exists("/dev/shm") ? "/dev/shm" : Path.GetTempPath();
 
-    private readonly HashSet<UInt128> _checked = [];
+    /// <summary>The outcomes that have passed their check. Omitting a sync repeats most of those of the whole workload.</summary>
+    private static readonly ConcurrentDictionary<(Func<DiskWorkload> Workload, UInt128 Outcome), bool> s_passed = new();
 
     /// <summary>Returns a description of the first data loss, or null if there is none.</summary>
     public async Task<string?> FindLossAsync()
@@ -82,7 +84,8 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
         DiskWorkload workload = create();
         string root = Directory.CreateDirectory(Path.Combine(scratch, "disk")).FullName;
         await workload.PrepareAsync(root);
-        using var disk = new SimulatedDisk(root) { Skips = skips };
+        bool hasSkipped = false;
+        using var disk = new SimulatedDisk(root) { Skips = Skip };
         disk.CutPowerAfter(syncs);
         try
         {
@@ -104,18 +107,33 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
 
         return (loss, isFinished);
 
+        bool Skip(SyncRequest request)
+        {
+            bool isSkipped = skips?.Invoke(request) == true;
+            hasSkipped |= isSkipped;
+            return isSkipped;
+        }
+
         async Task<string?> CheckAsync(string when)
         {
+            // A loss before the first omitted sync would say nothing about that sync.
+            if (skips is not null && !hasSkipped)
+            {
+                return null;
+            }
+
             string survivors = Path.Combine(scratch, "left");
             for (int sample = 0; sample <= Samples; sample++)
             {
                 disk.CopySurvivors(survivors, sample == 0 ? null : new Random((syncs * Samples) + sample));
-                if (_checked.Add(HashOf(survivors, workload.Acknowledged))
+                UInt128 outcome = HashOf(survivors, workload.Acknowledged);
+                if (!s_passed.ContainsKey((create, outcome))
                     && await Record.ExceptionAsync(() => workload.CheckAsync(survivors)) is { } error)
                 {
                     return $"{when} (sample {sample}; acknowledged: {workload.Acknowledged}): {error}";
                 }
 
+                s_passed[(create, outcome)] = true;
                 Directory.Delete(survivors, recursive: true);
             }
 
