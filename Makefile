@@ -40,15 +40,18 @@ run: ## start one node on port 5000, from a quick build unless 'make publish' is
 # On Linux, PORTABLE is set only on request.
 ifeq ($(SYSTEM),Linux)
 run: $(if $(PORTABLE),publish)
+PORTABLE_TESTS := $(if $(PORTABLE),Suite!=System|Binary=Published)
 endif
 
-test: publish ## run the tests that need no other programs (FILTER= selects among all tests, such as FILTER=Hashing; PORTABLE=1)
-	@bash scripts/test.sh "$(FILTER)"
+test: ## run the quick tests, which need no native build (FILTER= selects among all tests, such as FILTER=Jobs; PORTABLE=1)
+	@bash scripts/require-sdk.sh
+	@bash scripts/test.sh "$(or $(FILTER),$(PORTABLE_TESTS))"
 
-test-system: publish test-tools ## install a browser, Python, Node.js and more, and run the tests that need them (FILTER=)
+test-system: test-tools ## run the slow tests, and those that need the native binary, a browser, Python or Node.js (FILTER=)
+	@bash scripts/require-sdk.sh
 	@bash scripts/test.sh "$(or $(FILTER),Suite=System)"
 
-stress: publish ## repeat the tests beside busy loops, and count the failures of each (ROUNDS=3, LOOPS=one per core, FILTER=)
+stress: ## repeat the tests beside busy loops, and count the failures of each (ROUNDS=3, LOOPS=one per core, FILTER=)
 	@ROUNDS="$(ROUNDS)" LOOPS="$(LOOPS)" bash scripts/stress.sh "$(FILTER)"
 
 # A test whose program cannot be installed is skipped, or fails with REQUIRE_TOOLS=1. Not every distribution packages the browser.
@@ -81,14 +84,14 @@ chaos: linux publish ## inject node, disk and network faults into a loaded clust
 interruptions: ## inject faults at every step of every membership change; 'make chaos' ends with this unless FAULTS is set
 	@HANG_AFTER=1h STEPS=all bash scripts/test.sh "$(or $(FILTER),InterruptionTests)" all
 
-mistakes: publish ## play an operator's mistakes on real nodes, as 'make chaos' does last (SEEDS=200, SEED=, JOBNODE_BINARY=)
+mistakes: ## play an operator's mistakes on real nodes, as 'make chaos' does last (SEEDS=200, SEED=, JOBNODE_BINARY=)
 	@HANG_AFTER=1h SEEDS="$(or $(SEEDS),200)" bash scripts/test.sh MistakeTests
 
 upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
 	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@FROM_BINARY="$(FROM_BINARY)" SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" bash scripts/upgrade.sh "$(FROM)"
 
-siege: linux publish ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
+siege: linux ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
 	@HANG_AFTER=2h SIEGE_SECONDS="$(or $(TIME),600)" bash scripts/test.sh SiegeTests all
 
 soak: linux $(if $(JOBNODE_BINARY),,publish) ## keep three small voters at their limits (TIME=20m, SEED=, JOBNODE_BINARY=)

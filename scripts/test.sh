@@ -2,8 +2,8 @@
 # Runs the tests, and prints a dot for each that passes; the last line is "N passed, N failed, N skipped".
 # A test that fails leaves the logs of its nodes in artifacts/test-results.
 # Usage: scripts/test.sh [FILTER [OUTPUT]]
-# FILTER has the syntax of 'dotnet test', and by default selects all but the system tests. With 'all' as OUTPUT, the tests that
-# pass show their output too.
+# FILTER is a namespace of the tests, such as Jobs, or has the syntax of 'dotnet test'. By default, it selects all but the system
+# tests. The binary is published first if a selected test runs it. With 'all' as OUTPUT, tests that pass show their output too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,16 +11,40 @@ mkdir -p artifacts
 rm -rf artifacts/test-results
 log=artifacts/test.log
 
+# As a part of a name, Jobs would also select every test whose sentence mentions jobs.
+filter=${1:-Suite!=System}
+if grep -rqsxF --include='*.cs' "namespace JobNode.Tests.$filter;" src/JobNode.Tests; then
+    filter=JobNode.Tests.$filter.
+fi
+
+# The analyzers take longer than the compiler, and 'make lint' runs them.
+runner() { dotnet run --project src/JobNode.Tests -c Release -p:RunAnalyzers=false "$@"; }
+
+publish_if_needed() {
+    local listing status=0
+    listing=$(runner -- --list-tests --filter "($filter)&Binary=Published" 2>&1) || status=$?
+    case $status in
+        0) MAKEFLAGS='' make -s publish >&4 2>&4 ;;
+        8) ;; # No such test.
+        *) echo "$listing" && return 1 ;;
+    esac
+}
+
 run_tests() {
-    # The analyzers take longer than the compiler, and 'make lint' runs them.
-    dotnet run --project src/JobNode.Tests -c Release -p:RunAnalyzers=false -- --filter "${1:-Suite!=System}" \
-        --ansi off --progress off --output detailed --show-stdout "${2:-failed}" \
-        --results-directory "$PWD/artifacts/test-results" --hangdump --hangdump-timeout "${HANG_AFTER:-5m}" --hangdump-type none
+    local built=""
+    echo "test: compiling the tests. After a change, this takes a minute or two on two cores." >&4
+    if [ -n "$1" ]; then
+        publish_if_needed || return 1
+        built=--no-build
+    fi
+    runner $built -- --filter "$filter" --ansi off --progress off --output detailed --show-stdout "${2:-failed}" \
+        --results-directory "$PWD/artifacts/test-results" \
+        --hangdump --hangdump-timeout "${HANG_AFTER:-5m}" --hangdump-type none 4>&-
 }
 
 # A process that a test has left behind may keep the pipe open, so a last line marks the end of the run.
 code=0
-{ run_tests "${1:-}" "${2:-}" 2>&1 && status=0 || status=$?; printf '\nend of run: %d\n' "$status"; } |
+{ run_tests "${1:-}" "${2:-}" 4>&2 2>&1 && status=0 || status=$?; printf '\nend of run: %d\n' "$status"; } |
     while IFS= read -r line; do
         if [[ $line = "end of run: "* ]]; then
             printf '%s' "${end:-}"
@@ -40,7 +64,7 @@ passed=$(count passed)
 failed=$(count failed)
 skipped=$(count skipped)
 
-[ -n "${1:-}" ] || echo "'make test-system' runs the other tests, which need a browser, Python, Node.js and more."
+[ -n "${1:-}" ] || echo "'make test-system' runs the slow tests, and those that need the native binary or other programs."
 
 # CI logs are often truncated to their tail, so list the skipped and failed tests last. A test may print any bytes.
 export LC_ALL=C

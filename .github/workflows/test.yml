@@ -28,7 +28,7 @@ jobs:
     runs-on: ubuntu-latest
     container: debian:12
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl gcc libc6-dev libicu72 make
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl libicu72 make
       - uses: actions/checkout@v7
       - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}

@@ -50,6 +50,7 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
     [InlineData(1_000, 6e9, 3_600, 120)]
     [InlineData(1_000, 9e9, 3_600, 120)]
     [InlineData(1_000, 2.5e9, 1_800, 60)]
+    [SystemTest]
     public void A_burst_ends_within_the_target_plus_the_launch_delay_and_its_workers_leave(
         int jobs, double iterations, int target, int delay)
     {
@@ -111,6 +112,7 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
     [InlineData(20, 1e9, 1)]
     [InlineData(8, 2.5e9, 1)]
     [InlineData(8, 2.5e9, 2.5)]
+    [SystemTest]
     public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(int jobs, double iterations, double speedup)
     {
         var cluster = new AutoscaledCluster { ChainSpeedup = speedup };

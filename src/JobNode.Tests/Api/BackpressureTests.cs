@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -10,6 +11,7 @@ public sealed class BackpressureTests
     [InlineData("--max-memory", 507, "memory-low", "memory")]
     [InlineData("--max-jobs", 429, "too-many-jobs", "--max-jobs)")]
     [InlineData("--max-jobs-per-client", 429, "too-many-jobs", "--max-jobs-per-client)")]
+    [SystemTest]
     public async Task New_jobs_are_rejected_when_a_limit_is_reached(string flag, int status, string type, string hint)
     {
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => flag switch

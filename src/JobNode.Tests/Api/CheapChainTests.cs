@@ -9,9 +9,11 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
+[SystemTest]
 public sealed class CheapChainTests
 {
     [Theory]

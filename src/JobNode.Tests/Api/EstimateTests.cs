@@ -1,9 +1,11 @@
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
+[SystemTest]
 public sealed class EstimateTests
 {
     [Fact]

@@ -2,6 +2,7 @@ using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;
@@ -71,6 +72,7 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
     }
 
     [Fact]
+    [SystemTest]
     public void It_keeps_the_last_500_events_and_a_day_of_minutes()
     {
         EventHistory history = Open();

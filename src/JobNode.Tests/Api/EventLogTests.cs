@@ -1,9 +1,11 @@
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Api;
 
+[SystemTest]
 public sealed class EventLogTests
 {
     [Fact]

@@ -6,10 +6,12 @@ using JobNode.Api.Legacy;
 using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Api;
 
+[SystemTest]
 public sealed class EventsEndpointTests
 {
     [Fact]

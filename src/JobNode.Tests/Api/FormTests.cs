@@ -3,16 +3,18 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>Every part of a form becomes a job, a setting or an error.</summary>
 public sealed class FormTests(OneNode node) : IClassFixture<OneNode>
 {
-    [Fact]
-    public async Task Random_forms_in_random_segments_mean_what_their_sender_meant()
+    [Theory]
+    [Seeds(3_000, quick: 300, First = 0, GroupSize = 3_000)]
+    public async Task Random_forms_in_random_segments_mean_what_their_sender_meant(int firstSeed, int count)
     {
-        for (int seed = 0; seed < 3_000; seed++)
+        foreach (int seed in Enumerable.Range(firstSeed, count))
         {
             var form = new RandomForm(seed);
             var fields = new JobFields();
@@ -30,6 +32,7 @@ public sealed class FormTests(OneNode node) : IClassFixture<OneNode>
     [Theory]
     [InlineData("/enqueue", 1)]
     [InlineData("/jobs", int.MaxValue)]
+    [SystemTest]
     public async Task A_random_form_becomes_exactly_its_jobs_or_an_error(string path, int maxFiles)
     {
         for (int seed = 0; seed < 60; seed++)

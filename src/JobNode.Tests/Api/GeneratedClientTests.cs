@@ -8,6 +8,7 @@ using NSwag.CodeGeneration.CSharp;
 namespace JobNode.Tests.Api;
 
 /// <summary>Tests <c>/openapi.json</c> with an NSwag-generated client.</summary>
+[SystemTest]
 public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
 {
     private const string Program = """
@@ -44,7 +45,6 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         """;
 
     [Fact]
-    [SystemTest]
     public async Task A_generated_client_sends_a_job_and_gets_its_result()
     {
         OpenApiDocument description = await OpenApiDocument.FromJsonAsync(await node.Http.GetStringAsync("/openapi.json"));

@@ -8,11 +8,13 @@ using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Hosting;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>Changes that take several commands, and what happens between two of them.</summary>
+[SystemTest]
 public sealed class LargeChangeTests
 {
     private const int Count = 3 * Limits.MaxJobsPerCommand;

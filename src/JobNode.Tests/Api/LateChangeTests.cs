@@ -9,11 +9,13 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>A delayed duplicate of a change arrives after its client has retried it and moved on.</summary>
+[SystemTest]
 public sealed class LateChangeTests
 {
     [Fact]

@@ -4,6 +4,7 @@ using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Jobs.Text;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Api;
@@ -12,6 +13,7 @@ namespace JobNode.Tests.Api;
 /// Feeds long, random and repetitive input to every parser. Allocations must stay linear in the input, no regex may time out, and
 /// a quadratic algorithm would hang the test.
 /// </summary>
+[SystemTest]
 public sealed class LongInputTests
 {
     private const int Characters = 100_000;

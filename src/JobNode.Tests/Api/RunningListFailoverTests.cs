@@ -1,10 +1,12 @@
 using JobNode.Api;
 using JobNode.Membership;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>Selects the running jobs on a new leader, before the worker that computes one has reconnected.</summary>
+[SystemTest]
 public sealed class RunningListFailoverTests : IAsyncDisposable
 {
     private const int Worker = 3;

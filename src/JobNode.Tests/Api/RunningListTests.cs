@@ -1,10 +1,12 @@
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>Pages through the running jobs, which the leader lists anew for each page.</summary>
+[SystemTest]
 public sealed class RunningListTests : IAsyncDisposable
 {
     private const int JobCount = 4;

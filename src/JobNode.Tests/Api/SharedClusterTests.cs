@@ -1,11 +1,13 @@
 using JobNode.Api;
 using JobNode.Forwarding;
 using JobNode.Protocol;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Api.OneNode;
 
 namespace JobNode.Tests.Api;
 
 /// <summary>Several clients on one cluster.</summary>
+[SystemTest]
 public sealed class SharedClusterTests
 {
     private const string Own = "Prefer: own-jobs";

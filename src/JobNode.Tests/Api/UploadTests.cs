@@ -6,6 +6,7 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Harness;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -213,6 +214,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_client_that_sends_everything_before_reading_still_sees_the_rejection()
     {
         const int Segments = 14;
@@ -261,6 +263,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
+    [SystemTest]
     public async Task The_size_limit_applies_after_decompression_and_unknown_encodings_are_rejected()
     {
         var bomb = new ByteArrayContent(Compress(new byte[OneNode.MaxBodyBytes + 1], "gzip"));

@@ -1,9 +1,11 @@
 using System.Security.Cryptography;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Cli.SharedNode;
 
 namespace JobNode.Tests.Cli;
 
 /// <summary>A directory goes in and its results come out, on a node that several clients share.</summary>
+[SystemTest]
 public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNode>
 {
     [Fact]

@@ -1,10 +1,12 @@
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
 /// <summary>Tests <c>jobnode verify --cluster</c>.</summary>
+[SystemTest]
 public sealed class ClusterHasherTests : IDisposable
 {
     private readonly string _file = Path.GetTempFileName();

@@ -34,8 +34,6 @@ public sealed class FolderRunTests : IAsyncLifetime
     private int _requestsUntilMove = -1;
     private int _requestsUntilDeath = -1;
 
-    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 4)];
-
     private string Folder => $"{_root}/in";
 
     public async ValueTask InitializeAsync()
@@ -56,7 +54,7 @@ public sealed class FolderRunTests : IAsyncLifetime
     }
 
     [Theory]
-    [MemberData(nameof(Seeds))]
+    [Seeds(4, quick: 1)]
     public async Task After_every_run_that_succeeds_the_batch_lists_the_folder_as_it_is(int seed)
     {
         var random = new Random(seed);

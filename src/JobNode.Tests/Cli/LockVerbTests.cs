@@ -9,6 +9,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
+[SystemTest]
 public sealed class LockVerbTests : IDisposable
 {
     private const string Secret = "correct horse battery staple";
@@ -142,6 +143,7 @@ public sealed class LockVerbTests : IDisposable
     }
 
     [Fact]
+    [BinaryTest]
     public async Task A_lock_and_a_token_may_come_from_standard_input()
     {
         string program = Needs.Binary();

@@ -6,6 +6,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Cli;
 
 /// <summary>How commands behave when their terminal closes, their reader exits, or they are killed.</summary>
+[BinaryTest]
 public sealed class LostReaderTests
 {
     private static string Binary => Needs.Binary();

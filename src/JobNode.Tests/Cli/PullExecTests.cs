@@ -101,6 +101,7 @@ public sealed class PullExecTests : IDisposable
     }
 
     [Fact]
+    [BinaryTest]
     public async Task Ctrl_C_lets_the_command_finish_and_acknowledges_its_result()
     {
         var results = new FakeResults(2);
@@ -116,6 +117,7 @@ public sealed class PullExecTests : IDisposable
     }
 
     [Fact]
+    [BinaryTest]
     public async Task A_second_Ctrl_C_ends_the_command_too()
     {
         var results = new FakeResults(1);

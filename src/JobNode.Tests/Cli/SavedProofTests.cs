@@ -8,6 +8,7 @@ namespace JobNode.Tests.Cli;
 
 /// <summary>The flag --proofs, on a folder of three files. Two of them are equal, and so share a proof.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]
+[SystemTest]
 public sealed class SavedProofTests : IAsyncLifetime
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode-proofs-").FullName;

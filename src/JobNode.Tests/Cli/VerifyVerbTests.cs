@@ -6,6 +6,7 @@ using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Tests.Hashing;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;
@@ -59,6 +60,7 @@ public sealed class VerifyVerbTests : IDisposable
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_saved_proof_can_be_checked_without_a_cluster()
     {
         string verify = $"verify {_file} --iterations 50k --proof-file {Vectors.PathOf("proofs/")}";
@@ -102,6 +104,7 @@ public sealed class VerifyVerbTests : IDisposable
     [Theory]
     [InlineData("sha256", "utf-8")]
     [InlineData("sha512", "utf-16")]
+    [SystemTest]
     public async Task A_published_list_is_checked_against_the_expected_length_and_result(string hash, string encoding)
     {
         var chain = new TestChain(hash, pieces: 4, step: 32);
@@ -159,6 +162,7 @@ public sealed class VerifyVerbTests : IDisposable
     [InlineData("sha256", true, "\n", "uppercase hex text with a newline.")]
     [InlineData("sha256", true, "\r\n", "uppercase hex text with CRLF.")]
     [InlineData("sha256", false, "  -\n", "hex text followed by")]
+    [SystemTest]
     public async Task A_chain_that_hashes_hex_text_gets_no_verdict(string hash, bool isUpper, string suffix, string form)
     {
         const int Step = 1500;
@@ -182,6 +186,7 @@ public sealed class VerifyVerbTests : IDisposable
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_verdict_on_a_piece_too_long_to_try_as_hex_text_says_what_it_assumes()
     {
         CliRun run = await CliRun.OfAsync($"verify {_file} --iterations 2e5 --result {0:x64}");
@@ -286,6 +291,7 @@ public sealed class VerifyVerbTests : IDisposable
     [InlineData("YSBzZWVkLg==\n", "ascii", "base64 text", "echo YSBzZWVkLg== | base64 -d")]
     [InlineData("a seed.\n", "ascii", "a line of text", "printf %s 'a seed.'")]
     [InlineData("a seed.", "utf-8", "a line of text", "printf %s 'a seed.'")]
+    [SystemTest]
     public async Task A_seed_that_was_saved_in_another_form_gets_no_verdict(
         string text, string encoding, string form, string command)
     {
@@ -307,6 +313,7 @@ public sealed class VerifyVerbTests : IDisposable
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_hex_seed_does_not_excuse_a_wrong_result()
     {
         await File.WriteAllTextAsync(_file, "6120736565642e\n");

@@ -4,6 +4,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 
+[SystemTest]
 public sealed class CliNetworkTests(OneNode node) : NetworkScenarios(node)
 {
     private protected override ClientDriver Driver => RunCommandAsync;

@@ -1,9 +1,11 @@
 using System.Collections.Concurrent;
 using JobNode.Client;
 using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 
+[SystemTest]
 public sealed class DotNetNetworkTests(OneNode node) : LibraryScenarios(node)
 {
     private protected override ClientDriver Driver => CallAsync;

@@ -3,10 +3,12 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api.Proxying;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
 /// <summary>Responses to requests that find no quorum or reach the wrong node.</summary>
+[SystemTest]
 public sealed class CommandTests
 {
     [Fact]

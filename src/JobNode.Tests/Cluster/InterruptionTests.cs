@@ -8,6 +8,7 @@ namespace JobNode.Tests.Cluster;
 /// <see cref="StepFault"/> at given steps instead. By default, that is the save of the configuration. With STEPS=all, as in
 /// <c>make chaos</c>, it is every sync and message of a run without faults.
 /// </summary>
+[SystemTest]
 public sealed class InterruptionTests(ITestOutputHelper output)
 {
     public static IEnumerable<object[]> Faults =>

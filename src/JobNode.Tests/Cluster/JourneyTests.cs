@@ -5,6 +5,7 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Tests.Security;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -12,6 +13,7 @@ namespace JobNode.Tests.Cluster;
 /// End-to-end scenarios of operators changing a cluster: adding nodes, changing addresses, moving to other machines, and back.
 /// Each starts with accepted jobs and ends with all of them on every voter.
 /// </summary>
+[SystemTest]
 public sealed class JourneyTests(ITestOutputHelper output)
 {
     [Fact]

@@ -1,10 +1,12 @@
 using System.Net;
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Membership;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
 /// <summary>A cluster stays available, whatever happens to one of its voters.</summary>
+[SystemTest]
 public sealed class RecoveryTests : IDisposable
 {
     private readonly ManualResetEventSlim _unblock = new();

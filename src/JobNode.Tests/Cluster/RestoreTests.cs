@@ -1,9 +1,11 @@
 using JobNode.Membership;
 using JobNode.Raft;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
 /// <summary>A restored backup becomes a new cluster, and never merges with another one.</summary>
+[SystemTest]
 public sealed class RestoreTests : IDisposable
 {
     private readonly string _backup = Path.GetTempFileName();

@@ -17,6 +17,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Cluster;
 
 /// <summary>A node gives up its data only to a live leader of the same cluster, and never bootstraps a second one.</summary>
+[SystemTest]
 public sealed class UnreadableDataTests
 {
     [Theory]

@@ -5,6 +5,7 @@ namespace JobNode.Tests.Deploy;
 
 /// <summary>Tests of the Debian package and the container image.</summary>
 [SystemTest("dpkg", "ip", "python3", "readelf", "systemctl")]
+[BinaryTest]
 public sealed class PackageTests
 {
     /// <summary>Compressing the package and unpacking it for each installation would take longer than all the rest.</summary>

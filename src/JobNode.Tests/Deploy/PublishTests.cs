@@ -12,7 +12,7 @@ public sealed class PublishTests
         folder=$(mktemp -d)
         trap 'rm -r "$folder"' EXIT
         export PATH=$folder:$PATH
-        unset PORTABLE MAKEFLAGS MAKELEVEL
+        unset FILTER PORTABLE MAKEFLAGS MAKELEVEL
         program() { install /dev/stdin "$folder/$1" <<<"#!/bin/sh"$'\n'"$2"; }
 
         """;
@@ -72,7 +72,7 @@ public sealed class PublishTests
             install -D scripts/test.sh "$folder/scripts/test.sh"
             bash "$folder/scripts/test.sh"
             """);
-        Assert.StartsWith("..\nfailed C (1ms)\n", run.Output);
+        Assert.Matches(@"^test: compiling.*\n\.\.\nfailed C \(1ms\)\n", run.Output);
         Assert.EndsWith("\n  Failed C (1ms)\n2 passed, 1 failed, 0 skipped\n", run.Output);
     }
 
@@ -105,6 +105,33 @@ public sealed class PublishTests
         Assert.Equal(1, run.Code);
         Assert.Contains("some tests did not run", run.Output);
         Assert.Contains(expected, run.Output);
+    }
+
+    [Theory]
+    [InlineData("test", "ran Suite!=System")]
+    [InlineData("test FILTER=Jobs", "ran JobNode.Tests.Jobs.")]
+    [InlineData("test FILTER=SnapshotTests", "ran SnapshotTests")]
+    [InlineData("test FILTER=SmokeTests", "publish: compiling ran SmokeTests")]
+    [InlineData("test FILTER=Broken", "error CS1002 aborted")]
+    [InlineData("test PORTABLE=1", "publish: compiling ran Suite!=System|Binary=Published")]
+    [InlineData("test-system -o test-tools", "publish: compiling ran Suite=System")]
+    public async Task The_binary_is_published_only_if_a_selected_test_runs_it(string arguments, string expected)
+    {
+        string output = await Shell.RunAsync($"""
+            {Folder}
+            {Checkout}
+            install -D /dev/stdin src/JobNode.Tests/Jobs/A.cs <<<'namespace JobNode.Tests.Jobs;'
+            mv "$folder/dotnet" "$folder/publish"
+            program dotnet '[ $1 = run ] || exec publish "$@"
+                case $* in
+                    *--list-tests*Broken*) echo error CS1002; exit 1 ;;
+                    *--list-tests*Smoke* | *--list-tests*System*) ;;
+                    *--list-tests*) exit 8 ;;
+                    *) echo "$*" | sed "s/.*--filter/ran/"; echo passed A ;;
+                esac'
+            make -s {arguments} 2>&1 | grep -Eo 'publish: compiling|^ran [^ ]*|error CS1002|aborted' | xargs
+            """);
+        Assert.Equal($"{expected}\n", output);
     }
 
     [Fact]

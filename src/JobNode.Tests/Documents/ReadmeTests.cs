@@ -4,6 +4,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Documents;
 
 [SystemTest("dash", "script", "zsh")]
+[BinaryTest]
 public sealed class ReadmeTests
 {
     [Fact]

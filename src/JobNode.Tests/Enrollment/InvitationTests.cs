@@ -102,6 +102,7 @@ public sealed class InvitationTests
     [InlineData("its own CA")]
     [InlineData("a copy of the CA's certificate")]
     [InlineData("a compute-only node's certificate")]
+    [SystemTest]
     public async Task An_impostor_at_the_right_address_learns_no_secret(string has)
     {
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 2);

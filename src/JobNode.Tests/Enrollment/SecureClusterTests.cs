@@ -14,6 +14,7 @@ using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Enrollment;
 
+[SystemTest]
 public sealed class SecureClusterTests
 {
     [Fact]

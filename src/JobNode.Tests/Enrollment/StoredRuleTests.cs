@@ -6,6 +6,7 @@ using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Enrollment;
@@ -18,10 +19,13 @@ public sealed class StoredRuleTests
     private readonly RuleStore _rules = new();
 
     [Fact]
+    [SystemTest]
     public async Task A_stored_setting_overrules_the_flags_of_all_nodes_until_it_is_unset()
     {
+        // If the first voters agreed, the difference would pass for a rolling change for five minutes.
+        ulong[] limits = [500, 600, 700, 7];
         await using var cluster = new ClusterUnderTest(4, adapt: (options, node) =>
-            options with { MaxIterations = node == 3 ? 7UL : 500, GivenSettings = node == 3 ? ["max-iterations"] : [] });
+            options with { MaxIterations = limits[node], GivenSettings = node == 3 ? ["max-iterations"] : [] });
         await cluster.StartAsync();
         await cluster.UntilFindingAsync("--max-iterations");
 

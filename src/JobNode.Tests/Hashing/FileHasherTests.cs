@@ -23,8 +23,6 @@ public sealed partial class FileHasherTests : IDisposable
     private readonly CancellationTokenSource _stop = new(TimeSpan.FromMinutes(1));
     private readonly ConcurrentQueue<SafeFileHandle> _opened = [];
 
-    public static TheoryData<int> Seeds => [.. Enumerable.Range(0, 24)];
-
     public void Dispose()
     {
         _stop.Cancel();
@@ -34,7 +32,7 @@ public sealed partial class FileHasherTests : IDisposable
     }
 
     [Theory]
-    [MemberData(nameof(Seeds))]
+    [Seeds(24, quick: 4, First = 0)]
     public async Task Random_lists_match_the_platform_and_a_failure_affects_only_its_file(int seed)
     {
         var random = new Random(seed);

@@ -41,6 +41,7 @@ public sealed unsafe class MessageLanesTests
 
     [Theory]
     [MemberData(nameof(Seeds))]
+    [SystemTest]
     public void Uploads_of_any_length_and_chunking_have_the_right_digest_while_others_are_aborted(int seed)
     {
         var random = new Random(seed);

@@ -10,6 +10,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Health;
 
 /// <summary>History gives way before new work is refused.</summary>
+[SystemTest]
 public sealed class FullQueueTests
 {
     private const long Limit = 1 << 20;

@@ -8,10 +8,12 @@ using JobNode.Settings;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Health;
 
 /// <summary>What the remaining nodes of an unhealthy cluster report in <c>jobnode status</c> and on the dashboard.</summary>
+[SystemTest]
 public sealed class HealthTests
 {
     [Fact]

@@ -6,10 +6,12 @@ using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Health;
 
 /// <summary>A node that cannot commit reports it, and a leader that causes the stall steps down.</summary>
+[SystemTest]
 public sealed class StallTests
 {
     [Fact]

@@ -10,21 +10,18 @@ namespace JobNode.Tests.Histories;
 
 /// <summary>
 /// Runs the clients of <c>make chaos</c> against in-process nodes under partitions and power failures, and checks the history.
-/// SEEDS=1000 runs that many histories; SEED=7 runs a single one.
 /// </summary>
 [Collection(nameof(ManyClusters))]
 public sealed class ClientHistoryTests
 {
     private const int Clients = 8;
 
-    [Fact]
-    public async Task Client_histories_are_consistent_under_faults()
+    [Theory]
+    [Seeds(8, quick: 2, GroupSize = 24)]
+    public async Task Client_histories_are_consistent_under_faults(int firstSeed, int count)
     {
-        int[] seeds = int.TryParse(Environment.GetEnvironmentVariable("SEED"), out int seed)
-            ? [seed]
-            : [.. Enumerable.Range(1, int.TryParse(Environment.GetEnvironmentVariable("SEEDS"), out int count) ? count : 8)];
         var failures = new ConcurrentQueue<string>();
-        await Parallel.ForEachAsync(seeds, ManyClusters.Bound, async (seed, _) =>
+        await Parallel.ForEachAsync(Enumerable.Range(firstSeed, count), ManyClusters.Bound, async (seed, _) =>
         {
             if (await RunAsync(seed) is { } failure)
             {

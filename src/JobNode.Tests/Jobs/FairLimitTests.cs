@@ -4,6 +4,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Jobs;
@@ -23,6 +24,7 @@ public sealed class FairLimitTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [SystemTest]
     public void A_client_that_pulls_all_its_results_leaves_room_for_others(bool hasBatchPerOrder)
     {
         Apply(new Command { UseFairLimits = true });

@@ -6,6 +6,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Jobs;
@@ -14,7 +15,12 @@ public sealed class JobStateMachineTests
 {
     private readonly JobStateMachine _machine = new(maxJobs: 5);
 
+    [Theory]
+    [Seeds(20, quick: 20, First = 0)]
+    public void One_history_matches_the_reference_model(int seed) => RunHistory(seed, seen: []);
+
     [Fact]
+    [SystemTest]
     public void It_matches_the_reference_model_across_snapshot_restores()
     {
         var seen = new HashSet<string>();

@@ -111,6 +111,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
+    [SystemTest]
     public void A_pull_skips_leased_results_without_scanning_them()
     {
         const int Jobs = 100_000;

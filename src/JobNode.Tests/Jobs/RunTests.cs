@@ -5,6 +5,7 @@ using JobNode.Jobs.Queries;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Jobs;
@@ -233,6 +234,7 @@ public sealed class RunTests
     }
 
     [Fact]
+    [SystemTest]
     public void Finishing_a_run_visits_no_job()
     {
         Send(1, string.Concat(Enumerable.Range(0, 20_000).Select(file => (char)(0x4e00 + file))));

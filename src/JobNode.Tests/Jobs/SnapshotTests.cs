@@ -5,6 +5,7 @@ using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Jobs;
@@ -12,34 +13,32 @@ namespace JobNode.Tests.Jobs;
 public sealed class SnapshotTests
 {
     /// <summary>Covers large queues with gaps, reused slots, and jobs that are much older than the rest.</summary>
-    [Fact]
-    public void A_state_restored_anywhere_in_a_long_history_continues_exactly_like_the_original()
+    [Theory]
+    [Seeds(3, quick: 1, First = 0)]
+    public void A_state_restored_anywhere_in_a_long_history_continues_exactly_like_the_original(int seed)
     {
-        for (int seed = 0; seed < 3; seed++)
+        var random = new Random(seed);
+        var original = new JobStateMachine();
+        var restored = new JobStateMachine();
+        int jobs = 0;
+        for (int step = 1; step <= 50; step++)
         {
-            var random = new Random(seed);
-            var original = new JobStateMachine();
-            var restored = new JobStateMachine();
-            int jobs = 0;
-            for (int step = 1; step <= 50; step++)
+            foreach (Command command in NextBurst(random, step, ref jobs))
             {
-                foreach (Command command in NextBurst(random, step, ref jobs))
+                if (!original.Apply(command, step).Equals(restored.Apply(command, step)))
                 {
-                    if (!original.Apply(command, step).Equals(restored.Apply(command, step)))
-                    {
-                        Assert.Fail($"seed {seed}, step {step}: {command}");
-                    }
+                    Assert.Fail($"seed {seed}, step {step}: {command}");
                 }
+            }
 
-                Assert.True(original.Tables.Checksum == restored.Tables.Checksum, $"seed {seed}, step {step}");
-                if (random.Next(6) == 0)
-                {
-                    restored.Tables = JobSnapshot.Read(new MemoryStream(Write(new JobSnapshot(restored.Tables))));
-                    Assert.True(
-                        JobStateMachineTests.ListAll(original.Tables).Select(job => job with { KeySlot = 0 }).SequenceEqual(
-                            JobStateMachineTests.ListAll(restored.Tables).Select(job => job with { KeySlot = 0 })),
-                        $"seed {seed}, step {step}");
-                }
+            Assert.True(original.Tables.Checksum == restored.Tables.Checksum, $"seed {seed}, step {step}");
+            if (random.Next(6) == 0)
+            {
+                restored.Tables = JobSnapshot.Read(new MemoryStream(Write(new JobSnapshot(restored.Tables))));
+                Assert.True(
+                    JobStateMachineTests.ListAll(original.Tables).Select(job => job with { KeySlot = 0 }).SequenceEqual(
+                        JobStateMachineTests.ListAll(restored.Tables).Select(job => job with { KeySlot = 0 })),
+                    $"seed {seed}, step {step}");
             }
         }
     }
@@ -107,6 +106,7 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    [SystemTest]
     public void A_corrupt_snapshot_is_rejected()
     {
         byte[] good = Write(new JobSnapshot(WithOneOfEverything()));

@@ -1,42 +1,41 @@
 using System.Runtime.CompilerServices;
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Jobs;
 
 public sealed class TableTests
 {
-    [Fact]
-    public void It_behaves_like_a_dictionary_however_it_grows_and_shrinks()
+    [Theory]
+    [Seeds(20, quick: 3, First = 0)]
+    public void It_behaves_like_a_dictionary_however_it_grows_and_shrinks(int seed)
     {
-        for (int seed = 0; seed < 20; seed++)
+        var random = new Random(seed);
+        var table = new Table<KeyRecord>();
+        var model = new Dictionary<UInt128, int>();
+        for (int step = 0; step < 40; step++)
         {
-            var random = new Random(seed);
-            var table = new Table<KeyRecord>();
-            var model = new Dictionary<UInt128, int>();
-            for (int step = 0; step < 40; step++)
+            int count = random.Next(3_000);
+            for (int i = 0; i < count; i++)
             {
-                int count = random.Next(3_000);
-                for (int i = 0; i < count; i++)
+                var item = new KeyRecord { Key = (UInt128)random.Next(1, 1 << 30), Job = (UInt128)i };
+                if (model.TryAdd(item.Key, 0))
                 {
-                    var item = new KeyRecord { Key = (UInt128)random.Next(1, 1 << 30), Job = (UInt128)i };
-                    if (model.TryAdd(item.Key, 0))
-                    {
-                        model[item.Key] = table.Add(item);
-                    }
+                    model[item.Key] = table.Add(item);
                 }
-
-                foreach (UInt128 key in model.Keys.Where(_ => random.Next(3) > 0).Take(random.Next(6_000)).ToArray())
-                {
-                    table.Remove(model[key]);
-                    model.Remove(key);
-                    Assert.Equal(-1, table.Find(key));
-                }
-
-                table.Pack(random.Next(200_000));
-                Assert.Equal((model.Count, table.RecomputeChecksum()), (table.Count, table.Checksum));
-                Assert.DoesNotContain(model, item => item.Value != table.Find(item.Key));
             }
+
+            foreach (UInt128 key in model.Keys.Where(_ => random.Next(3) > 0).Take(random.Next(6_000)).ToArray())
+            {
+                table.Remove(model[key]);
+                model.Remove(key);
+                Assert.Equal(-1, table.Find(key));
+            }
+
+            table.Pack(random.Next(200_000));
+            Assert.Equal((model.Count, table.RecomputeChecksum()), (table.Count, table.Checksum));
+            Assert.DoesNotContain(model, item => item.Value != table.Find(item.Key));
         }
     }
 

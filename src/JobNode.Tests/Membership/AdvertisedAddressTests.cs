@@ -4,9 +4,11 @@ using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
+[SystemTest]
 public sealed class AdvertisedAddressTests
 {
     [Theory]

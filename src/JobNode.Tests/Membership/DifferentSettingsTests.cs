@@ -2,9 +2,11 @@ using JobNode.Api.Status;
 using JobNode.Membership;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
+[SystemTest]
 public sealed class DifferentSettingsTests
 {
     private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1);

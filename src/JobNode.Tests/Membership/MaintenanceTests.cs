@@ -6,11 +6,13 @@ using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Membership;
 
 /// <summary>Membership changes beside a failure.</summary>
+[SystemTest]
 public sealed class MaintenanceTests
 {
     [Fact]

@@ -10,10 +10,12 @@ using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
 /// <summary>How nodes join and leave a cluster, and how they are replaced.</summary>
+[SystemTest]
 public sealed class MembershipTests
 {
     [Fact]

@@ -4,9 +4,11 @@ using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
+[SystemTest]
 public sealed class RemovalTests
 {
     [Fact]

@@ -9,6 +9,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Membership;
 
 /// <summary>Voters, spares and leaders whose processes run, but which cannot do their part.</summary>
+[SystemTest]
 public sealed class ReplacementTests
 {
     private const int Spare = 3;

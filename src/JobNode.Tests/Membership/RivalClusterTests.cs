@@ -3,10 +3,12 @@ using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
 /// <summary>A cluster that has taken the place of a running one accepts no jobs.</summary>
+[SystemTest]
 public sealed class RivalClusterTests
 {
     [Fact]

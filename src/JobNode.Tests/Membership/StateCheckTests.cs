@@ -1,10 +1,12 @@
 using JobNode.Api.Status;
 using JobNode.Membership;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
 /// <summary>Corrupts the in-memory state of voters, as a bug or faulty RAM would.</summary>
+[SystemTest]
 public sealed class StateCheckTests
 {
     [Fact]

@@ -1,6 +1,8 @@
+using System.Collections.Concurrent;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Storage;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
@@ -12,6 +14,9 @@ public sealed class VoterPlannerTests
     private static readonly TimeSpan ReplaceAfter = TimeSpan.FromMinutes(2);
     private static readonly Kind[] Kinds = Enum.GetValues<Kind>();
     private static readonly Uri[] Names = [.. Enumerable.Range(0, MaxNodes).Select(node => VoterName.Of($"{node}"))];
+
+    /// <summary>Several tests follow the same clusters. A key has a digit for the kind of each node.</summary>
+    private static readonly ConcurrentDictionary<long, Kind[][]> s_changes = new();
 
     /// <summary>The state of a node. Those before <see cref="Spare"/> are voters.</summary>
     private enum Kind
@@ -47,6 +52,7 @@ public sealed class VoterPlannerTests
         Extend([Kind.Live]).Where(cluster => cluster.Count(IsVoter) <= 5);
 
     [Fact]
+    [SystemTest]
     public void No_change_takes_the_majority_or_lowers_the_fault_tolerance() => Assert.All(Clusters, cluster =>
     {
         Kind[] before = cluster;
@@ -62,6 +68,7 @@ public sealed class VoterPlannerTests
     });
 
     [Fact]
+    [SystemTest]
     public void Whichever_voters_return_the_leaders_own_changes_end_no_worse_than_doing_nothing() => Assert.All(
         Clusters.Where(cluster => !cluster.Any(kind => kind is Kind.Leaving or Kind.Unwanted)),
         cluster =>
@@ -80,6 +87,7 @@ public sealed class VoterPlannerTests
         });
 
     [Fact]
+    [SystemTest]
     public void A_lost_voter_is_replaced_whenever_a_majority_is_live_and_a_spare_can_catch_up() => Assert.All(Clusters, cluster =>
     {
         Kind[] end = Settle(cluster);
@@ -88,6 +96,7 @@ public sealed class VoterPlannerTests
     });
 
     [Fact]
+    [SystemTest]
     public void The_room_falls_only_for_a_voter_that_is_needed_and_for_want_of_a_larger_spare() => Assert.All(Clusters, cluster =>
     {
         Kind[] before = Follow(cluster).Prepend(cluster).Last(step => !step.Contains(Kind.Small));
@@ -168,7 +177,12 @@ public sealed class VoterPlannerTests
     private static Kind[] Settle(Kind[] cluster) => Follow(cluster).LastOrDefault(cluster);
 
     /// <summary>Returns the cluster after each change.</summary>
-    private static IEnumerable<Kind[]> Follow(Kind[] cluster)
+    private static Kind[][] Follow(Kind[] cluster) => s_changes.GetOrAdd(
+        cluster.Aggregate(1L, (key, kind) => (key * Kinds.Length) + (int)kind),
+        static (_, first) => [.. Simulate(first)],
+        cluster);
+
+    private static IEnumerable<Kind[]> Simulate(Kind[] cluster)
     {
         var failures = new Dictionary<string, FailedPromotion>();
         for (int changes = 0; Plan(cluster, failures) is { } change; changes++)

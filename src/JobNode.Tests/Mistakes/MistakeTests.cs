@@ -4,24 +4,15 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Mistakes;
 
 /// <summary>
-/// An operator makes random mistakes on real nodes. SEEDS=200 runs that many stories, SEED=7 runs a single one, and
-/// JOBNODE_BINARY names another binary than artifacts/jobnode.
+/// An operator makes random mistakes on real nodes. JOBNODE_BINARY names another binary than artifacts/jobnode.
 /// </summary>
 [Collection(nameof(ManyClusters))]
+[BinaryTest]
 public sealed class MistakeTests(ITestOutputHelper output)
 {
-    /// <summary>Two of each cluster size.</summary>
-    private const int DefaultSeeds = 6;
-
-    /// <summary>Each group is a separate test, so that none approaches the hang timeout.</summary>
-    private const int GroupSize = 40;
-
-    public static TheoryData<int, int> Groups => int.TryParse(Environment.GetEnvironmentVariable("SEED"), out int seed)
-        ? new() { { seed, 1 } }
-        : Split(int.TryParse(Environment.GetEnvironmentVariable("SEEDS"), out int count) ? count : DefaultSeeds);
-
+    /// <summary>Six seeds give two clusters of each size.</summary>
     [Theory]
-    [MemberData(nameof(Groups))]
+    [Seeds(6, quick: 0, GroupSize = 40)]
     public async Task Every_node_serves_all_jobs_or_says_why_not_and_no_last_copy_is_deleted(int firstSeed, int count)
     {
         Needs.Unix();
@@ -44,7 +35,4 @@ public sealed class MistakeTests(ITestOutputHelper output)
         });
         Assert.True(failures.IsEmpty, $"{failures.Count} of {count} seeds failed.\n\n{string.Join("\n\n", failures)}");
     }
-
-    private static TheoryData<int, int> Split(int count) =>
-        [.. Enumerable.Range(1, count).Chunk(GroupSize).Select(group => (group[0], group.Length))];
 }

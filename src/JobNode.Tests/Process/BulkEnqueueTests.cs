@@ -42,6 +42,7 @@ public sealed class BulkEnqueueTests
         }
         console.log(new Set(ids).size);
         """)]
+    [BinaryTest]
     public async Task Jobs_keep_their_order_and_names_and_a_second_run_adds_only_the_missing_ones(string language, string code)
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);

@@ -87,6 +87,7 @@ public sealed class ChaosTests(ITestOutputHelper output)
         """;
 
     [Fact]
+    [BinaryTest]
     public async Task A_cluster_under_faults_and_load_loses_nothing_and_recovers()
     {
         Needs.NativeBinary();

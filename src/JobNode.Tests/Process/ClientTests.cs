@@ -36,6 +36,7 @@ public sealed class ClientTests
     [InlineData(JavaScriptLoop)]
     [InlineData("PYTHONPATH=clients/python python3 examples/many_jobs.py")]
     [InlineData("node examples/many-jobs.mjs")]
+    [BinaryTest]
     public async Task The_clients_get_every_result_exactly_once_although_nodes_are_killed(string program)
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
@@ -68,6 +69,7 @@ public sealed class ClientTests
     }
 
     [Fact]
+    [BinaryTest]
     public async Task The_javascript_client_hashes_the_content_of_a_form_a_stream_or_a_blob_and_rejects_an_object()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
@@ -89,6 +91,7 @@ public sealed class ClientTests
 
     [Fact]
     [SystemTest("git", "npm", "pip3")]
+    [BinaryTest]
     public async Task Every_documented_way_to_install_the_clients_works()
     {
         Needs.Installed((await Shell.TryAsync("/usr/bin/python3 -c 'import hatchling, pip'")).Code == 0, "python3-hatchling");

@@ -221,6 +221,7 @@ public sealed class ConsumerTests
 
     /// <summary>The first consumer dies while holding 1,000 results. <c>make chaos</c> kills many more.</summary>
     [Fact]
+    [BinaryTest]
     public async Task Every_result_is_acknowledged_exactly_once_although_a_consumer_and_the_leader_are_killed()
     {
         const int Jobs = 10_000;

@@ -9,6 +9,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Runs the native binary over real folders. <see cref="Cli.FolderRunTests"/> has longer histories.</summary>
+[BinaryTest]
 public sealed class FolderSumsTests : IDisposable
 {
     private const int Iterations = 2;

@@ -5,6 +5,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests the commands that hash locally. Only the native binary can have SCHED_IDLE threads.</summary>
+[BinaryTest]
 public sealed class ForegroundTests
 {
     /// <summary>

@@ -4,10 +4,11 @@ using JobNode.Api;
 using JobNode.Harness;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>What jobnode is for, from end to end: the published binary, default settings, and plain curl.</summary>
+/// <summary>What jobnode is for, from end to end: real processes, default settings, and plain curl.</summary>
 public sealed class MainJobTests : IDisposable
 {
     private const int Nodes = 3;
@@ -16,9 +17,21 @@ public sealed class MainJobTests : IDisposable
     private readonly Dictionary<string, string> _expected = [];
 
     [Fact]
-    public async Task Three_nodes_return_every_result_once_although_their_leader_is_killed()
+    [BinaryTest]
+    public Task Three_nodes_return_every_result_once_although_their_leader_is_killed() => RunAsync(Needs.Binary());
+
+    [Fact]
+    public Task Three_nodes_of_the_quick_build_return_every_result_once_although_their_leader_is_killed()
     {
-        using PublishedCluster cluster = await PublishedCluster.StartAsync(Nodes);
+        Needs.Unix();
+        return RunAsync(Path.Combine(AppContext.BaseDirectory, "jobnode"));
+    }
+
+    public void Dispose() => File.Delete(_file);
+
+    private async Task RunAsync(string binary)
+    {
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(Nodes, binary: binary);
         foreach (int iterations in (int[])[1, 3, 1_000, 20_000])
         {
             await EnqueueAtEachAsync(cluster.Urls, iterations);
@@ -45,8 +58,6 @@ public sealed class MainJobTests : IDisposable
             () => $"{_expected.Count} results arrive, not {pulled.Count}");
         Assert.Equal(_expected, pulled.ToDictionary(job => job.Id, job => job.Result));
     }
-
-    public void Dispose() => File.Delete(_file);
 
     private async Task EnqueueAtEachAsync(IEnumerable<Uri> nodes, int iterations)
     {

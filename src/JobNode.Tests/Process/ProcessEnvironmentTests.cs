@@ -11,6 +11,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Runs the binary in the unusual environments that it can inherit from a parent process or the OS.</summary>
+[BinaryTest]
 public sealed class ProcessEnvironmentTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;

@@ -9,6 +9,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests of the binary that <c>make publish</c> builds.</summary>
+[BinaryTest]
 public sealed class PublishedBinaryTests
 {
     [Fact]

@@ -8,11 +8,13 @@ internal static class PublishedClusterExtensions
 {
     extension(PublishedCluster)
     {
-        /// <summary>Starts artifacts/jobnode in a temporary directory, and waits until the cluster is ready.</summary>
-        public static async Task<PublishedCluster> StartAsync(int voters, Dictionary<string, string>? variables = null)
+        /// <summary>Starts nodes in a temporary directory, by default from artifacts/jobnode, and waits until they are ready.
+        /// </summary>
+        public static async Task<PublishedCluster> StartAsync(
+            int voters, Dictionary<string, string>? variables = null, string? binary = null)
         {
             PublishedCluster cluster = await PublishedCluster.StartAsync(
-                Needs.Binary(), Directory.CreateTempSubdirectory("jobnode").FullName, voters, variables);
+                binary ?? Needs.Binary(), Directory.CreateTempSubdirectory("jobnode").FullName, voters, variables);
             NodeLogsAttribute.Attach(cluster.ReadOutput);
             return cluster;
         }

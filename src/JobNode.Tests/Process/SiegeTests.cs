@@ -14,7 +14,7 @@ namespace JobNode.Tests.Processes;
 /// Loads three nodes with malicious and misbehaving clients, each on its own loopback address, while a well-behaved client runs
 /// jobs. <c>make siege</c> runs this for ten minutes.
 /// </summary>
-[SystemTest]
+[BinaryTest]
 public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
 {
     private const int MaxLogLines = 100;

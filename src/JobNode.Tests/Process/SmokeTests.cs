@@ -4,6 +4,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
+[BinaryTest]
 public sealed class SmokeTests
 {
     [Fact]

@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Http;
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests what nodes export to an OpenTelemetry collector over HTTP.</summary>
+[BinaryTest]
 public sealed class TelemetryTests : IAsyncLifetime
 {
     private readonly ConcurrentQueue<string> _traces = new();

@@ -5,6 +5,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>What depends on whether the output is a terminal, which only a real process can tell.</summary>
+[BinaryTest]
 public sealed class TerminalTests(SharedNode node) : IClassFixture<SharedNode>
 {
     [Fact]

@@ -4,6 +4,7 @@ using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 using static JobNode.Tests.Jobs.RandomCommands;
 
@@ -26,46 +27,45 @@ public sealed class AdmissionTests
 
     private IEnumerable<int> Ids => JobStateMachineTests.ListAll(Tables).Select(job => (int)job.Id).Order();
 
-    [Fact]
-    public void Whatever_is_admitted_can_finish_and_be_saved_and_be_pulled_one_at_a_time_within_the_room()
+    [Theory]
+    [Seeds(20, quick: 2, First = 0)]
+    public void Whatever_is_admitted_can_finish_and_be_saved_and_be_pulled_one_at_a_time_within_the_room(int seed)
     {
         const long Room = 1 << 20;
-        for (int seed = 0; seed < 20; seed++)
+        Start(Room);
+        var random = new Random(seed);
+        int refused = 0;
+        for (int step = 0; refused < 10; step++)
         {
-            Start(Room);
-            var random = new Random(seed);
-            int refused = 0;
-            for (int step = 0; refused < 10; step++)
-            {
-                Outcome[] outcomes = Propose([.. Enumerable.Range(0, random.Next(1, 20)).Select(_ => AnyEnqueue(random, seed))]);
-                refused += outcomes.Any(outcome => outcome.Files.Append(outcome).Any(job => job.Code == Code.QueueFull)) ? 1 : 0;
-                Assert.True(Tables.Footprint.Bytes <= Room, $"seed {seed}, step {step}");
-            }
+            Outcome[] outcomes = Propose([.. Enumerable.Range(0, random.Next(1, 20)).Select(_ => AnyEnqueue(random, seed))]);
+            refused += outcomes.Any(outcome => outcome.Files.Append(outcome).Any(job => job.Code == Code.QueueFull)) ? 1 : 0;
+            Assert.True(Tables.Footprint.Bytes <= Room, $"seed {seed}, step {step}");
+        }
 
-            Assert.True(Tables.Footprint.Bytes > Room - Footprint.MaxJobBytes, $"seed {seed} was refused too early");
-            foreach (JobRecord job in JobStateMachineTests.ListAll(Tables))
-            {
-                Finish(job);
-            }
+        Assert.True(Tables.Footprint.Bytes > Room - Footprint.MaxJobBytes, $"seed {seed} was refused too early");
+        foreach (JobRecord job in JobStateMachineTests.ListAll(Tables))
+        {
+            Finish(job);
+        }
 
-            AssertWithinRoom();
-            for (int key = 1; Tables.Queues.Completed.Count > 0; key++)
-            {
-                Propose(new Command { Pull = new Pull { Key = Number(key), Top = 1 } });
-            }
+        AssertWithinRoom();
+        for (int key = 1; Tables.Queues.Completed.Count > 0; key++)
+        {
+            Propose(new Command { Pull = new Pull { Key = Number(key), Top = 1 } });
+        }
 
-            AssertWithinRoom();
+        AssertWithinRoom();
 
-            void AssertWithinRoom()
-            {
-                Assert.True(Tables.Footprint.Bytes <= Room, $"seed {seed}");
-                using var snapshot = new JobSnapshot(Tables);
-                Assert.True(SnapshotTests.Write(snapshot).Length <= Tables.Footprint.Bytes, $"seed {seed}");
-            }
+        void AssertWithinRoom()
+        {
+            Assert.True(Tables.Footprint.Bytes <= Room, $"seed {seed}");
+            using var snapshot = new JobSnapshot(Tables);
+            Assert.True(SnapshotTests.Write(snapshot).Length <= Tables.Footprint.Bytes, $"seed {seed}");
         }
     }
 
     [Fact]
+    [SystemTest]
     public void The_memory_of_evicted_jobs_serves_jobs_of_another_kind()
     {
         const long Room = 6 << 20;

@@ -3,11 +3,13 @@ using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Raft;
 
+[SystemTest]
 public sealed class FrozenStatesTests
 {
     private const int Jobs = 20_000;

@@ -9,10 +9,12 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Scheduler.Runners;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft;
 
 /// <summary>A leader change must never wait for the previous term's work to be canceled.</summary>
+[SystemTest]
 public sealed class LeadershipTests : IDisposable
 {
     private static readonly TimeSpan TestTimeout = TimeSpan.FromSeconds(30);

@@ -9,6 +9,7 @@ using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hashing;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 using static JobNode.Tests.Jobs.RandomCommands;
 
@@ -87,6 +88,7 @@ public sealed class LogProtocolTests
     }
 
     [Fact]
+    [SystemTest]
     public async Task After_a_power_failure_two_of_three_voters_serve_leases_and_keyed_pulls()
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });
@@ -189,6 +191,7 @@ public sealed class LogProtocolTests
     }
 
     [Fact]
+    [SystemTest]
     public async Task Leases_proofs_and_functions_are_rejected_until_all_voters_are_known_to_support_them()
     {
         await using var cluster = new ClusterUnderTest(3);

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft;
 
@@ -11,23 +12,20 @@ public sealed class ReplicatorTests : IDisposable
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
 
     [Theory]
+    [Seeds(3, quick: 3)]
+    public Task Committed_entries_never_change_in_one_random_run(int seed) => RunAsync(voters: 3 + (seed % 3), seed);
+
+    [Theory]
     [InlineData(3)]
     [InlineData(4)]
     [InlineData(5)]
+    [SystemTest]
     public async Task Committed_entries_never_change_under_message_loss_delay_and_duplication(int voters)
     {
         int committed = 0;
         for (int seed = 1; seed <= 12; seed++)
         {
-            await using VotersUnderTest logs = await VotersUnderTest.OpenAsync(voters, Path.Combine(_root, $"{voters}-{seed}"));
-            var cluster = new RandomVoters(logs, seed);
-            for (int step = 0; step < 250; step++)
-            {
-                await cluster.StepAsync();
-                await cluster.CheckAsync($"{voters} voters, seed {seed}, step {step}");
-            }
-
-            committed += cluster.Committed;
+            committed += await RunAsync(voters, seed);
         }
 
         Assert.True(committed > 200, $"only {committed} entries were committed");
@@ -93,6 +91,20 @@ public sealed class ReplicatorTests : IDisposable
     }
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    /// <returns>The number of committed entries.</returns>
+    private async Task<int> RunAsync(int voters, int seed)
+    {
+        await using VotersUnderTest logs = await VotersUnderTest.OpenAsync(voters, Path.Combine(_root, $"{voters}-{seed}"));
+        var cluster = new RandomVoters(logs, seed);
+        for (int step = 0; step < 250; step++)
+        {
+            await cluster.StepAsync();
+            await cluster.CheckAsync($"{voters} voters, seed {seed}, step {step}");
+        }
+
+        return cluster.Committed;
+    }
 
     /// <summary>Voters that take random steps permitted by raft. Messages may be delayed, reordered, duplicated or
     /// lost.</summary>

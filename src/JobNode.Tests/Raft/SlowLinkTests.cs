@@ -5,12 +5,14 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Raft;
 
 /// <summary>Tests that entries cross a link once, however slow it is.</summary>
+[SystemTest]
 public sealed class SlowLinkTests
 {
     private const int Entries = 20;

@@ -6,6 +6,7 @@ using JobNode.Protocol;
 using JobNode.Runner;
 using JobNode.Scheduler;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace JobNode.Tests.Runner;
@@ -21,49 +22,47 @@ public sealed class LocalQueueTests
 
     private (ChainLanes Kernel, Lanes Lanes)[] _threads = [];
 
-    [Fact]
-    public async Task Every_job_finishes_once_with_the_correct_result_and_no_lane_is_idle_while_jobs_wait()
+    [Theory]
+    [Seeds(6, quick: 2, First = 0)]
+    public async Task Every_job_finishes_once_with_the_correct_result_and_no_lane_is_idle_while_jobs_wait(int seed)
     {
-        for (int seed = 0; seed < 6; seed++)
+        var random = new Random(seed);
+        TestQueue queue = Create(threads: 1 + (seed % 3));
+        var wanted = new Dictionary<int, ulong>();
+        var results = new Dictionary<int, ChainState>();
+        for (int turn = 0; turn < 300 || results.Count < wanted.Count; turn++)
         {
-            var random = new Random(seed);
-            TestQueue queue = Create(threads: 1 + (seed % 3));
-            var wanted = new Dictionary<int, ulong>();
-            var results = new Dictionary<int, ChainState>();
-            for (int turn = 0; turn < 300 || results.Count < wanted.Count; turn++)
+            if (turn < 300 && random.Next(3) == 0)
             {
-                if (turn < 300 && random.Next(3) == 0)
+                for (int i = random.Next(1, 40); i > 0; i--)
                 {
-                    for (int i = random.Next(1, 40); i > 0; i--)
-                    {
-                        ulong iterations = (ulong)random.Next(2, random.Next(4) == 0 ? 500 : 20);
-                        wanted.Add(wanted.Count + 1, iterations);
-                        queue.Add([NewJob(wanted.Count, iterations)]);
-                    }
-                }
-
-                if (turn < 300 && random.Next(20) == 0 && wanted.Count > 0)
-                {
-                    int victim = random.Next(1, wanted.Count + 1);
-                    if (!results.ContainsKey(victim))
-                    {
-                        queue.Drop([RandomCommands.Number(victim)]);
-                        wanted[victim] = 0;
-                        results.Add(victim, new ChainState());
-                    }
-                }
-
-                Turn(queue);
-                // A job may finish just as it is dropped.
-                foreach (ChainState job in (await TakeFinishedAsync(queue)).Finished.Where(job => wanted[Number(job)] > 0))
-                {
-                    results.Add(Number(job), job);
+                    ulong iterations = (ulong)random.Next(2, random.Next(4) == 0 ? 500 : 20);
+                    wanted.Add(wanted.Count + 1, iterations);
+                    queue.Add([NewJob(wanted.Count, iterations)]);
                 }
             }
 
-            Assert.All(results.Where(result => wanted[result.Key] > 0), result => Assert.Equal(
-                Chain(result.Key, wanted[result.Key]), Digest512.From(result.Value.Digest.Span)));
+            if (turn < 300 && random.Next(20) == 0 && wanted.Count > 0)
+            {
+                int victim = random.Next(1, wanted.Count + 1);
+                if (!results.ContainsKey(victim))
+                {
+                    queue.Drop([RandomCommands.Number(victim)]);
+                    wanted[victim] = 0;
+                    results.Add(victim, new ChainState());
+                }
+            }
+
+            Turn(queue);
+            // A job may finish just as it is dropped.
+            foreach (ChainState job in (await TakeFinishedAsync(queue)).Finished.Where(job => wanted[Number(job)] > 0))
+            {
+                results.Add(Number(job), job);
+            }
         }
+
+        Assert.All(results.Where(result => wanted[result.Key] > 0), result => Assert.Equal(
+            Chain(result.Key, wanted[result.Key]), Digest512.From(result.Value.Digest.Span)));
     }
 
     [Fact]

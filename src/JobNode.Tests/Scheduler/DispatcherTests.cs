@@ -4,6 +4,7 @@ using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Runners;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Scheduler;
 
@@ -15,18 +16,17 @@ public sealed class DispatcherTests
     private Dispatcher _dispatcher = new(() => 0, new Random(1));
     private Decisions _decisions = new();
 
-    [Fact]
-    public void Every_result_is_correct_despite_random_joins_failures_and_leader_changes()
+    [Theory]
+    [Seeds(50, quick: 4, First = 0)]
+    public void Every_result_is_correct_despite_random_joins_failures_and_leader_changes(int seed)
     {
-        for (int seed = 0; seed < 50; seed++)
-        {
-            WorkModel model = Run(seed, 0, wrongEvery: 0);
-            Assert.Empty(model.WrongResults);
-            Assert.Equal(0UL, model.Tables.DifferentResults);
-        }
+        WorkModel model = Run(seed, 0, wrongEvery: 0);
+        Assert.Empty(model.WrongResults);
+        Assert.Equal(0UL, model.Tables.DifferentResults);
     }
 
     [Fact]
+    [SystemTest]
     public void A_runner_with_wrong_results_is_detected_and_no_other_is_blamed()
     {
         int found = 0;
@@ -40,21 +40,19 @@ public sealed class DispatcherTests
         Assert.InRange(found, 90, 100);
     }
 
-    [Fact]
-    public void With_every_job_spot_checked_no_wrong_result_of_a_short_job_is_committed()
+    [Theory]
+    [Seeds(25, quick: 2, First = 0)]
+    public void With_every_job_spot_checked_no_wrong_result_of_a_short_job_is_committed(int seed)
     {
-        for (int seed = 0; seed < 25; seed++)
-        {
-            var model = new WorkModel(seed, verifyShare: 1);
-            model.StartLeader();
-            model.Join("node1", wrongEvery: 1 + (seed % 4));
-            model.Join("node2");
-            model.Join("node3");
-            model.AddJobs(500);
-            model.Finish($"seed {seed}");
-            Assert.DoesNotContain(model.WrongResults, iterations => iterations <= 2_000);
-            Assert.Equal(["node1"], model.Quarantined);
-        }
+        var model = new WorkModel(seed, verifyShare: 1);
+        model.StartLeader();
+        model.Join("node1", wrongEvery: 1 + (seed % 4));
+        model.Join("node2");
+        model.Join("node3");
+        model.AddJobs(500);
+        model.Finish($"seed {seed}");
+        Assert.DoesNotContain(model.WrongResults, iterations => iterations <= 2_000);
+        Assert.Equal(["node1"], model.Quarantined);
     }
 
     [Fact]

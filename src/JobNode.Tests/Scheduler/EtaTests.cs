@@ -1,5 +1,6 @@
 using JobNode.Harness;
 using JobNode.Scheduler.Eta;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Scheduler;
 
@@ -67,6 +68,7 @@ public sealed class EtaTests
     }
 
     [Fact]
+    [SystemTest]
     public void ETAs_count_down_smoothly_but_reflect_a_lost_node_immediately()
     {
         Join(nodes: 2);

@@ -3,6 +3,7 @@ using JobNode.Hashing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Runners;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Scheduler;
 
@@ -25,6 +26,7 @@ public sealed class PacingTests
     [InlineData(0.2)]
     [InlineData(0.75)]
     [InlineData(3)]
+    [SystemTest]
     public void Lanes_do_not_wait_for_batched_messages_and_no_job_runs_twice(double jobSeconds)
     {
         PacedCluster cluster = Start(workers: 128, lanes: 4);
@@ -42,6 +44,7 @@ public sealed class PacingTests
     }
 
     [Fact]
+    [SystemTest]
     public void A_lane_gets_several_successors_if_its_jobs_are_shorter_than_the_wait_for_the_leader()
     {
         PacedCluster cluster = Start(workers: 530, lanes: 4);

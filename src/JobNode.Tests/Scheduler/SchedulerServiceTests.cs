@@ -15,11 +15,13 @@ using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hosting;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>Integration tests with real nodes and real hashing.</summary>
+[SystemTest]
 public sealed class SchedulerServiceTests
 {
     [Fact]

@@ -1,5 +1,6 @@
 using JobNode.Harness;
 using JobNode.Scheduler;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Scheduler;
 
@@ -12,11 +13,9 @@ public sealed class StarvationTests
 
     private readonly SimulatedCluster _cluster = new();
 
-    public static TheoryData<int> Seeds => [.. Enumerable.Range(0, 9)];
-
     /// <summary>Endless streams of short and long jobs keep the cluster overloaded, among giants and other sizes.</summary>
     [Theory]
-    [MemberData(nameof(Seeds))]
+    [Seeds(9, quick: 2, First = 0)]
     public void In_any_mix_each_queue_gets_its_share_and_no_job_waits_beyond_the_bound(int seed)
     {
         var random = new Random(seed);

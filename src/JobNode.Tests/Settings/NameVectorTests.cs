@@ -50,6 +50,7 @@ public sealed class NameVectorTests
         s_vectors, each => Assert.Equal(each.Name, StoredName.Shorten(StoredName.Escape(each.Path))));
 
     [Fact]
+    [BinaryTest]
     public async Task The_command_line_prints_these_lines()
     {
         var page = new ResultPage(

@@ -46,7 +46,10 @@ public sealed partial class DurabilityTests
         { "LegacyLog.TruncateOverwritten Directory", "", "log of 0.2" },
     };
 
-    public static TheoryData<string> Workloads => [.. DiskWorkloads.All.Keys];
+    public static IEnumerable<TheoryDataRow<string>> Workloads => DiskWorkloads.All.Keys.Select(name =>
+        name is "votes and entries" or "log of 0.2"
+            ? new TheoryDataRow<string>(name).InSystemSuite()
+            : new TheoryDataRow<string>(name));
 
     [Theory]
     [MemberData(nameof(Workloads))]
@@ -58,6 +61,7 @@ public sealed partial class DurabilityTests
 
     [Theory]
     [MemberData(nameof(Syncs))]
+    [SystemTest]
     public async Task Something_is_lost_without_this_sync(string sync, string path, string workload)
     {
         var crashes = new CrashPoints(

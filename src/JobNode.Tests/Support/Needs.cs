@@ -21,6 +21,7 @@ internal static class Needs
     /// <summary>Returns the path of the published binary, which may be the portable build.</summary>
     public static string Binary()
     {
+        Assert.True(BinaryTestAttribute.IsOnCurrentTest, "Mark this test as a [BinaryTest], or it may run an outdated binary.");
         Unix();
         string path = Repository.PathOf("artifacts/jobnode");
         That(File.Exists(path) && new FileInfo(path).LinkTarget != "quick/jobnode", "the binary that 'make publish' builds");

@@ -4,14 +4,16 @@ using Xunit.v3;
 namespace JobNode.Tests.Support;
 
 /// <summary>
-/// Puts a test or a class into <c>make test-system</c>, because it needs other programs, compiles one, or loads the whole
-/// machine. All others run in <c>make test</c>, and may use only bash, curl and the tools that every Linux has.
+/// Puts a test or a class into <c>make test-system</c>, because it needs other programs or takes seconds. The tests of
+/// <c>make test</c> may use only bash, curl and the tools that every Linux has.
 /// </summary>
 /// <param name="programs">The other programs that it runs (<see cref="Needs.Program"/>). The Makefile installs them.</param>
 [AttributeUsage(AttributeTargets.Class | AttributeTargets.Method, AllowMultiple = true)]
 internal sealed class SystemTestAttribute(params string[] programs) : BeforeAfterTestAttribute, ITraitAttribute
 {
-    public IReadOnlyCollection<KeyValuePair<string, string>> GetTraits() => [new("Suite", "System")];
+    public static readonly KeyValuePair<string, string> Trait = new("Suite", "System");
+
+    public IReadOnlyCollection<KeyValuePair<string, string>> GetTraits() => [Trait];
 
     public override void Before(MethodInfo methodUnderTest, IXunitTest test)
     {
@@ -19,5 +21,16 @@ internal sealed class SystemTestAttribute(params string[] programs) : BeforeAfte
         {
             Needs.Program(program);
         }
+    }
+}
+
+internal static class SystemTestRows
+{
+    /// <summary>Does for one row of a theory what <see cref="SystemTestAttribute"/> does for all.</summary>
+    public static TRow InSystemSuite<TRow>(this TRow row)
+        where TRow : TheoryDataRowBase
+    {
+        row.WithTrait(SystemTestAttribute.Trait.Key, SystemTestAttribute.Trait.Value);
+        return row;
     }
 }

@@ -7,11 +7,13 @@ using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Transport;
 
 /// <summary>Log entries travel over framed connections, which are authenticated like all other peer traffic.</summary>
+[SystemTest]
 public sealed class PeerListenerTests : IDisposable
 {
     private readonly string _tokens = Path.GetTempFileName();

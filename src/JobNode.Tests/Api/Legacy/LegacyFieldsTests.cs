@@ -11,10 +11,12 @@ using JobNode.Raft;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Storage.Legacy;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Api.Legacy;
 
+[SystemTest]
 public sealed class LegacyFieldsTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;

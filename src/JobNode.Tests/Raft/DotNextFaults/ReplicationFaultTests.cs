@@ -4,11 +4,13 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Raft.LogUnderTest;
 
 namespace JobNode.Tests.Raft.DotNextFaults;
 
 /// <summary>The faults in how DotNext sends entries and snapshots. See <see cref="BareCluster"/>.</summary>
+[SystemTest]
 public sealed class ReplicationFaultTests
 {
     [Fact]
