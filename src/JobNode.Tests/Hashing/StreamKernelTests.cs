@@ -68,6 +68,7 @@ public sealed unsafe class StreamKernelTests
     }
 
     [Fact]
+    [SystemTest("gcc")]
     public void The_kernels_in_C_are_candidates_where_the_CPU_can_run_them()
     {
         Needs.Linux();
