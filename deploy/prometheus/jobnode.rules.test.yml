@@ -23,6 +23,9 @@ tests:
       - {series: 'jobnode_health{job="ClosedPort", instance="a", state="urgent"}', values: "0x20 1x60"}
       - {series: 'jobnode_is_leader{job="ClosedPort", instance="a"}', values: "1x80"}
       - {series: 'jobnode_nodes{job="ClosedPort", instance="a", role="voter", alive="true"}', values: "3x80"}
+      - {series: 'jobnode_condition{job="QuorumLost", instance="a", condition="quorum_lost"}', values: "0x20 1x60"}
+      - {series: 'jobnode_condition{job="QuorumLost", instance="b", condition="quorum_lost"}', values: "0x20 1x60"}
+      - {series: 'jobnode_condition{job="NoLeader", instance="a", condition="no_quorum"}', values: "0x20 1x60"}
       - {series: 'jobnode_has_leader{job="NoLeader", instance="a"}', values: "1x20 0x60"}
       - {series: 'jobnode_commit_stall_seconds{job="NoLeader", instance="a"}', values: "0x20 60+60x60"}
       - {series: 'jobnode_has_leader{job="CannotCommit", instance="a"}', values: "1x80"}
@@ -78,6 +81,7 @@ tests:
           - {labels: '{alertname="JobnodeNeedsAttention", job="Finding"}', value: 1}
           - {labels: '{alertname="JobnodeNeedsAttention", job="ClosedPort"}', value: 1}
           - {labels: '{alertname="JobnodeOneLossFromStopping", job="ClosedPort"}', value: 1}
+          - {labels: '{alertname="JobnodeQuorumLost", job="QuorumLost"}', value: 1}
           - {labels: '{alertname="JobnodeNoLeader", job="NoLeader"}', value: 1}
           - {labels: '{alertname="JobnodeCannotCommit", job="CannotCommit"}', value: 1}
           - {labels: '{alertname="JobnodeDiskHangs", job="DiskHangs"}', value: 1}

@@ -234,6 +234,10 @@ internal sealed record BatchPage(IReadOnlyList<BatchView> Batches, string? NextC
 /// <param name="Warnings">This node's problems, each with a remedy.</param>
 /// <param name="Refusal">Why it rejects new jobs even though there is a leader, or null.</param>
 /// <param name="Stalled">True if none of its commands has committed for several seconds despite retries.</param>
+/// <param name="Condition">The cause of the state, such as quorum_lost; see docs/operations.md#conditions. Later versions may add
+/// others. Nodes before 0.27 omit this and the next two.</param>
+/// <param name="Reason">The condition in words, with its remedy; null if it is ready.</param>
+/// <param name="Enrolled">Whether its cluster is from <c>jobnode init</c>.</param>
 internal sealed record NodeStatus(
     string Id,
     string Address,
@@ -244,7 +248,10 @@ internal sealed record NodeStatus(
     string Isa,
     IReadOnlyList<string> Warnings,
     string? Refusal = null,
-    bool Stalled = false);
+    bool Stalled = false,
+    string? Condition = null,
+    string? Reason = null,
+    bool? Enrolled = null);
 
 /// <summary>Jobs by state. Running ones are not counted as pending.</summary>
 /// <param name="Pending">Jobs waiting to run.</param>

@@ -112,7 +112,7 @@ public sealed class StatusViewTests
             async () =>
             {
                 monitor.OnReport($"{cluster.OptionsOf(0).ClusterListen}", new Report(monitor.Report) { FedShare = 0.25 });
-                return view.IsReady && view.Describe().FedShare > 0 && await ReadMetricAsync() == "1";
+                return view.Describe() is { Node.State: "ready", FedShare: > 0 } && await ReadMetricAsync() == "1";
             },
             () => "the leader is the limit");
 

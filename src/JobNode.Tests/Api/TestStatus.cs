@@ -30,7 +30,7 @@ internal static class TestStatus
     public static MemberStatus Unreachable(string address) => Node(address) with { Alive = false };
 
     public static ClusterStatus StatusOf(params MemberStatus[] nodes) => new(
-        new(nodes[0].Id, nodes[0].Address, nodes[0].ApiAddress!, nodes[0].Role, "ready", "1.0", "avx2", []),
+        new(nodes[0].Id, nodes[0].Address, nodes[0].ApiAddress!, nodes[0].Role, "ready", "1.0", "avx2", [], Enrolled: false),
         nodes[0].ApiAddress,
         1,
         1,

@@ -3,7 +3,6 @@ using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
-using JobNode.Security.Enrollment;
 using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Api;
@@ -196,8 +195,19 @@ public sealed class VerdictTests
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Differs = "fromMost" }),
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of c differs from that of most voters. On c, stop "
-        + "jobnode, move its data directory away, and start it again: it will resync from the other voters. In a cluster from "
-        + "'jobnode init', an emptied node needs 'jobnode join' before it starts.");
+        + "jobnode, move its data directory away, and start it with the other voters in --peers: it will resync from the other "
+        + "voters.");
+
+    [Theory]
+    [InlineData(true, "jobnode join")]
+    [InlineData(null, "docs/operations.md#voters-have-diverged")]
+    public void A_diverged_voter_gets_only_the_remedy_for_its_kind_of_cluster(bool? isEnrolled, string remedy)
+    {
+        ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Differs = "fromMost" });
+        string finding = Assert.Single((status with { Node = status.Node with { Enrolled = isEnrolled } }).Verdict.Findings);
+        Assert.Contains(remedy, finding);
+        Assert.DoesNotContain("--peers", finding);
+    }
 
     [Fact]
     public void Without_a_matching_majority_the_leaders_data_is_kept_and_voters_are_repaired_one_at_a_time() => AssertVerdict(
@@ -208,7 +218,7 @@ public sealed class VerdictTests
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of a, b and c differs, and it is not clear which "
         + "is right. Clients have seen the leader's responses, so keep its data. On b, stop jobnode, move its data directory "
-        + $"away, and start it again: it will resync from the other voters. {NodeCredentials.JoinAgain}");
+        + "away, and start it with the other voters in --peers: it will resync from the other voters.");
 
     [Fact]
     public void No_repair_is_advised_while_another_voter_is_down() => AssertVerdict(

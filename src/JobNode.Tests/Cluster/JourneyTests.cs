@@ -1,3 +1,4 @@
+using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Harness;
 using JobNode.Membership;
@@ -288,8 +289,12 @@ public sealed class JourneyTests(ITestOutputHelper output)
         string command = $"jobnode recover --data-dir {cluster.OptionsOf(1).DataDirectory}";
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.All(
-                node => cluster.Get<ClusterJoiner>(node).NotReadyReason?.Contains(command, StringComparison.Ordinal) == true),
+                node => cluster.Get<NodeConditions>(node).NotReadyReason?.Contains(command, StringComparison.Ordinal) == true),
             "all nodes give the same advice");
+        await ClusterUnderTest.UntilAsync(
+            async () => (await Task.WhenAll(cluster.Running.Select(cluster.StatusAsync)))
+                .All(status => status is { Node.Condition: "quorum_lost", Verdict.Health: ClusterHealth.Down }),
+            () => "all nodes say that the cluster is down");
         await cluster.StopAsync(1);
         await OfflineData.RecoverAsync(cluster.OptionsOf(1).DataDirectory, apply: true, default);
 
@@ -316,7 +321,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(2);
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.All(
-                node => cluster.Get<ClusterJoiner>(node).NotReadyReason
+                node => cluster.Get<NodeConditions>(node).NotReadyReason
                     ?.Contains("jobnode recover", StringComparison.Ordinal) == true),
             "all nodes say that the others have the jobs");
     }

@@ -1,5 +1,5 @@
-using JobNode.Membership;
 using JobNode.Raft;
+using JobNode.Runtime;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
@@ -41,7 +41,7 @@ public sealed class RestoreTests : IDisposable
         await cluster.StartAsync(0);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterJoiner>(0).NotReadyReason
+            () => cluster.Get<NodeConditions>(0).NotReadyReason
                 ?.Contains("already have another cluster", StringComparison.Ordinal) == true,
             "it reports the other cluster");
         await cluster.EnqueueAsync(2);

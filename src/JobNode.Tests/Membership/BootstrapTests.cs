@@ -1,5 +1,6 @@
 using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Tests.Cluster;
 using JobNode.Transport;
 
@@ -36,7 +37,8 @@ public sealed class BootstrapTests
         string expected = $"{cluster.OptionsOf(1).ClusterListen} has not reached all nodes in --peers yet, although this node "
             + $"has. It reports: Waiting for {cluster.OptionsOf(2).ClusterListen} to form a cluster.";
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterJoiner>(0).NotReadyReason?.StartsWith(expected, StringComparison.Ordinal) == true, expected);
+            () => cluster.Get<NodeConditions>(0).NotReadyReason?.StartsWith(expected, StringComparison.Ordinal) == true,
+            expected);
 
         cluster.Network.Heal();
         await cluster.UntilVotersAsync(0, 1, 2);

@@ -59,7 +59,8 @@ public sealed class ForeignClusterTests
         await cluster.StartAsync(1);
         await ClusterUnderTest.UntilAsync(
             () => cluster.Get<NodeLifetime>(1).WillArchiveLog
-                || (cluster.Get<ClusterJoiner>(1).MustDrainToJoin && cluster.Get<ClusterMonitor>(1).Report is not null),
+                || (cluster.Get<NodeConditions>(1).Has(ConditionKind.HoldsOwnJobs)
+                    && cluster.Get<ClusterMonitor>(1).Report is not null),
             "it has found the other cluster");
 
         Assert.False(cluster.Get<NodeLifetime>(1).WillArchiveLog);

@@ -265,7 +265,7 @@ public sealed class MembershipTests
         await cluster.StartAsync(1);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterJoiner>(1).NotReadyReason?.Contains("holds jobs", StringComparison.Ordinal) == true,
+            () => cluster.Get<NodeConditions>(1).NotReadyReason?.Contains("holds jobs", StringComparison.Ordinal) == true,
             "it stays out");
         NodeStatus node = (await cluster.StatusAsync(1)).Node;
         Assert.Equal("starting", node.State);
@@ -293,7 +293,7 @@ public sealed class MembershipTests
 
         await cluster.StartAsync();
         int[] NodesAdvising(string advice) => [.. cluster.Running.Where(
-            node => cluster.Get<ClusterJoiner>(node).NotReadyReason?.Contains(advice, StringComparison.Ordinal) == true)];
+            node => cluster.Get<NodeConditions>(node).NotReadyReason?.Contains(advice, StringComparison.Ordinal) == true)];
         int[] joining = [];
         await ClusterUnderTest.UntilAsync(
             () => (joining = NodesAdvising("To join it")).Length == 2 && NodesAdvising("To let them join this node").Length == 1,
@@ -307,7 +307,7 @@ public sealed class MembershipTests
 
         await cluster.UntilVotersAsync(0, 1, 2);
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Running.All(node => cluster.Get<ClusterJoiner>(node).NotReadyReason is null), "all are ready");
+            () => cluster.Running.All(node => cluster.Get<NodeConditions>(node).NotReadyReason is null), "all are ready");
     }
 
     [Fact]
@@ -319,7 +319,7 @@ public sealed class MembershipTests
         await cluster.StartAsync();
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterJoiner>(0).NotReadyReason
+            () => cluster.Get<NodeConditions>(0).NotReadyReason
                 ?.Contains("was started with --peers", StringComparison.Ordinal) == true,
             "the difference is named");
     }

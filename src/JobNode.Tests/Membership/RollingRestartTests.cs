@@ -55,7 +55,7 @@ public sealed class RollingRestartTests
         int leader = await cluster.WaitForLeaderAsync();
         int[] others = [.. cluster.Running.Where(node => node != leader)];
 
-        Array.ForEach(others[..2], node => cluster.Get<NodeLifetime>(node).IsDraining = true);
+        Array.ForEach(others[..2], node => cluster.Get<NodeConditions>(node).Set(ConditionKind.Draining, "It stops."));
         await cluster.UntilVotersAsync([leader, .. others[2..]]);
 
         await cluster.CrashAsync([leader, .. others[..2]]);

@@ -90,7 +90,7 @@ public sealed class SchedulerServiceTests
         int leader = await cluster.WaitForLeaderAsync();
         string address = cluster.OptionsOf(leader).ClusterListen.ToString();
 
-        cluster.Get<NodeLifetime>(leader).IsDraining = true;
+        cluster.Get<NodeConditions>(leader).Set(ConditionKind.Draining, "It stops.");
         await cluster.Get<LeadershipTransfer>(leader).StandByAsync();
         await cluster.Get<RunnerService>(leader).LeaveAsync(TimeSpan.FromSeconds(30));
         await cluster.StopAsync(leader);

@@ -142,7 +142,7 @@ public sealed class CertificateTests : IDisposable
         Assert.StartsWith(start, warning);
         Assert.Equal(start.Length == 0, warning.Length == 0);
         Assert.Equal(days > 0, warning.Contains("--replace") && warning.Contains("deploy/renew.sh"));
-        Assert.Equal(days > 0, warning.Contains("jobnode init"));
+        Assert.DoesNotContain("jobnode init", warning);
     }
 
     [Fact]
@@ -299,6 +299,7 @@ public sealed class CertificateTests : IDisposable
             CertificateChain.Of(X509CertificateLoader.LoadCertificateFromFile(files.Certificate), [], authorities),
             authorities,
             files,
+            Remedies.ForFlags,
             DateTimeOffset.UtcNow.AddDays(inDays));
         return warning?.Replace($"{Path.GetDirectoryName(files.Ca)}/", "") ?? "";
     }

@@ -76,6 +76,7 @@ internal static class ApiRegistration
             .AddSingleton<LeaderProxy>()
             .AddSingleton<AdmissionEndpoints>()
             .AddSingleton<MemberRemoval>()
+            .AddHostedSingleton<MeasuredConditions>()
             .AddSingleton<StatusView>()
             .AddSingleton<VoterReadiness>()
             .AddSingleton<EventHistory>()

@@ -273,9 +273,10 @@ internal sealed class ApiTokens(
         if (anonymous is null || !IsGranted(anonymous))
         {
             http.Response.Headers.WWWAuthenticate = "Bearer";
+            string login = options.IsEnrolled ? " To get one, run 'jobnode login' with an invitation." : "";
             return Problems.TokenNeeded(
                 "This request needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file "
-                + "FILE or JOBNODE_TOKEN.");
+                + $"FILE or JOBNODE_TOKEN.{login}");
         }
 
         Caller caller = Caller.Of(http);

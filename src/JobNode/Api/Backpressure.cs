@@ -14,9 +14,7 @@ namespace JobNode.Api;
 /// </summary>
 internal sealed class Backpressure(
     EffectiveSettings settings,
-    NodeLifetime lifetime,
-    ClusterJoiner joiner,
-    RivalClusters rivals,
+    NodeConditions conditions,
     DiskBudget disk,
     MemoryBudget memory,
     VoterSet voterSet,
@@ -47,21 +45,12 @@ internal sealed class Backpressure(
     }
 
     /// <summary>Returns the problem to reject new jobs with, or null if they are accepted.</summary>
-    public Problem? FindRejection()
+    public Problem? FindRejection() => conditions.Refusal switch
     {
-        if (lifetime.IsDraining)
-        {
-            return Problems.Stopping();
-        }
-
-        string? mustDrain = joiner.MustDrainToJoin ? joiner.NotReadyReason : null;
-        if ((lifetime.HaltReason ?? mustDrain ?? rivals.Conflict) is { } reason)
-        {
-            return Problems.NotReady(reason);
-        }
-
-        return Explain(FindShortage());
-    }
+        null => Explain(FindShortage()),
+        { Kind: ConditionKind.Draining } => Problems.Stopping(),
+        var condition => Problems.NotReady(condition.Reason),
+    };
 
     /// <summary>Returns the problem for a shortage, or null if there is none.</summary>
     public Problem? Explain(Shortage shortage)

@@ -14,12 +14,12 @@ internal static class HaltedNode
 
     public static void UseHaltCheck(this WebApplication app)
     {
-        var lifetime = app.Services.GetRequiredService<NodeLifetime>();
+        var conditions = app.Services.GetRequiredService<NodeConditions>();
         app.Use((http, next) =>
         {
-            if (lifetime.HaltReason is { } reason && http.GetEndpoint()?.Metadata.GetMetadata<JobRoute>() is not null)
+            if (conditions.Halt is { } halt && http.GetEndpoint()?.Metadata.GetMetadata<JobRoute>() is not null)
             {
-                return Problems.NotReady(reason).ExecuteAsync(http);
+                return Problems.NotReady(halt.Reason).ExecuteAsync(http);
             }
 
             return next(http);

@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Api;
@@ -45,11 +46,20 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
         }
     }
 
+    /// <summary>The answer to a request that has waited for a leader in vain.</summary>
+    public static Problem NoQuorum(HttpContext http)
+    {
+        Condition condition = http.RequestServices.GetRequiredService<NodeConditions>().Current;
+        bool isCause = !condition.Traits.IsReady && condition.Kind != ConditionKind.NoLeader;
+        return Problems.NoQuorum(isCause ? condition.Reason : null);
+    }
+
     /// <returns>Null if the exception indicates a bug or the client has disconnected.</returns>
     public static Problem? ToProblem(Exception error, HttpContext http) => error switch
     {
         ProblemException rejected => rejected.Problem,
-        NoQuorumException noQuorum => noQuorum.MayHaveCommitted ? Problems.OutcomeUnknown() : Problems.NoQuorum(),
+        NoQuorumException { MayHaveCommitted: true } => Problems.OutcomeUnknown(),
+        NoQuorumException => NoQuorum(http),
 
         // This derives from IOException, but is not the client's fault.
         LogFailedException => Problems.OutcomeUnknown(),

@@ -229,9 +229,10 @@ internal static class Problems
     public static Problem NodeRemoved() => new("node-removed", 503, "Node removed",
         "This node was removed from its cluster, so the request had no effect. Use another node.");
 
-    public static Problem NoQuorum() => new("no-quorum", 503, "No quorum",
-        "This node cannot reach a majority of the voters, so nothing was accepted. Try again, possibly on another node; "
-        + "if the problem persists, start the nodes that are down (GET /status lists them).",
+    /// <param name="cause">The reason of the node's condition, if that says more.</param>
+    public static Problem NoQuorum(string? cause = null) => new("no-quorum", 503, "No quorum",
+        "This node cannot reach a majority of the voters, so nothing was accepted. Try again, possibly on another node"
+        + (cause is null ? "; if the problem persists, start the nodes that are down (GET /status lists them)." : $". {cause}"),
         retryAfterSeconds: 2);
 
     /// <param name="done">What is known to have taken effect, such as "12 jobs were cancelled".</param>

@@ -152,7 +152,7 @@ internal sealed class DataWatch(
         if (reason != _announced)
         {
             _announced = reason;
-            lifetime.Halt(reason);
+            lifetime.Halt(ConditionKind.FilesVanished, reason);
         }
     }
 

@@ -18,7 +18,7 @@ namespace JobNode.Health;
 internal sealed partial class NodeHealth(
     RaftLog log,
     ReplicatedJobs jobs,
-    ClusterJoiner joiner,
+    NodeConditions conditions,
     RivalClusters rivals,
     DataWatch data,
     ClusterIdentity identity,
@@ -69,8 +69,34 @@ internal sealed partial class NodeHealth(
     /// <summary>Whether the disk is too full for new jobs, by this node's measurement or by the leader's.</summary>
     public bool IsDiskLow => disk.IsLow || AsReported is { DiskLow: true };
 
-    /// <summary>Like <see cref="IsDiskLow"/>, for memory.</summary>
-    public bool IsMemoryLow => memory.IsLow || AsReported is { MemoryLow: true };
+    /// <summary>Null unless <see cref="IsDiskLow"/>.</summary>
+    public string? DiskShortage
+    {
+        get
+        {
+            string effect = voters.IsVoter
+                ? "new jobs are refused while most voters are low on disk space."
+                : "this node cannot replace a voter until then.";
+            return IsDiskLow ? $"{disk.DescribeShortage()} Free some space: {effect}" : null;
+        }
+    }
+
+    /// <summary>Like <see cref="DiskShortage"/>, for memory.</summary>
+    public string? MemoryShortage
+    {
+        get
+        {
+            bool isLow = memory.IsLow || AsReported is { MemoryLow: true };
+            string effect = voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one.";
+            return isLow ? $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so {effect}" : null;
+        }
+    }
+
+    /// <summary>Null while the disk completes writes.</summary>
+    public string? DiskHang => stalls.IsDiskHung
+        ? $"The disk of {directory.Root} does not complete writes, so this voter cannot store entries. Check the disk ('dmesg' "
+            + "may say more), or replace the machine."
+        : null;
 
     /// <summary>Whether write latency has been high for several seconds.</summary>
     public bool IsDiskSlow { get; private set; }
@@ -81,9 +107,10 @@ internal sealed partial class NodeHealth(
     /// <summary>See <see cref="CpuContention"/>.</summary>
     public bool IsCpuLow { get; private set; }
 
-    /// <summary>Current problems of this node, each with its remedy.</summary>
-    public IReadOnlyList<string> Warnings =>
-        [.. FindWarnings(), .. credentials.Warnings, .. new[] { rules.Warning, renewal.Warning }.OfType<string>()];
+    /// <summary>Current problems of this node, each with its remedy. Beside a halt, the others would be symptoms.</summary>
+    public IReadOnlyList<string> Warnings => conditions.Halt is { } halt
+        ? [halt.Reason]
+        : [.. FindWarnings(), .. credentials.Warnings, .. new[] { rules.Warning, renewal.Warning }.OfType<string>()];
 
     /// <summary>Only the leader knows that the queue is full (<see cref="QueueRoom.MarkLimitingVoters"/>).</summary>
     private Member? AsReported => monitor.Report?.Members.FirstOrDefault(member => member.Id == directory.NodeId);
@@ -198,7 +225,7 @@ internal sealed partial class NodeHealth(
     {
         if (error is ForkedLogException)
         {
-            lifetime.Halt($"{ForkConflict} This voter found that {error.Message}.");
+            lifetime.Halt(ConditionKind.Forked, $"{ForkConflict} This voter found that {error.Message}.");
         }
         else
         {
@@ -208,27 +235,19 @@ internal sealed partial class NodeHealth(
 
     private IEnumerable<string> FindWarnings()
     {
-        if (lifetime.HaltReason is { } halt)
-        {
-            // The other warnings would be symptoms of this one.
-            yield return halt;
-            yield break;
-        }
-
         if ((address.Warning ?? claims.Warning) is { } misdirection)
         {
             yield return misdirection;
         }
 
-        if (joiner.NotReadyReason is { } reason)
+        foreach (string reason in conditions.Warnings)
         {
             yield return reason;
         }
 
-        if (stalls.IsDiskHung)
+        if (DiskHang is { } hang)
         {
-            yield return $"The disk of {directory.Root} does not complete writes, so this voter cannot store entries. Check the "
-                + "disk ('dmesg' may say more), or replace the machine.";
+            yield return hang;
         }
 
         if (stalls.CannotCommit && discovery.Current is not null)
@@ -236,17 +255,9 @@ internal sealed partial class NodeHealth(
             yield return CannotCommit;
         }
 
-        if (IsDiskLow)
+        if (!voters.IsVoter && DiskShortage is { } shortage)
         {
-            string effect = voters.IsVoter
-                ? "new jobs are refused while most voters are low on disk space."
-                : "this node cannot replace a voter until then.";
-            yield return $"{disk.DescribeShortage()} Free some space: {effect}";
-        }
-
-        if (snapshots.Failure is { } failure)
-        {
-            yield return $"A snapshot could not be written, so new jobs are refused until a retry succeeds: {failure.Message}";
+            yield return shortage;
         }
 
         if (IsDiskSlow)
@@ -254,12 +265,6 @@ internal sealed partial class NodeHealth(
             // The latency is rounded down, because a warning is logged only if its text stays the same.
             yield return $"The disk of {directory.Root} needs more than {RoundedWriteLatencyMs} ms for a write, and new jobs "
                 + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.";
-        }
-
-        if (IsMemoryLow)
-        {
-            string effect = voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one.";
-            yield return $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so {effect}";
         }
 
         if (IsCpuLow)

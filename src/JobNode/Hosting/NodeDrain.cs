@@ -26,7 +26,7 @@ internal static class NodeDrain
         var discovery = node.GetRequiredService<LeaderDiscovery>();
         var runner = node.GetRequiredService<RunnerService>();
         var monitor = node.GetRequiredService<ClusterMonitor>();
-        lifetime.IsDraining = true;
+        node.GetRequiredService<NodeConditions>().Set(ConditionKind.Draining, "This node is shutting down: use another node.");
         if (voters is { IsVoter: true, Count: > 1 } && lifetime.HaltReason is null)
         {
             await node.GetRequiredService<LeadershipTransfer>().StandByAsync();

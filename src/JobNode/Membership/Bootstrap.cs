@@ -1,5 +1,6 @@
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -15,32 +16,35 @@ internal sealed class Bootstrap(
     ClusterIdentity identity,
     DataDirectory directory,
     OwnAddresses self,
-    NodeOptions options)
+    NodeOptions options,
+    TimeProvider time)
 {
+    /// <summary>A cluster that has no leader for this long is not merely electing one.</summary>
+    private static readonly TimeSpan ElectionTime = TimeSpan.FromSeconds(5);
+
+    /// <summary>The timestamp since which this node waits for the leader of an existing cluster, or null.</summary>
+    private long? _waitingSince;
+
     /// <summary>Cluster addresses of the bootstrap members; empty until they are known.</summary>
     public IReadOnlyList<string> Peers { get; private set; } = [];
 
     /// <summary>Returns the reason why this node cannot bootstrap a cluster yet, or null if it can.</summary>
-    public async Task<string?> FindBlockerAsync(string[] others, GreetReply?[] replies, CancellationToken token)
+    public async Task<Condition?> FindBlockerAsync(string[] others, GreetReply?[] replies, CancellationToken token)
     {
-        if (addresses.HasVoters || identity.Id.Length > 0)
+        bool hasBelonged = addresses.HasVoters || identity.Id.Length > 0;
+        Peers = hasBelonged ? [] : SelectPeers(others, replies);
+        string? existing = DescribeExistingCluster(replies);
+        if (existing is not null || hasBelonged)
         {
-            Peers = [];
-            return DescribeExistingCluster(replies) ?? DescribeFormerCluster();
+            _waitingSince ??= time.GetTimestamp();
+            bool isDown = time.GetElapsedTime(_waitingSince.Value) > ElectionTime;
+            return QuorumAdvice.Relay(replies)
+                ?? new(isDown ? ConditionKind.ClusterDown : ConditionKind.Joining, existing ?? DescribeFormerCluster());
         }
 
-        Peers = SelectPeers(others, replies);
-        if (DescribeExistingCluster(replies) is { } existing)
-        {
-            return existing;
-        }
-
-        if (Peers.Count == 0)
-        {
-            return await DescribeUnreachableAsync(others, replies, token);
-        }
-
-        return DescribeMismatch(replies);
+        _waitingSince = null;
+        string? reason = Peers.Count == 0 ? await DescribeUnreachableAsync(others, replies, token) : DescribeMismatch(replies);
+        return reason is null ? null : new(ConditionKind.Joining, reason);
     }
 
     /// <summary>Returns the node IDs of the bootstrap members, sorted so that all of them get the same list.</summary>
@@ -124,9 +128,12 @@ internal sealed class Bootstrap(
             return null;
         }
 
-        return member.NotReadyReason.Length > 0
+        bool knowsCause = member.NotReadyReason.Length > 0
+            && ConditionTable.Find(member.Condition) is not (ConditionKind.NoLeader or ConditionKind.NoQuorum);
+        return knowsCause
             ? $"{member.Address} reports: {member.NotReadyReason}"
-            : $"{member.Address} belongs to a cluster that has no leader. Start the other nodes of that cluster.";
+            : $"{member.Address} belongs to a cluster that has no leader. Start the other nodes of that cluster, or follow "
+                + "'jobnode status' there.";
     }
 
     /// <summary>Blocks the bootstrap if this node has belonged to a cluster, whose voters may merely be down.</summary>
@@ -134,7 +141,8 @@ internal sealed class Bootstrap(
     {
         string voters = string.Join(", ", addresses.LastVoterAddresses.Order().DefaultIfEmpty("unknown"));
         return $"This node belongs to a cluster that has no leader. Start its voters ({voters}), or name their new addresses in "
-            + "--peers. Only if that cluster is gone for good, restore a backup, or restart this node with a new --data-dir.";
+            + "--peers. Only if that cluster is gone for good, restore a backup. To move this node to another cluster, "
+            + $"{Remedies.Of(options).StartAfresh}.";
     }
 
     /// <summary>Returns the reason why this node cannot bootstrap with <see cref="Peers"/>, or null if they all agree.</summary>

@@ -31,6 +31,7 @@ internal sealed partial class ClusterJoiner(
     OwnAddresses self,
     NodeOptions options,
     NodeLifetime lifetime,
+    NodeConditions conditions,
     ClusterIdentity identity,
     TimeProvider time,
     IHostApplicationLifetime host,
@@ -48,13 +49,18 @@ internal sealed partial class ClusterJoiner(
     /// <summary>The leader of another cluster, which this node cannot join while it holds jobs; otherwise null.</summary>
     private volatile string? _leaderToJoin;
 
-    /// <summary>Whether this node must drain its jobs, and reject new ones, before it can join the cluster in
-    /// <c>--peers</c>.</summary>
-    public bool MustDrainToJoin => _leaderToJoin is not null;
+    private volatile Condition? _blocker =
+        new(ConditionKind.Loading, "This node is still reading its jobs from disk, which takes a minute for ten million.");
 
-    /// <summary>Why this node is not part of a cluster yet, or null.</summary>
-    public string? NotReadyReason { get; private set; } =
-        "This node is still reading its jobs from disk, which takes a minute for ten million.";
+    /// <summary>The kinds that <see cref="Blocker"/> can have.</summary>
+    public static IReadOnlyList<ConditionKind> BlockerKinds { get; } =
+    [
+        ConditionKind.Loading, ConditionKind.HoldsOwnJobs, ConditionKind.PeersHoldJobs, ConditionKind.QuorumLost,
+        ConditionKind.EntriesMissing, ConditionKind.ClusterDown, ConditionKind.Joining, ConditionKind.NoQuorum,
+    ];
+
+    /// <summary>Why this node is not part of a cluster that can elect a leader, or null.</summary>
+    public Condition? Blocker => _blocker ?? quorum.Blocker;
 
     /// <summary>Cluster addresses of the voters, according to this node's log; empty on a node without a log.</summary>
     public IReadOnlyList<string> VoterAddresses => [.. voters.Names.Select(addresses.AddressOf).Order()];
@@ -109,6 +115,8 @@ internal sealed partial class ClusterJoiner(
             leader = _leaderToJoin ?? discovery.Current;
         }
 
+        Condition condition = conditions.Current;
+        (long lastIndex, long lastTerm) = quorum.EndOfLog;
         return new GreetReply
         {
             Node = directory.NodeId,
@@ -121,13 +129,16 @@ internal sealed partial class ClusterJoiner(
             IsAlone = isAlone,
             ClusterId = identity.Id,
             Leader = leader is null || leader == request.Address ? "" : leader,
-            NotReadyReason = lifetime.HaltReason ?? NotReadyReason ?? rivals.OwnConflict ?? "",
+            Condition = condition.Name,
+            NotReadyReason = condition.Traits.IsReady ? "" : condition.Reason,
             Duplicate = duplicate ?? "",
             Protocol = LogProtocol.Current,
             Voters = { addresses.KnownVoters },
             ConfigurationVersion = voters.Configuration.Version,
             CommitIndex = log.CommitIndex,
-            IsHalted = lifetime.HaltReason is not null,
+            LastIndex = lastIndex,
+            LastTerm = lastTerm,
+            IsHalted = condition.Traits.IsHalted,
             HasNoJobs = monitor.Report is { Pending: 0, Running: 0, Completed: 0, Pulled: 0 },
         };
     }
@@ -140,7 +151,7 @@ internal sealed partial class ClusterJoiner(
         if (!log.IsOpen)
         {
             // The data is corrupt, so the Rejoiner takes over.
-            NotReadyReason = null;
+            _blocker = null;
             return;
         }
 
@@ -150,10 +161,10 @@ internal sealed partial class ClusterJoiner(
             await discovery.GreetAsync(previous, stoppingToken);
         }
 
-        NotReadyReason = null;
+        _blocker = null;
         await JoinAsync(stoppingToken);
         _hasProbedPeers = true;
-        await quorum.WatchAsync(reason => NotReadyReason = reason, stoppingToken);
+        await quorum.WatchAsync(stoppingToken);
     }
 
     private async Task JoinAsync(CancellationToken token)
@@ -234,11 +245,11 @@ internal sealed partial class ClusterJoiner(
             GreetReply? other = replies.FirstOrDefault(reply => reply.Leader.Length > 0 && !ShouldJoinThis(reply));
             _leaderToJoin = other?.Leader;
             _hasProbedPeers = true;
-            NotReadyReason = DescribeOtherClusters(other, [.. replies.Where(ShouldJoinThis).Select(reply => reply.Address)]);
+            _blocker = DescribeOtherClusters(other, [.. replies.Where(ShouldJoinThis).Select(reply => reply.Address)]);
             await Task.Delay(PollInterval, time, token);
         }
 
-        NotReadyReason = null;
+        _blocker = null;
         _leaderToJoin = null;
 
         // Among former single nodes, the one with the lowest address keeps its cluster. Otherwise they would deadlock.
@@ -249,21 +260,26 @@ internal sealed partial class ClusterJoiner(
 
     /// <param name="other">A node of a cluster that this one should join, or null.</param>
     /// <param name="alone">The nodes that run alone, and should join this one.</param>
-    private static string? DescribeOtherClusters(GreetReply? other, string[] alone)
+    private Condition? DescribeOtherClusters(GreetReply? other, string[] alone)
     {
+        string startAfresh = Remedies.Of(options).StartAfresh;
         if (other is not null)
         {
             string remedy = other.HasNoJobs
-                ? "That one has no jobs: restart its nodes with a new --data-dir, and they join this one."
-                : "To join it, first pull this node's results, and then restart it with a new --data-dir.";
-            return "This node ran alone and holds jobs, but the nodes in --peers already have another cluster, led by "
-                + $"{other.Leader}. {remedy} To keep this node separate, restart it without --peers.";
+                ? $"That one has no jobs. To let each of its nodes join this one, {startAfresh}."
+                : $"To join it, first pull this node's results, and then {startAfresh}.";
+            return new(
+                ConditionKind.HoldsOwnJobs,
+                "This node ran alone and holds jobs, but the nodes in --peers already have another cluster, led by "
+                + $"{other.Leader}. {remedy} To keep this node separate, restart it without --peers.");
         }
 
         if (alone.Length > 0)
         {
-            return $"This node ran alone and holds jobs, and so did {HumanFormat.List(alone)}. To let them join this node, "
-                + "first pull their results, and then restart them with a new --data-dir.";
+            return new(
+                ConditionKind.PeersHoldJobs,
+                $"This node ran alone and holds jobs, and so did {HumanFormat.List(alone)}. To let them join this node, "
+                + $"first pull the results of each, and then {startAfresh}.");
         }
 
         return null;
@@ -296,7 +312,7 @@ internal sealed partial class ClusterJoiner(
         if (leader is not null)
         {
             // The peers may have bootstrapped since they replied, in which case the leader is waiting for this member.
-            NotReadyReason = null;
+            _blocker = null;
             if (await discovery.GreetAsync(leader, token) is not { } reply)
             {
                 return false;
@@ -310,8 +326,8 @@ internal sealed partial class ClusterJoiner(
             return true;
         }
 
-        NotReadyReason = await bootstrap.FindBlockerAsync(others, replies, token);
-        if (NotReadyReason is not null)
+        _blocker = await bootstrap.FindBlockerAsync(others, replies, token);
+        if (_blocker is not null)
         {
             return false;
         }
@@ -344,7 +360,7 @@ internal sealed partial class ClusterJoiner(
         // The setter calls fsync, which must not block a thread-pool thread.
         await DedicatedThread.RunAsync(() => directory.BootstrapIds = ids);
         await SeedAsync(ids[0], new(version: 0, ids.Select(VoterName.Of)));
-        NotReadyReason = null;
+        _blocker = null;
         LogFormed(logger, string.Join(", ", VoterAddresses));
     }
 

@@ -1,16 +1,26 @@
 using JobNode.Forwarding;
-using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Security.Enrollment;
+using JobNode.Settings;
 using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Membership;
 
-/// <summary>While a voter has no leader, asks the others how far they are, and whether they still have their data.</summary>
+/// <summary>While a node has no leader, asks the voters how far they are, and whether they still have their data.</summary>
 internal sealed class QuorumWatch(
-    VoterSet voters, RaftLog log, LeaderDiscovery discovery, DataDirectory directory, NodeLifetime lifetime, TimeProvider time)
+    VoterSet voters,
+    RaftLog log,
+    ReplicatedJobs jobs,
+    LeaderDiscovery discovery,
+    AddressBook addresses,
+    DataDirectory directory,
+    OwnAddresses self,
+    NodeOptions options,
+    NodeLifetime lifetime,
+    TimeProvider time)
 {
     /// <summary>A silent voter may only be busy, so the first probe is repeated. One that is down fails at once.</summary>
     private const int MaxFirstProbes = 3;
@@ -20,47 +30,75 @@ internal sealed class QuorumWatch(
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
+    private static readonly Condition EntriesMissing = new(
+        ConditionKind.EntriesMissing,
+        "Another voter has committed entries that those which answer now lack, as if old copies of their data directories were "
+        + "put back. Start that voter. If it is gone for good, restart the others, and they continue without those entries.");
+
+    private static readonly Condition NoVoter = new(
+        ConditionKind.NoQuorum,
+        "No voter answers. Start them, and open their cluster ports. If all their addresses have changed, restart this node with "
+        + "the new ones in --peers.");
+
+    private volatile Condition? _found;
+
+    /// <summary>Why no leader can be elected, or null.</summary>
+    public Condition? Blocker => _found is { } found && discovery.Current is null ? found : null;
+
+    /// <summary>The last entry, which a snapshot may have replaced.</summary>
+    public (long Index, long Term) EndOfLog
+    {
+        get
+        {
+            long index = log.LastIndex;
+            return (index, log.FindTerm(index) ?? jobs.Snapshot?.Term ?? 0);
+        }
+    }
+
     private int Quorum => (voters.Count / 2) + 1;
 
-    /// <param name="onReason">Gets the reason why no leader can be elected, or null, after each poll.</param>
-    /// <param name="token">Ends the watch.</param>
-    public async Task WatchAsync(Action<string?> onReason, CancellationToken token)
+    public async Task WatchAsync(CancellationToken token)
     {
         int pollsBehind = 0;
         while (true)
         {
-            GreetReply[] replies = await ProbeAsync(token);
-            bool isLeaderless = discovery.Current is null;
-            bool hasQuorum = 1 + replies.Count(IsWorkingVoter) >= Quorum;
-            pollsBehind = isLeaderless && hasQuorum && !log.HasProbedEntries ? pollsBehind + 1 : 0;
-            if (pollsBehind >= PollsBeforeStuck)
+            GreetReply[]? replies = await ProbeAsync(token);
+            bool hasQuorum = replies is not null && 1 + replies.Count(IsWorkingVoter) >= Quorum;
+            pollsBehind = discovery.Current is null && hasQuorum && !log.HasProbedEntries ? pollsBehind + 1 : 0;
+            if (!voters.IsVoter && addresses.HasVoters && discovery.Current is null)
             {
-                onReason("Another voter has committed entries that those which answer now lack, as if old copies of their data "
-                    + "directories were put back. Start that voter. If it is gone for good, restart the others, and they "
-                    + "continue without those entries.");
+                GreetReply?[] greetings = await Task.WhenAll(discovery.GreetOthers(token));
+                GreetReply[] members = [.. greetings.OfType<GreetReply>().Where(node => node.IsMember && discovery.IsOwn(node))];
+                _found = members.Length > 0 ? QuorumAdvice.Relay(members) : NoVoter;
+            }
+            else if (replies is not null && !hasQuorum)
+            {
+                _found = DescribeMissingQuorum(replies);
             }
             else
             {
-                onReason(isLeaderless && !hasQuorum ? DescribeLostQuorum(replies) : null);
+                _found = pollsBehind >= PollsBeforeStuck ? EntriesMissing : null;
             }
 
             await Task.Delay(PollInterval, time, token);
         }
     }
 
-    /// <summary>Updates <see cref="RaftLog.ProbedCommitIndex"/>, and returns the replies; none if there is no need to ask.
+    /// <summary>Updates <see cref="RaftLog.ProbedCommitIndex"/>, and returns the replies; null if there is no need to ask.
     /// </summary>
-    private async Task<GreetReply[]> ProbeAsync(CancellationToken token)
+    private async Task<GreetReply[]?> ProbeAsync(CancellationToken token)
     {
         long highest = log.ProbedCommitIndex ?? 0;
-        GreetReply[] replies = [];
+        GreetReply[]? replies = null;
         bool isNeeded = voters.IsVoter && voters.Count > 1 && lifetime.HaltReason is null
             && (discovery.Current is null || log.ProbedCommitIndex is null);
         for (int probes = 1; isNeeded; probes++)
         {
             long startedAt = time.GetTimestamp();
             GreetReply?[] greetings = await Task.WhenAll(discovery.GreetOthers(token));
-            replies = [.. greetings.OfType<GreetReply>().DistinctBy(reply => reply.Node)];
+
+            // --peers may have other names of this node, and several of another.
+            replies = [.. greetings.OfType<GreetReply>().ExceptBy([directory.NodeId], reply => reply.Node)];
             highest = replies.Where(IsWorkingVoter).Select(reply => reply.CommitIndex).Append(highest).Max();
 
             bool wasSilent = greetings.Contains(null) && time.GetElapsedTime(startedAt) > PollInterval / 2;
@@ -76,26 +114,15 @@ internal sealed class QuorumWatch(
     private bool IsWorkingVoter(GreetReply node) =>
         node is { IsHalted: false, IsAlone: false } && voters.Contains(VoterName.Of(node.VoterName, node.Address));
 
-    /// <summary>Detects that too many voters have lost their data to ever form a quorum, and says how to recover.</summary>
-    private string? DescribeLostQuorum(GreetReply[] replies)
+    private Condition DescribeMissingQuorum(GreetReply[] replies)
     {
-        int lost = replies.Count(reply => reply.IsHalted || (!reply.IsMember && reply.Leader.Length == 0));
-        if (lost == 0 || voters.Count - lost >= Quorum)
-        {
-            return null;
-        }
-
-        string problem = "came back without their data";
-        string others = "The others will then join it.";
-        if (replies.Any(reply => reply.IsHalted))
-        {
-            problem = "have lost their data or cannot use it";
-            others = "Once it has all jobs, stop the others, move their data directories away, and start them again. "
-                + NodeCredentials.JoinAgain;
-        }
-
-        return $"{lost} of {voters.Count} voters {problem}, so the cluster has lost its quorum. This node still has the jobs. "
-            + $"To continue with them, stop it, run 'jobnode recover --data-dir {Shell.Quote(directory.Root)}', and start it "
-            + $"again. {others}";
+        (long index, long term) = EndOfLog;
+        var advice = new QuorumAdvice(
+            new GreetReply { Address = self.Cluster, LastIndex = index, LastTerm = term },
+            [.. voters.Names.Select(addresses.AddressOf)],
+            new NodeCommands(options.StateFolders, directory.Root),
+            Remedies.Of(options));
+        ILookup<bool, GreetReply> byWorking = replies.ToLookup(IsWorkingVoter);
+        return advice.Describe([.. byWorking[true]], [.. byWorking[false]]);
     }
 }

@@ -1,9 +1,10 @@
 using JobNode.Forwarding;
-using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
+using JobNode.Security.Enrollment;
+using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -22,6 +23,7 @@ internal sealed class Rejoiner(
     ClusterIdentity identity,
     DataDirectory directory,
     OwnAddresses self,
+    NodeOptions options,
     NodeLifetime lifetime,
     TimeProvider time) : BackgroundService, IHostedLifecycleService
 {
@@ -31,7 +33,7 @@ internal sealed class Rejoiner(
 
     private string Problem => $"The data in {directory.Root} is corrupt: {startup.Corruption}.";
 
-    private string Salvage => $"jobnode recover --data-dir {Shell.Quote(directory.Root)}";
+    private string Salvage => new NodeCommands(options.StateFolders, directory.Root).Line("recover");
 
     /// <summary>Handles a leader's notice that this voter was removed. Up to version 0.9, a leader of another cluster sends that
     /// notice, too.</summary>
@@ -99,10 +101,11 @@ internal sealed class Rejoiner(
         }
 
         lifetime.Halt(
+            ConditionKind.Corrupt,
             $"{Problem} This node keeps it until a leader of its cluster answers, and then copies the jobs from there. Start the "
-            + "other voters. If the cluster was restored or recovered elsewhere, stop this node, and move its data directory "
-            + "away. If no voter has intact data, stop this node, and restore a backup or see which jobs are left with "
-            + $"'{Salvage}'.");
+            + "other voters. If the cluster was restored or recovered elsewhere, stop this node, move its data directory away, "
+            + $"and {Remedies.Of(options).StartEmpty}. If no voter has intact data, stop this node, and restore a backup or see "
+            + $"which jobs are left with '{Salvage}'.");
     }
 
     private void FailAlone() => lifetime.Fail(

@@ -47,7 +47,7 @@ internal sealed partial class RunnerService(
     /// <summary>
     /// Why this node gets no jobs, if the leader connection keeps failing and reports have stopped; otherwise null.
     /// </summary>
-    public string? NotReadyReason =>
+    public string? ConnectionProblem =>
         _failure is { } failure && monitor.SinceReport > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
             ? $"This node gets no jobs because its connection to the leader is failing: {failure.Reason}"
             : null;

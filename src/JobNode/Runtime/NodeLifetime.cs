@@ -1,7 +1,10 @@
+using JobNode.Settings;
+
 namespace JobNode.Runtime;
 
 /// <summary>Ends the current run of the node, either to exit or to restart in process.</summary>
-internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisposable
+internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOptions options, ILogger<NodeLifetime> logger)
+    : IDisposable
 {
     /// <summary>Prefix of a restart reason in <see cref="Failure"/>.</summary>
     public const string LogFailed = "the log failed";
@@ -23,13 +26,13 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
     public Func<bool> MayRestart { get; set; } = () => true;
 
     /// <summary>Why this node cannot use its data, and the remedy; null if it can. A halted node serves no jobs.</summary>
-    public string? HaltReason { get; private set; }
+    public string? HaltReason => conditions.Halt?.Reason;
 
     /// <summary>The cause of a recent restart, or null. A persistent failure is logged only once.</summary>
     public string? Failure { get; set; }
 
     /// <summary>Whether this node is handing off its work before shutdown.</summary>
-    public bool IsDraining { get; set; }
+    public bool IsDraining => conditions.Has(ConditionKind.Draining);
 
     /// <summary>Whether this node is asking to be removed from the voters.</summary>
     public bool IsLeaving { get; set; }
@@ -49,8 +52,8 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
 
     /// <summary>Exits with an error because another node is running on a copy of this node's data.</summary>
     public void FailAsDuplicate(string duplicate) => Fail(
-        $"A node with the same data is running at {duplicate}. Running both would lose jobs. Stop that one first, or start this "
-        + "one with another --data-dir instead of a copy.");
+        $"A node with the same data is running at {duplicate}. Running both would lose jobs. Stop that one first. If this node "
+        + $"runs on a copy, empty its --data-dir instead, and {Remedies.Of(options).StartEmpty}.");
 
     /// <summary>Exits the process with an error.</summary>
     /// <param name="reason">Why this node must not run, and the remedy.</param>
@@ -61,10 +64,11 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
     }
 
     /// <summary>Keeps the process running, so that it can say what is wrong.</summary>
-    /// <param name="reason">See <see cref="HaltReason"/>.</param>
-    public void Halt(string reason)
+    /// <param name="kind">A kind that is <see cref="ConditionTraits.IsHalted"/>.</param>
+    /// <param name="reason">See <see cref="HaltReason"/>. It replaces an earlier one of that kind.</param>
+    public void Halt(ConditionKind kind, string reason)
     {
-        HaltReason = reason;
+        conditions.Set(kind, reason);
         LogHalted(logger, reason);
     }
 

@@ -9,6 +9,7 @@ internal static class RuntimeRegistration
         .AddKeyedSingleton(FailureClockAttribute.ServiceKey, failureClock)
         .AddSingleton(new DebouncedClock(time))
         .AddSingleton<TimeProvider>(provider => provider.GetRequiredService<DebouncedClock>())
+        .AddSingleton<NodeConditions>()
         .AddSingleton<NodeLifetime>();
 
     /// <summary>Registers a hosted service that other services can also inject.</summary>

@@ -6,15 +6,13 @@ namespace JobNode.Security;
 /// <summary>Warns before a certificate or one of its issuers expires.</summary>
 internal static class CertificateExpiry
 {
-    private const string Deployments = "On EC2, run deploy/renew.sh. On Kubernetes, follow docs/kubernetes.md.";
-
     private static readonly TimeSpan MaxWarningPeriod = TimeSpan.FromDays(30);
 
     /// <summary>
     /// Returns a warning that names the expiring file and the remedy, or null. The API certificate has no authorities.
     /// </summary>
     public static string? FindWarning(
-        CertificateChain chain, X509Certificate2Collection authorities, TlsFiles files, DateTimeOffset now)
+        CertificateChain chain, X509Certificate2Collection authorities, TlsFiles files, Remedies remedies, DateTimeOffset now)
     {
         if (CertificateDates.FindNotYetValid(chain.Certificates, now) is { } early)
         {
@@ -35,16 +33,13 @@ internal static class CertificateExpiry
         string? end = Describe(first, now);
         if (first == own)
         {
-            return $"The certificate {files.Certificate} {end}. Renew it, for example with "
-                + $"'jobnode certs node NAME --replace'; no restart is needed. {Deployments} In a cluster from "
-                + "'jobnode init', a node renews its own, and 'jobnode status' says why it cannot.";
+            return $"The certificate {files.Certificate} {end}. {remedies.RenewCertificate}";
         }
 
         bool isInCaFile = authorities.Any(authority => authority.Thumbprint == first.Thumbprint);
         if (isInCaFile && first == chain.Certificates[^1])
         {
-            return $"The cluster's CA in {files.Ca} {end}. Replace it, and then the certificates of all nodes, as "
-                + $"docs/security.md describes. {Deployments}";
+            return $"The cluster's CA in {files.Ca} {end}. {remedies.ReplaceCa}";
         }
 
         return $"The issuing CA {Printable.Of(first.Subject)} in {(isInCaFile ? files.Ca : files.Certificate)} {end}. Replace it "

@@ -27,8 +27,11 @@ internal sealed class Certificates(
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
-    private readonly WatchedFiles<Credentials>? _api = Watch("API certificate", options.ApiTls, time, logger);
-    private readonly WatchedFiles<Credentials>? _cluster = Watch("cluster certificate", options.ClusterTls, time, logger);
+    private readonly WatchedFiles<Credentials>? _api = Watch("API certificate", options.ApiTls, options, time, logger);
+
+    private readonly WatchedFiles<Credentials>? _cluster =
+        Watch("cluster certificate", options.ClusterTls, options, time, logger);
+
     private readonly RejectionLog _log = new(logger, time);
 
     /// <summary>When the API certificate or one of its issuers expires; null without one.</summary>
@@ -45,7 +48,7 @@ internal sealed class Certificates(
 
     /// <summary>A warning, with the remedy, for each certificate that expires soon or cannot be reloaded.</summary>
     public IEnumerable<string> Warnings => new[] { _cluster, _api }.OfType<WatchedFiles<Credentials>>()
-        .SelectMany(files => new[] { files.Warning, files.Current.FindExpiryWarning(time.GetUtcNow()) })
+        .SelectMany(files => new[] { files.Warning, files.Current.FindExpiryWarning(Remedies.Of(options), time.GetUtcNow()) })
         .OfType<string>()
         .Distinct();
 
@@ -182,7 +185,8 @@ internal sealed class Certificates(
         }
     }
 
-    private static WatchedFiles<Credentials>? Watch(string subject, TlsFiles? files, TimeProvider time, ILogger logger)
+    private static WatchedFiles<Credentials>? Watch(
+        string subject, TlsFiles? files, NodeOptions options, TimeProvider time, ILogger logger)
     {
         if (files is null)
         {
@@ -190,17 +194,17 @@ internal sealed class Certificates(
         }
 
         string?[] paths = [files.Certificate, files.Key, files.Ca];
-        return new(subject, [.. paths.OfType<string>()], () => Read(files), time, logger);
+        return new(subject, [.. paths.OfType<string>()], () => Read(files, Remedies.Of(options)), time, logger);
     }
 
     /// <exception cref="IOException">A file cannot be used; the message says which and why.</exception>
-    private static Credentials Read(TlsFiles files)
+    private static Credentials Read(TlsFiles files, Remedies remedies)
     {
         (X509Certificate2 own, X509Certificate2Collection chain) = CertificateFile.ReadPair(files.Certificate, files.Key);
         X509Certificate2Collection trusted = files.Ca is null ? [] : CertificateFile.Read(files.Ca);
         try
         {
-            if (FindOwnRejection(own, chain, trusted, hasCa: files.Ca is not null) is { } rejection)
+            if (FindOwnRejection(own, chain, trusted, hasCa: files.Ca is not null, remedies) is { } rejection)
             {
                 throw new IOException($"{files.Certificate}: {rejection}");
             }
@@ -225,16 +229,16 @@ internal sealed class Certificates(
     /// Returns why others would reject this node's certificate, or null. Without a CA, only its expiry is checked.
     /// </summary>
     private static string? FindOwnRejection(
-        X509Certificate2 own, X509Certificate2Collection chain, X509Certificate2Collection trusted, bool hasCa)
+        X509Certificate2 own, X509Certificate2Collection chain, X509Certificate2Collection trusted, bool hasCa, Remedies remedies)
     {
         if (hasCa)
         {
-            return FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid)
-                ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid);
+            return FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid, remedies)
+                ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid, remedies);
         }
 
         bool hasExpired = DateTime.Now > own.NotAfter;
-        return hasExpired ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
+        return hasExpired ? $"it expired on {own.NotAfter:yyyy-MM-dd}. {remedies.ReplaceCertificate}" : null;
     }
 
     /// <exception cref="PeerRejectedException">
@@ -272,7 +276,7 @@ internal sealed class Certificates(
         (SslStreamCertificateContext own, X509Certificate2Collection trusted, _, _) = _cluster!.Current;
         X509Certificate2Collection intermediates = [.. sent?.ChainPolicy.ExtraStore ?? [], .. own.IntermediateCertificates];
         return presented is X509Certificate2 certificate
-            ? FindRejection(certificate, intermediates, trusted, usage)
+            ? FindRejection(certificate, intermediates, trusted, usage, Remedies.Of(options))
             : "it presented no certificate.";
     }
 
@@ -280,7 +284,8 @@ internal sealed class Certificates(
         X509Certificate2 certificate,
         X509Certificate2Collection intermediates,
         X509Certificate2Collection trusted,
-        string usage)
+        string usage,
+        Remedies remedies)
     {
         using var chain = new X509Chain { ChainPolicy = Policy(trusted, usage) };
         chain.ChainPolicy.ExtraStore.AddRange(intermediates);
@@ -299,10 +304,9 @@ internal sealed class Certificates(
         // The names are untrusted: strip control characters to prevent log forging and terminal escape injection.
         string names = string.Concat(
             $"{certificate.Subject}, issued by {certificate.Issuer}".Select(c => char.IsControl(c) ? ' ' : c));
-        const string Remedy = "Create a new one with 'jobnode certs node'. In a cluster from 'jobnode init', use 'jobnode join'.";
         if (isUntrusted)
         {
-            return $"its certificate ({names}) was not signed by the cluster's CA. {Remedy}";
+            return $"its certificate ({names}) was not signed by the cluster's CA. {remedies.ReplaceCertificate}";
         }
 
         if (early is not null)
@@ -311,7 +315,8 @@ internal sealed class Certificates(
         }
 
         string problems = string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation));
-        return $"its certificate ({names}) is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: {problems}. {Remedy}";
+        return $"its certificate ({names}) is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: {problems}. "
+            + remedies.ReplaceCertificate;
     }
 
     private static X509ChainPolicy Policy(X509Certificate2Collection trusted, string usage)
@@ -333,6 +338,7 @@ internal sealed class Certificates(
         public IReadOnlyList<string> RootThumbprints { get; } =
             [.. Trusted.Where(IsRoot).Select(root => root.GetCertHashString(HashAlgorithmName.SHA256))];
 
-        public string? FindExpiryWarning(DateTimeOffset now) => CertificateExpiry.FindWarning(Chain, Trusted, Files, now);
+        public string? FindExpiryWarning(Remedies remedies, DateTimeOffset now) =>
+            CertificateExpiry.FindWarning(Chain, Trusted, Files, remedies, now);
     }
 }

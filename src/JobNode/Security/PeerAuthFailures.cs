@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using JobNode.Protocol;
+using JobNode.Settings;
 
 namespace JobNode.Security;
 
@@ -13,9 +14,6 @@ namespace JobNode.Security;
 internal sealed class PeerAuthFailures(TimeProvider time)
 {
     private const int MaxEntries = 32;
-
-    private const string UseCertificates = "In a cluster from 'jobnode init', run 'jobnode join' where it is missing. Otherwise, "
-        + "start all nodes with --cluster-ca, --cluster-cert and --cluster-key.";
 
     /// <summary>Peers retry within a second, so an ongoing failure never expires.</summary>
     private static readonly TimeSpan Ttl = TimeSpan.FromSeconds(10);
@@ -53,22 +51,23 @@ internal sealed class PeerAuthFailures(TimeProvider time)
     }
 
     /// <summary>Records the authentication failures of requests sent through <paramref name="inner"/>.</summary>
-    public HttpMessageHandler CreateHandler(HttpMessageHandler inner) => new Handler(this, inner);
+    public HttpMessageHandler CreateHandler(Remedies remedies, HttpMessageHandler inner) => new Handler(this, remedies, inner);
 
     /// <returns>Why authentication failed, or null if the peer may simply be down.</returns>
-    private static string? FindReason(HttpRequestException error, string scheme) =>
+    private static string? FindReason(HttpRequestException error, string scheme, Remedies remedies) =>
         (error.HttpRequestError, error.InnerException) switch
         {
             (_, PeerRejectedException failure) => failure.Message,
             (HttpRequestError.SecureConnectionError, AuthenticationException { InnerException: null }) =>
-                $"it has no certificate, but others have. {UseCertificates}",
+                $"it has no certificate, but others have. {remedies.UseCertificates}",
             (HttpRequestError.InvalidResponse, _) when scheme == Uri.UriSchemeHttps =>
                 "it rejects the certificate of another node. Its log says why.",
-            (HttpRequestError.InvalidResponse, _) => $"it has a certificate, but others have none. {UseCertificates}",
+            (HttpRequestError.InvalidResponse, _) => $"it has a certificate, but others have none. {remedies.UseCertificates}",
             _ => null,
         };
 
-    private sealed class Handler(PeerAuthFailures authFailures, HttpMessageHandler inner) : DelegatingHandler(inner)
+    private sealed class Handler(PeerAuthFailures authFailures, Remedies remedies, HttpMessageHandler inner)
+        : DelegatingHandler(inner)
     {
         protected override async Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request, CancellationToken cancellationToken)
@@ -86,7 +85,7 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             }
             catch (HttpRequestException error)
             {
-                authFailures.Record(node.Authority, FindReason(error, node.Scheme));
+                authFailures.Record(node.Authority, FindReason(error, node.Scheme, remedies));
                 throw;
             }
             catch (SocketException error)

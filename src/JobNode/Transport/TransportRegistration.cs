@@ -1,6 +1,7 @@
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
+using JobNode.Settings;
 using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Transport;
@@ -35,8 +36,10 @@ internal static class TransportRegistration
         var authFailures = services.GetRequiredService<PeerAuthFailures>();
         var revocation = services.GetRequiredService<Revocation>();
         var hooks = services.GetRequiredService<NetworkHooks>();
+        var remedies = Remedies.Of(services.GetRequiredService<NodeOptions>());
         var network = new ClusterNetwork(
             () => authFailures.CreateHandler(
+                remedies,
                 revocation.CreateHandler(identity.CreateHandler(authenticator.CreateHandler(hooks.Http)))),
             services.GetRequiredService<OwnAddresses>(),
             services.GetRequiredService<AddressBook>(),

@@ -11,8 +11,8 @@ groups:
           summary: "{{ $labels.instance }} is unreachable"
           description: >-
             Restart jobnode there; it rejoins as the same member. Its log shows why it stopped (journalctl -u jobnode). If the
-            machine is lost, start a new one with an invitation, or with the same --peers. If you removed the node
-            permanently, remove it from prometheus.yml too.
+            machine is lost, set up a new one as you did the others. If you removed the node permanently,
+            remove it from prometheus.yml too.
 
       # Service discovery drops the targets that are gone, so a cluster is remembered for an hour after its last one.
       - alert: JobnodeAllNodesDown
@@ -25,7 +25,7 @@ groups:
             Start the voters; accepted jobs are safe on their disks. If they are running, Prometheus cannot scrape them: its
             page of targets says why. If you deleted the cluster, this alert ends an hour after its targets are gone.
 
-      # The next two alerts name the usual causes.
+      # The next three alerts name the usual causes.
       - alert: JobnodeUnavailable
         expr: >-
           jobnode_health{state="down"} == 1
@@ -36,6 +36,16 @@ groups:
           summary: "{{ $labels.instance }} can neither accept jobs nor deliver results"
           description: >-
             'jobnode status' on that node says why, and what to do.
+
+      - alert: JobnodeQuorumLost
+        expr: max by (job) (jobnode_condition{condition="quorum_lost"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has stopped, and will not return by itself"
+          description: >-
+            Too many voters have lost their data. Restart nothing yet: 'jobnode status' names the voter that has the jobs, and
+            says how to continue with them.
 
       - alert: JobnodeNoLeader
         expr: jobnode_has_leader == 0
@@ -172,10 +182,7 @@ groups:
         annotations:
           summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
-            Create a new one with 'jobnode certs node NAME --replace', and copy it over the old files. The running node
-            reloads it automatically. On Kubernetes or EC2, follow the steps in docs/kubernetes.md or docs/ec2.md instead.
-            If it is an issuing CA that expires first, 'jobnode status' names it. In a cluster from 'jobnode init', a node
-            renews its own, and 'jobnode status' says why it cannot.
+            'jobnode status' on that node names the certificate or the issuer that expires first, and says how to renew it.
 
       - alert: JobnodeMoreNodesWanted
         expr: >-

@@ -147,7 +147,7 @@ const actionsOf = node => {
     },
     remove: !node.alive && {
       title: `Remove ${name} from the cluster?`, button: "Remove", method: "DELETE", path: `members/${member}`,
-      lines: ["Do this only if it is gone for good. If it comes back, it joins as a new node."],
+      lines: ["Do this only if it is gone for good. It can come back only as a new node."],
     },
   };
 };

@@ -36,8 +36,8 @@ internal static class ClusterEndpoints
             .WithName("CheckAlive")
             .WithSummary("Check that the process is alive")
             .Produces<string>(contentType: "text/plain");
-        routes.MapGet("/readyz", (StatusView status) =>
-                status.IsReady ? Results.Text("ready\n") : Problems.NotReady(status.NotReadyReason))
+        routes.MapGet("/readyz", (NodeConditions conditions) =>
+                conditions.NotReadyReason is { } reason ? Problems.NotReady(reason) : Results.Text("ready\n"))
             .AllowAnonymous()
             .WithName("CheckReady")
             .WithSummary("Check that this node can serve requests")

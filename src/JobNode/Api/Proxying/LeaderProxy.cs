@@ -137,7 +137,7 @@ internal sealed class LeaderProxy(
         }
         catch (Exception error) when (!http.Response.HasStarted && IsClusterFailure(error, http))
         {
-            return node.ApplicationStopping.IsCancellationRequested ? Problems.Stopping() : Problems.NoQuorum();
+            return node.ApplicationStopping.IsCancellationRequested ? Problems.Stopping() : ProblemException.NoQuorum(http);
         }
 
         async ValueTask<object?> AttemptAsync(Leader leader, CancellationToken token)

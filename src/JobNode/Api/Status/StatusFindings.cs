@@ -1,7 +1,6 @@
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
 namespace JobNode.Api.Status;
@@ -22,7 +21,7 @@ internal static class StatusFindings
         }
 
         findings.AddRange(status.Nodes.SelectMany(DescribeNode));
-        if (DescribeDivergence([.. status.Nodes.Where(node => node.Role != "worker")]) is { } divergence)
+        if (DescribeDivergence([.. status.Nodes.Where(node => node.Role != "worker")], status.Node.Enrolled) is { } divergence)
         {
             findings.Add(divergence);
         }
@@ -76,8 +75,9 @@ internal static class StatusFindings
         {
             yield return $"{name} restarted after a failure, and will keep restarting until this is fixed: {node.Failure}";
         }
-        else if (node is { Alive: true, EntriesBehind: > 0 })
+        else if (node is { Alive: true, EntriesBehind: > 0 } and not { Stalled: true, Warnings.Count: > 0 })
         {
+            // A voter that has halted, or whose disk hangs, gives the cause and the remedy itself.
             yield return $"{name} is {HumanFormat.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and "
                 + "not catching up. Check its disk and network.";
         }
@@ -90,7 +90,7 @@ internal static class StatusFindings
     }
 
     /// <summary>Names the voters whose state has diverged and the one to repair first, or returns null if none has.</summary>
-    private static string? DescribeDivergence(MemberStatus[] voters)
+    private static string? DescribeDivergence(MemberStatus[] voters, bool? isEnrolled)
     {
         MemberStatus[] diverged = [.. voters.Where(voter => voter is { Alive: true, Differs: not null })];
         if (diverged.Length == 0)
@@ -115,8 +115,14 @@ internal static class StatusFindings
         // Repair one voter at a time to preserve quorum.
         MemberStatus next = diverged.First(voter => hasMajority || voter.Role != "leader");
         string choice = hasMajority ? "" : " Clients have seen the leader's responses, so keep its data.";
-        return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move its data directory away, and start it again: it "
-            + $"will resync from the other voters. {NodeCredentials.JoinAgain}";
+        string start = isEnrolled switch
+        {
+            true => Remedies.ForInit.StartEmpty,
+            false => Remedies.ForFlags.StartEmpty,
+            null => "start it as docs/operations.md#voters-have-diverged says",
+        };
+        return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move its data directory away, and {start}: it will "
+            + "resync from the other voters.";
     }
 
     /// <summary>Says if the cluster has too few voters, and which workers cannot take a voter's place.</summary>
@@ -147,10 +153,19 @@ internal static class StatusFindings
         and ({ Alive: false } or { Stalled: true } or { Failure: not null } or { EntriesBehind: > 0 });
 
     /// <summary>Nodes that report the same warning share a finding.</summary>
-    private static IEnumerable<string> DescribeWarnings(ClusterStatus status, int maxNames) => status.Nodes
-        .SelectMany(node => WarningsOf(node, status).Select(warning => (Warning: warning, Name: Verdict.NameOf(node))))
+    private static IEnumerable<string> DescribeWarnings(ClusterStatus status, int maxNames) => ListWarnings(status)
         .GroupBy(found => found.Warning, found => found.Name)
         .Select(names => $"{HumanFormat.List([.. names], maxNames)}: {names.Key}");
+
+    private static IEnumerable<(string Warning, string Name)> ListWarnings(ClusterStatus status)
+    {
+        IEnumerable<(string, string)> listed =
+            status.Nodes.SelectMany(node => WarningsOf(node, status).Select(warning => (warning, Verdict.NameOf(node))));
+
+        // Without a leader, the last report may not have this node.
+        bool isListed = status.Nodes.Any(node => node.Id == status.Node.Id);
+        return isListed ? listed : listed.Concat(status.Node.Warnings.Select(warning => (warning, status.Node.ApiAddress)));
+    }
 
     private static IReadOnlyList<string> WarningsOf(MemberStatus node, ClusterStatus status)
     {

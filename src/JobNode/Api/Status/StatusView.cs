@@ -6,7 +6,6 @@ using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
@@ -20,26 +19,14 @@ internal sealed class StatusView(
     RaftLog log,
     ReplicatedJobs jobs,
     NodeHealth health,
-    StallTracker stalls,
     ClusterJoiner joiner,
-    RivalClusters rivals,
     ClusterIdentity identity,
-    NodeLifetime lifetime,
+    NodeConditions conditions,
     ClusterMonitor monitor,
     Backpressure backpressure,
-    RunnerService runner,
     KernelCatalog kernel,
     EffectiveSettings settings)
 {
-    public string NotReadyReason =>
-        lifetime.HaltReason ?? joiner.NotReadyReason ?? rivals.Conflict ?? runner.NotReadyReason ?? DescribeClusterProblem();
-
-    /// <summary>
-    /// Whether a load balancer should send requests here. A voter that is low on memory or disk stays ready: it usually shares
-    /// that with all voters, and clients must reach one to pull results, which is the remedy.
-    /// </summary>
-    public bool IsReady => Describe().Node is { State: "ready" } or { State: "diskLow" or "memoryLow", Role: not "worker" };
-
     /// <summary>See <see cref="ScaleTarget.Workers"/>. Null until the leader's first report.</summary>
     public int? WorkersWanted =>
         monitor.Report is { } report ? ScaleTarget.Of(report, settings.Current.DrainTarget).Workers : null;
@@ -68,25 +55,7 @@ internal sealed class StatusView(
     }
 
     private bool IsInTouchWith(string? leader) =>
-        leader is not null && !discovery.IsUnreachable(leader) && runner.NotReadyReason is null;
-
-    private string DescribeClusterProblem()
-    {
-        if (discovery.Current is { } leader)
-        {
-            if (IsStalled(leader) && !stalls.IsDiskHung)
-            {
-                return NodeHealth.CannotCommit;
-            }
-
-            if (health.Warnings is [var first, ..])
-            {
-                return first;
-            }
-        }
-
-        return "There is no leader: a majority of the voters must be running. GET /status lists them.";
-    }
+        leader is not null && !discovery.IsUnreachable(leader) && !conditions.Has(ConditionKind.Disconnected);
 
     private ClusterStatus Describe(Report? report)
     {
@@ -112,7 +81,7 @@ internal sealed class StatusView(
         double? etaSeconds = cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft;
         IReadOnlyList<string>? refusals = isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null;
         return new ClusterStatus(
-            DescribeSelf(me, leader, isCurrent ? cluster : null, DescribeRejectedNodes(authFailures, nodes)),
+            DescribeSelf(me, isCurrent ? cluster : null, DescribeRejectedNodes(authFailures, nodes)),
             Leader: leaderApi,
             log.Term,
             log.CommitIndex,
@@ -141,31 +110,30 @@ internal sealed class StatusView(
         return shown.Length > 0 ? shown : null;
     }
 
-    private NodeStatus DescribeSelf(Member me, string? leader, Report? cluster, IEnumerable<string> rejectedNodes)
+    private NodeStatus DescribeSelf(Member me, Report? cluster, IEnumerable<string> rejectedNodes)
     {
         List<string> warnings = [.. me.Warnings];
-        if (runner.NotReadyReason is { } reason)
-        {
-            warnings.Add(reason);
-        }
-
         if (cluster?.Members.FirstOrDefault(member => member.Id == me.Id) is { AddressProblem.Length: > 0 } reported)
         {
             warnings.Add(reported.AddressProblem);
         }
 
         warnings.AddRange(rejectedNodes);
+        Condition condition = conditions.Current;
         return new NodeStatus(
             me.Id,
             me.Address,
             me.ApiAddress,
             RoleOf(discovery.IsSelf, me.IsVoter),
-            StateOf(me, leader),
+            condition.Traits.State,
             me.Version,
             kernel.Baseline.Name,
             warnings,
             backpressure.FindRejection()?.Detail,
-            IsStalled(leader));
+            conditions.Has(ConditionKind.Stalled),
+            condition.Name,
+            NullIfEmpty(condition.Reason),
+            settings.Current.IsEnrolled);
     }
 
     /// <summary>Without a report from the current leader, this node's own view decides who leads and who is reachable.</summary>
@@ -265,40 +233,6 @@ internal sealed class StatusView(
     }
 
     private static string HostOf(string address) => new Uri($"http://{address}/").Host.Trim('[', ']');
-
-    /// <summary>
-    /// Whether this node cannot commit. A stalled leader implies that, without waiting for local commands to time out.
-    /// </summary>
-    private bool IsStalled(string? leader)
-    {
-        if (stalls.CannotCommit)
-        {
-            return true;
-        }
-
-        if (discovery.IsSelf)
-        {
-            return stalls.IsDiskHung;
-        }
-
-        Member? reportedLeader = monitor.Report?.Members.FirstOrDefault(member => member.IsLeader);
-        return reportedLeader is { IsStalled: true } && reportedLeader.Address == leader;
-    }
-
-    private string StateOf(Member me, string? leader) => me switch
-    {
-        { Draining: true } => "draining",
-        _ when lifetime.HaltReason is not null => "halted",
-        _ when joiner.NotReadyReason is not null => "starting",
-        _ when rivals.Conflict is not null => "conflict",
-        _ when runner.NotReadyReason is not null => "disconnected",
-        _ when leader is null && voters.IsEmpty && monitor.Report is null => "starting",
-        _ when leader is null => "noQuorum",
-        _ when IsStalled(leader) => "stalled",
-        { IsVoter: true } when health.IsDiskLow || me.HasSnapshotFailureSeconds => "diskLow",
-        _ when health.IsMemoryLow => "memoryLow",
-        _ => "ready",
-    };
 
     private static string RoleOf(bool isLeader, bool isVoter)
     {

@@ -1,3 +1,4 @@
+using JobNode.Runtime;
 using JobNode.Settings;
 
 namespace JobNode.Api.Status;
@@ -23,20 +24,16 @@ internal sealed record Verdict(
     /// <param name="maxNames">A finding names this many of the nodes that it concerns, and counts the rest.</param>
     public static Verdict Of(ClusterStatus status, int maxNames = int.MaxValue)
     {
-        if (status.Node is { State: "halted", Refusal: { } cause })
+        ConditionTraits condition = ConditionTable.TraitsOf(status.Node.Condition, status.Node.State);
+        if (condition.Headline is not null)
         {
-            return Down("This node has halted", cause, []);
+            return OfNode(status.Node, condition);
         }
 
         bool awaitsFirstReport = status.Leader is not null && status.Nodes.Count == 0;
-        if (status.Node.State == "starting" || awaitsFirstReport)
+        if (awaitsFirstReport && !condition.IsDown)
         {
-            return OfStartingNode(status);
-        }
-
-        if (status.Node.State == "disconnected")
-        {
-            return Concern(new("The leader is unreachable"), "The other nodes may be healthy.", status.Node.Warnings);
+            return OfNode(status.Node, ConditionTable.TraitsOf(ConditionKind.Connecting));
         }
 
         string[] findings = [.. StatusFindings.Of(status, maxNames)];
@@ -53,9 +50,9 @@ internal sealed record Verdict(
                 findings);
         }
 
-        if (status.Leader is null)
+        if (status.Leader is null || status.Node.State == "noQuorum")
         {
-            return OfLeaderlessCluster(voters, findings);
+            return OfLeaderlessCluster(voters, findings, condition.IsDown);
         }
 
         Verdict verdict = OfAvailableCluster(status, voters, findings);
@@ -66,33 +63,38 @@ internal sealed record Verdict(
     /// <summary>Returns the API address, as <c>--node</c> expects it, or the cluster address if only that is known.</summary>
     public static string NameOf(MemberStatus node) => node.ApiAddress ?? $"{node.Address} (cluster port)";
 
-    private static Verdict OfStartingNode(ClusterStatus status)
+    /// <summary>A node in such a condition has no reliable view of the others.</summary>
+    private static Verdict OfNode(NodeStatus node, ConditionTraits condition)
     {
-        string[] warnings = [.. status.Node.Warnings.Where(warning => warning != status.Node.Refusal)];
-        if (status.Node.Refusal is { } reason)
+        if (condition.IsDown)
         {
-            return Concern(new("New jobs are refused"), reason, warnings);
+            // Before 0.27, a halted node gives its reason only as a refusal.
+            string cause = node.Reason ?? node.Refusal ?? "";
+            return Down(condition.Headline!, cause, condition.IsHalted ? [] : WarningsBeside(cause));
         }
 
-        bool hasHeardFromLeader = status.Leader is not null && status.Nodes.Count > 0;
-        string detail = hasHeardFromLeader
-            ? "This node is not part of a cluster yet."
-            : "This node accepts no jobs until it hears from a leader.";
-        return Concern(new("Starting"), detail, warnings);
+        if (node is { Refusal: { } refusal, State: not "disconnected" })
+        {
+            return Concern(new("New jobs are refused"), refusal, WarningsBeside(refusal));
+        }
+
+        return Concern(new(condition.Headline!), condition.Detail!, node.Warnings);
+
+        string[] WarningsBeside(string detail) => [.. node.Warnings.Where(warning => warning != detail)];
     }
 
-    private static Verdict OfLeaderlessCluster(VoterCounts voters, string[] findings)
+    private static Verdict OfLeaderlessCluster(VoterCounts voters, string[] findings, bool isDown)
     {
-        if (voters.Healthy >= voters.Quorum)
+        bool hasQuorum = voters.Healthy >= voters.Quorum;
+        if (hasQuorum && !isDown)
         {
             return Concern(new("Electing a leader"), "This takes a second or two.", findings);
         }
 
-        return Down(
-            "Stopped",
-            $"Only {voters.Healthy} of {voters.Total} voters are reachable, and {voters.Quorum} are needed. Accepted jobs are "
-            + "safe, but no job can be accepted or completed now.",
-            findings);
+        string problem = hasQuorum || voters.Total == 0
+            ? "Too few of the voters can elect a leader."
+            : $"Only {voters.Healthy} of {voters.Total} voters are reachable, and {voters.Quorum} are needed.";
+        return Down("Stopped", $"{problem} Accepted jobs are safe, but no job can be accepted or completed now.", findings);
     }
 
     private static Verdict OfAvailableCluster(ClusterStatus status, VoterCounts voters, string[] findings)

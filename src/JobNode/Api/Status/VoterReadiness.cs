@@ -3,6 +3,7 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Api.Status;
@@ -12,7 +13,7 @@ namespace JobNode.Api.Status;
 /// leader. If the opposite direction fails, as it does with stale DNS, this node adds nothing to the quorum.
 /// </summary>
 internal sealed class VoterReadiness(
-    StatusView status, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeHealth health)
+    NodeConditions conditions, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeHealth health)
 {
     /// <summary>This flag stays set, because under load a healthy follower is often a few entries behind.</summary>
     private volatile bool _hasCaughtUp;
@@ -20,9 +21,9 @@ internal sealed class VoterReadiness(
     /// <returns>Null if this node is ready, and either votes and has caught up or is not needed as a voter.</returns>
     public string? FindNotReadyReason()
     {
-        if (!status.IsReady)
+        if (conditions.NotReadyReason is { } reason)
         {
-            return status.NotReadyReason;
+            return reason;
         }
 
         Member[] members = [.. monitor.Report?.Members.Where(member => member.IsVoter) ?? []];

@@ -57,20 +57,7 @@ internal sealed class NodeMetrics : IDisposable
             "jobnode.iterations",
             () => (long)pool.Work.Iterations + cheapChains.Iterations,
             description: "Total number of iterations computed by this node");
-        Gauges("condition", "Whether each condition that impairs this node is active (1 or 0)", () =>
-        {
-            var lifetime = node.GetRequiredService<NodeLifetime>();
-            string failure = lifetime.Failure ?? "";
-            return (Measurement<int>[])
-            [
-                Condition("draining", lifetime.IsDraining),
-                Condition("disk_low", health.IsDiskLow),
-                Condition("disk_blocked", failure.StartsWith(NodeLifetime.LogFailed, StringComparison.Ordinal)),
-                Condition("snapshot_failed", node.GetRequiredService<SnapshotSchedule>().Failure is not null),
-                Condition("halted", lifetime.HaltReason is not null),
-                Condition("damaged_at_rest", LogMetrics.Corruptions > 0),
-            ];
-        });
+        AddConditions(node.GetRequiredService<NodeConditions>(), health, node.GetRequiredService<NodeLifetime>());
         Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => health.IsDiskLow ? 1 : 0);
         Gauges("certificate_expiry_timestamp_seconds", "Unix time at which each port's certificate or an issuer expires", () =>
             new[] { (Port: "api", End: certificates.ApiExpiry), (Port: "cluster", End: certificates.ClusterExpiry) }
@@ -141,6 +128,22 @@ internal sealed class NodeMetrics : IDisposable
     }
 
     private static Measurement<int> Condition(string name, bool isActive) => new(isActive ? 1 : 0, Tag("condition", name));
+
+    private void AddConditions(NodeConditions conditions, NodeHealth health, NodeLifetime lifetime)
+    {
+        Gauge("ready", "Whether /readyz responds with 200 (1 or 0)", () => conditions.NotReadyReason is null ? 1 : 0);
+        Gauges("condition", "Whether each condition that impairs this node is active (1 or 0)", () => (Measurement<int>[])
+        [
+            .. ConditionTable.Kinds.Where(kind => kind != ConditionKind.Ready)
+                .Select(kind => Condition(ConditionTable.NameOf(kind), IsActive(kind))),
+            Condition("halted", conditions.Halt is not null),
+            Condition("disk_blocked", lifetime.Failure?.StartsWith(NodeLifetime.LogFailed, StringComparison.Ordinal) == true),
+            Condition("damaged_at_rest", LogMetrics.Corruptions > 0),
+        ]);
+
+        // The series disk_low also covers a worker, whose full disk does not change its state.
+        bool IsActive(ConditionKind kind) => conditions.Has(kind) || (kind == ConditionKind.DiskLow && health.IsDiskLow);
+    }
 
     private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
     {
@@ -227,7 +230,6 @@ internal sealed class NodeMetrics : IDisposable
             };
             return HealthStates.Select(state => new Measurement<int>(state == current ? 1 : 0, Tag("state", state)));
         });
-        Gauge("ready", "Whether /readyz responds with 200 (1 or 0)", () => view.IsReady ? 1 : 0);
         Gauge("commit_stall_seconds", "Seconds that pending commands have had no reply", () => stalls.CommitStall.TotalSeconds);
         Gauge("disk_stall_seconds", "Seconds that the log has been waiting for the disk", () => stalls.DiskStall.TotalSeconds);
     }

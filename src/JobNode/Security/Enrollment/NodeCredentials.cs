@@ -16,9 +16,6 @@ namespace JobNode.Security.Enrollment;
 /// <param name="Root">The folder.</param>
 internal sealed record NodeCredentials(string Root)
 {
-    /// <summary>Follows the advice to empty a data directory, which takes the credentials with it.</summary>
-    public const string JoinAgain = "In a cluster from 'jobnode init', an emptied node needs 'jobnode join' before it starts.";
-
     /// <summary>The certificate and its key share a file, so that a renewal replaces both at once.</summary>
     public TlsFiles Tls => new(PathOf(SavedLogin.CaFile), PathOf("node.pem"), PathOf("node.pem"));
 

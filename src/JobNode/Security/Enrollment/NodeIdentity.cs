@@ -16,7 +16,6 @@ internal sealed record NodeIdentity(string Name, bool IsComputeOnly)
 
     private const string CommonNameOid = "2.5.4.3";
     private const string UnitOid = "2.5.4.11";
-    private const string MayVoteUnit = "may-vote";
 
     public static NodeIdentity Create(bool isComputeOnly) =>
         new(RandomNumberGenerator.GetHexString(16, lowercase: true), isComputeOnly);
@@ -26,7 +25,7 @@ internal sealed record NodeIdentity(string Name, bool IsComputeOnly)
     public static NodeIdentity Of(X509Certificate2 certificate)
     {
         X500RelativeDistinguishedName[] parts = [.. certificate.SubjectName.EnumerateRelativeDistinguishedNames()];
-        return new NodeIdentity(Find(CommonNameOid) ?? "", IsComputeOnly: Find(UnitOid) != MayVoteUnit);
+        return new NodeIdentity(Find(CommonNameOid) ?? "", IsComputeOnly: Find(UnitOid) != EnrolledSubject.MayVoteUnit);
 
         string? Find(string oid) =>
             Array.Find(parts, part => !part.HasMultipleElements && part.GetSingleElementType().Value == oid)
@@ -39,7 +38,8 @@ internal sealed record NodeIdentity(string Name, bool IsComputeOnly)
     /// </summary>
     public string Issue(X509Certificate2 ca, ECDsa key, IEnumerable<string> hosts, DateTimeOffset now)
     {
-        string subject = $"CN={Name}, OU={(IsComputeOnly ? "compute-only" : MayVoteUnit)}, O=jobnode";
+        string unit = IsComputeOnly ? EnrolledSubject.ComputeOnlyUnit : EnrolledSubject.MayVoteUnit;
+        string subject = $"CN={Name}, OU={unit}, O=jobnode";
         using X509Certificate2 certificate = Authority.Issue(ca, subject, key, hosts, DateTimeOffset.MinValue, now + Lifetime);
         return certificate.ExportCertificatePem();
     }

@@ -39,6 +39,7 @@ internal sealed class Revocation(KnownRules rules, NodeLifetime lifetime, NodeOp
         if (lifetime.HaltReason is null)
         {
             lifetime.Halt(
+                ConditionKind.Revoked,
                 "This node was removed from its cluster, and its certificate is revoked. To bring it back, stop it, and run "
                 + "'jobnode join' with a new invitation.");
         }

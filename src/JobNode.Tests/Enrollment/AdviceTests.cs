@@ -1,0 +1,58 @@
+using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+using static JobNode.Tests.Enrollment.SecureCluster;
+
+namespace JobNode.Tests.Enrollment;
+
+public sealed class AdviceTests
+{
+    [Fact]
+    public async Task After_most_voters_have_lost_their_disks_the_steps_in_the_status_bring_back_all_jobs_and_nodes()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 2, spares: 1);
+        Succeed(await cluster.JoinAsync(2, await cluster.SucceedAsync("invite compute-only")));
+        await cluster.ServeAsync(2);
+        await cluster.UntilPrintedAsync("members", "compute-only");
+        string file = Path.Combine(cluster.Home, "input");
+        await File.WriteAllTextAsync(file, "x");
+        await cluster.SucceedAsync($"enqueue {file} --iterations 3");
+
+        await cluster.Nodes.StopAsync(1);
+        cluster.Nodes.Wipe(1);
+        string advice = await UntilDownAsync(cluster, 0, "jobnode join INVITATION");
+        await cluster.Nodes.StopAsync(0);
+        await UntilDownAsync(cluster, 2, "--peers");
+        await cluster.Nodes.StopAsync(2);
+
+        Succeed(await CliRun.OfAsync(advice.Split('\'')[1]["jobnode ".Length..]));
+        await cluster.ServeAsync(0);
+        Succeed(await cluster.JoinAsync(1, Succeed(await cluster.RunOnAsync(0, "invite node"))));
+        await cluster.ServeAsync(1);
+        await cluster.ServeAsync(2);
+
+        await cluster.UntilPrintedAsync("status", "3 nodes");
+        Assert.Equal(1, cluster.Nodes.JobsOf(0).Read(tables => tables.Jobs.Count));
+    }
+
+    [Fact]
+    public async Task A_client_that_does_not_know_the_CA_is_told_to_log_in()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1);
+
+        CliRun run = await CliRun.OfAsync($"status --node https://{cluster.ApiOf(0)}");
+
+        Assert.Contains("run 'jobnode login' with an invitation", run.Errors);
+    }
+
+    private static async Task<string> UntilDownAsync(SecureCluster cluster, int node, string remedy)
+    {
+        ClusterStatus? status = null;
+        await ClusterUnderTest.UntilAsync(
+            () => (status = cluster.Nodes.Get<StatusView>(node).Describe()).Node.Condition == "no_quorum", "it has no quorum");
+        Assert.Equal(ClusterHealth.Down, status!.Verdict.Health);
+        Assert.Contains(remedy, status.Node.Reason);
+        return status.Node.Reason!;
+    }
+}
