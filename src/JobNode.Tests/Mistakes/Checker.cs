@@ -65,9 +65,9 @@ internal sealed class Checker(Site site)
     {
         if (expected.Newer.TryGetValue(view.Node, out DiskImage? image))
         {
-            if (view.State != NodeState.Exited || !view.Reason.Contains("newer"))
+            if (view.State != NodeState.Exited)
             {
-                return "does not exit and call its data newer";
+                return "runs on newer data";
             }
 
             // A node records its start in the event history before it reads the journal.
@@ -78,6 +78,8 @@ internal sealed class Checker(Site site)
             }
         }
 
+        Symptom symptom = expected.SymptomOf(view.Node);
+
         // A crash ends with a signal, and so with 128 or more.
         return view switch
         {
@@ -85,7 +87,9 @@ internal sealed class Checker(Site site)
             { State: not NodeState.NotReady } when expected.MustHalt.Contains(view.Node) => "does not halt without its files",
             { State: NodeState.Silent } => "does not answer",
             { State: NodeState.Exited, ExitCode: 0 or >= 128 } => "has exited without an error of its own",
-            { State: not NodeState.Ready, Reason: "" } => "refuses without a reason",
+            { State: not NodeState.Ready } when !symptom.IsShownBy(view) => $"should show {symptom}",
+            { State: NodeState.NotReady, IsDown: false, Condition: not ("joining" or "conflict" or "holds_own_jobs") } =>
+                "has no quorum or no data, but does not say that it is down",
             { State: NodeState.NotReady } when view.Headline.Contains("All is well") => "is not ready, but says that all is well",
             _ => null,
         };
@@ -129,15 +133,30 @@ internal sealed class Checker(Site site)
     {
         foreach (NodeView view in views)
         {
-            if (FindWrongState(view, expected) is { } wrong)
+            if ((FindWrongState(view, expected) ?? FindForeignRemedy(view)) is { } wrong)
             {
                 return $"{view.Node} {wrong}.";
             }
         }
 
+        NodeView[] survivors =
+            [.. views.Where(view => view.Condition is "no_quorum" or "quorum_lost" && !expected.Victims.Contains(view.Node))];
+        if (survivors.Count(view => view.OffersRecovery) > 1)
+        {
+            return "Several survivors offer to be recovered, which would make two clusters.";
+        }
+
         string?[] answers = await Task.WhenAll(views.Select(view => FindWrongAnswerAsync(view, expected)));
         bool mustHeal = expected.MustServe.Length == site.Nodes.Length;
         return answers.FirstOrDefault(answer => answer is not null) ?? (mustHeal ? FindMissingReplica(views) : null);
+    }
+
+    private string? FindForeignRemedy(NodeView view)
+    {
+        string[] foreign = site.IsFromInit
+            ? ["--cluster-ca", "jobnode certs", "new --data-dir", "other voters in --peers", "same --peers"]
+            : ["jobnode init", "jobnode join", "invitation"];
+        return Array.Find(foreign, view.Advice.Contains) is { } remedy ? $"advises '{remedy}' in this kind of cluster" : null;
     }
 
     private async Task<string?> FindWrongAnswerAsync(NodeView view, Expectation expected)

@@ -10,7 +10,10 @@ internal sealed record Expectation(Node[] Victims, HashSet<string> Kept)
     /// <summary>These have lost their files. They must stay up and refuse, and their memory counts as a copy.</summary>
     public Node[] MustHalt { get; init; } = [];
 
-    /// <summary>These must exit, call their data newer, and leave it like this.</summary>
+    /// <summary>How each node may refuse.</summary>
+    public Func<Node, Symptom> SymptomOf { get; init; } = _ => Symptom.None;
+
+    /// <summary>These must exit, and leave their data like this.</summary>
     public Dictionary<Node, DiskImage> Newer { get; init; } = [];
 
     /// <summary>The names of the jobs whose loss no node can detect. Only a backup brings them back.</summary>

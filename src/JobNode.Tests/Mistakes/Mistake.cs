@@ -43,15 +43,25 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
     {
         site.Note($"MISTAKE: wipes {Names}");
         Expectation expected = Restart(node => DiskImage.Wipe(node.Data), isOutage);
+        expected = expected with { SymptomOf = SymptomsOfWipe(isOutage) };
         if (Others.Length == 0)
         {
             return expected with { Excused = [.. site.Jobs.Keys] };
         }
 
+        if (site.IsFromInit)
+        {
+            if (isOutage)
+            {
+                EndOutage();
+            }
+
+            return expected;
+        }
+
         // An empty node finds the cluster through its --peers. If those name nobody else, the cluster's calls find it.
         bool canRejoin = _victims.All(node =>
-            node.Peers.Any(peer => Others.Any(other => other.Address == peer))
-            || node.Peers.All(peer => peer == node.Address || peer == node.Alias));
+            ListsSurvivor(node) || node.Peers.All(peer => peer == node.Address || peer == node.Alias));
         if (!isOutage)
         {
             return canRejoin ? HealsIfMinority(expected) : expected;
@@ -74,10 +84,32 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
         return canRejoin ? HealsIfMinority(expected) : expected;
     }
 
+    private Func<Node, Symptom> SymptomsOfWipe(bool isOutage)
+    {
+        if (site.IsFromInit)
+        {
+            return Shows(Symptom.Exit("jobnode join"), Symptom.Of("no_quorum"));
+        }
+
+        if (!isOutage && _victims.All(ListsSurvivor))
+        {
+            return _ => Symptom.Of("quorum_lost");
+        }
+
+        // The victims may found another cluster, or wait for a node that does not exist.
+        return Shows(Symptom.Of("quorum_lost", "cluster_down", "conflict", "joining"), Symptom.Of("quorum_lost", "no_quorum"));
+    }
+
+    private bool ListsSurvivor(Node node) => Others.Any(other => node.Peers.Contains(other.Address));
+
     private async Task<Expectation> DamageAsync(bool isOutage)
     {
         site.Note($"MISTAKE: damages {Names}");
         Expectation expected = Restart(node => site.Note($"  {node}: {DiskEdits.Damage(node.Data, random)}"), isOutage);
+
+        // A victim with harmless damage is a survivor, and one without its log is like an empty node.
+        var damaged = new Symptom(["corrupt", "quorum_lost", "no_quorum", "cluster_down"], ["corrupt"]);
+        expected = expected with { SymptomOf = Shows(damaged, Symptom.Of("quorum_lost")) };
         if (isOutage)
         {
             await checker.SettleAsync(expected with { MustServe = [] }, _victims);
@@ -101,7 +133,13 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
             old[site.Nodes[0]] = copies.BeforeGrowth!;
         }
 
-        Expectation expected = Restart(node => old[node].WriteTo(node.Data), isOutage) with { Undo = null };
+        Expectation expected = Restart(node => old[node].WriteTo(node.Data), isOutage) with
+        {
+            Undo = null,
+            SymptomOf = Shows(
+                Symptom.Of("conflict", "holds_own_jobs", "entries_missing", "no_quorum"),
+                Symptom.Of("forked", "conflict", "no_quorum")),
+        };
         if (isOutage)
         {
             await Checker.WatchAsync(_victims);
@@ -124,7 +162,10 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
     {
         Node original = Others[random.Next(Others.Length)];
         site.Note($"MISTAKE: copies the directory of {original}, which keeps running, to {Names}");
-        return Restart(node => DiskImage.Read(original.Data).WriteTo(node.Data));
+        return Restart(node => DiskImage.Read(original.Data).WriteTo(node.Data)) with
+        {
+            SymptomOf = Shows(Symptom.Exit("same data"), Symptom.Of("no_quorum")),
+        };
     }
 
     private Expectation DeleteUnderRunningNodes()
@@ -132,6 +173,7 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
         var expected = new Expectation(_victims, [.. site.Jobs.Keys])
         {
             MustHalt = _victims,
+            SymptomOf = Shows(Symptom.Of("files_vanished"), Symptom.Of("quorum_lost")),
             MustServe = IsMinority ? Others : [],
         };
         if (random.Next(2) == 0)
@@ -170,7 +212,7 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
     {
         site.Note($"MISTAKE: starts {Names} on data of a newer version");
         Dictionary<Node, DiskImage> newer = [];
-        return Restart(Change) with { Newer = newer };
+        return Restart(Change) with { Newer = newer, SymptomOf = Shows(Symptom.Exit("newer"), Symptom.Of("no_quorum")) };
 
         void Change(Node node)
         {
@@ -198,6 +240,8 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
         Array.ForEach(_victims, node => node.Start());
         return expected;
     }
+
+    private Func<Node, Symptom> Shows(Symptom victims, Symptom others) => node => _victims.Contains(node) ? victims : others;
 
     private void EndOutage()
     {

@@ -1,12 +1,14 @@
 using System.Net;
 using System.Text;
 using System.Text.Json.Nodes;
+using JobNode.Cli.Enrollment;
 using JobNode.Harness;
+using JobNode.Security.Enrollment;
 
 namespace JobNode.Tests.Mistakes;
 
-/// <summary>A machine as its operator sees it: a process, flags, a directory and HTTP. It works with any version.</summary>
-internal sealed class Node(string binary, string home, bool hasSmallLog, int iterations)
+/// <summary>A machine as its operator sees it: a process, flags, a directory and HTTP.</summary>
+internal sealed class Node(string binary, string home, bool hasSmallLog, int iterations) : IDisposable
 {
     /// <summary>Without a leader, a node holds a request for ten seconds.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(30);
@@ -14,10 +16,9 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
     /// <summary>A probe that gives up too early can only miss a fault.</summary>
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
 
-    private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false });
-
     private readonly int[] _ports = FreePorts.Take(2);
     private ServerProcess? _process;
+    private HttpClient _http = new();
 
     /// <summary>Where the output of the last command begins in the log.</summary>
     private int _outputStart;
@@ -34,14 +35,27 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
 
     private string Api => $"127.0.0.1:{_ports[0]}";
 
+    private string[] ListenFlags => ["--listen", Api, "--cluster-listen", Address];
+
     private string Log => _process is null ? "" : File.ReadAllText(_process.LogPath);
 
     public void Start()
     {
+        LogIn();
         string[] peers = Peers.Length > 0 ? ["--peers", string.Join(',', Peers)] : [];
 
         // Choosing a hash kernel would double the CPU time of a start.
-        Launch(["serve", "--listen", Api, "--cluster-listen", Address, "--threads", "0", "--isa", "scalar", .. peers]);
+        Launch(["serve", .. ListenFlags, "--threads", "0", "--isa", "scalar", .. peers]);
+    }
+
+    public Task InitAsync() => RunAsync(["init", .. ListenFlags]);
+
+    public async Task JoinAsync(Node member)
+    {
+        JsonNode created = await Checker.RetryAsync(
+            $"{member} gives no invitation.",
+            () => member.TryReadAsync(HttpMethod.Post, "/invitations?kind=node", RequestTimeout));
+        await RunAsync(["join", $"{created["invitation"]}", .. ListenFlags]);
     }
 
     public void Kill() => _process?.Kill(entireProcessTree: false);
@@ -112,6 +126,26 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
 
     public override string ToString() => Path.GetFileName(home);
 
+    public void Dispose()
+    {
+        Kill();
+        _http.Dispose();
+    }
+
+    /// <summary>Takes the CA and the token with which the node will start. A mistake may delete their files later.</summary>
+    private void LogIn()
+    {
+        var handler = new SocketsHttpHandler { UseProxy = false };
+        _http.Dispose();
+        _http = new HttpClient(handler) { BaseAddress = new Uri($"http://{Api}") };
+        if (NodeCredentials.Find(Data) is { } credentials)
+        {
+            handler.SslOptions = Inviter.TrustVotersOf(credentials.ReadCa());
+            _http.BaseAddress = new Uri($"https://{Api}");
+            _http.DefaultRequestHeaders.Authorization = new("Bearer", credentials.ReadLocalToken());
+        }
+    }
+
     private ServerProcess Launch(string[] command)
     {
         Directory.CreateDirectory(home);
@@ -119,6 +153,8 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
         File.AppendAllText(log, $"--- {TimeProvider.System.GetUtcNow():HH:mm:ss.f} jobnode {string.Join(' ', command)}\n");
         _outputStart = File.ReadAllText(log).Length;
         Dictionary<string, string> variables = hasSmallLog ? new() { ["JOBNODE_TEST_SMALL_LOG"] = "1" } : [];
+        variables["XDG_STATE_HOME"] = Path.Combine(home, "state");
+        variables["XDG_CONFIG_HOME"] = Path.Combine(home, "config");
         _process = new ServerProcess(home, [binary, .. command, "--data-dir", Data], variables);
         return _process;
     }
@@ -131,7 +167,7 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
         HttpMethod method, string path, TimeSpan timeout, string? key = null)
     {
         using var deadline = new CancellationTokenSource(timeout);
-        using var request = new HttpRequestMessage(method, $"http://{Api}{path}");
+        using var request = new HttpRequestMessage(method, path);
         request.Content = method == HttpMethod.Put ? new ByteArrayContent("data"u8.ToArray()) : null;
         if (key is not null)
         {
@@ -140,7 +176,7 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
 
         try
         {
-            using HttpResponseMessage response = await Http.SendAsync(request, deadline.Token);
+            using HttpResponseMessage response = await _http.SendAsync(request, deadline.Token);
             return (response.StatusCode, await response.Content.ReadAsByteArrayAsync(deadline.Token));
         }
         catch (Exception error) when (error is HttpRequestException or OperationCanceledException)

@@ -25,13 +25,24 @@ internal sealed record NodeView(Node Node, NodeState State, string Reason)
 
     public string Headline => $"{Status?["verdict"]?["headline"]}";
 
+    public string Condition => $"{Status?["node"]?["condition"]}";
+
+    public bool IsDown => $"{Status?["verdict"]?["health"]}" == "down";
+
+    /// <summary>Whether it tells the operator to make a new cluster of its own data.</summary>
+    public bool OffersRecovery => Reason.Contains($"--yes' on {Node.Address}");
+
+    /// <summary>All that it tells the operator.</summary>
+    public string Advice => $"{Reason} {string.Join(' ', Status?["verdict"]?["findings"]?.AsArray() ?? [])}";
+
     public bool IsVoter => HasVote(Status?["node"]);
 
     public IEnumerable<string> VoterIds => (Status?["nodes"]?.AsArray() ?? []).Where(HasVote).Select(node => $"{node!["id"]}");
 
     public override string ToString() => State == NodeState.Exited
         ? $"{Node}: exit code {ExitCode}: {Reason.Split('\n')[^1]}"
-        : $"{Node}: {State}, {Status?["node"]?["role"]} {Id}, voters [{string.Join(' ', VoterIds)}], \"{Headline}\" {Reason}";
+        : $"{Node}: {State} ({Condition}), {Status?["node"]?["role"]} {Id}, voters [{string.Join(' ', VoterIds)}], "
+            + $"\"{Headline}\" {Reason}";
 
     private static bool HasVote(JsonNode? node) => $"{node?["role"]}" is "leader" or "voter";
 }

@@ -1,6 +1,6 @@
 namespace JobNode.Tests.Mistakes;
 
-/// <summary>What docs/operations.md tells the operator to do about nodes that refuse to serve.</summary>
+/// <summary>What the status and docs/operations.md tell the operator to do about nodes that refuse to serve.</summary>
 internal sealed class Remedy(Site site, Checker checker, OldCopies copies, Random random)
 {
     /// <param name="mistake">What has happened.</param>
@@ -47,7 +47,7 @@ internal sealed class Remedy(Site site, Checker checker, OldCopies copies, Rando
             Node[] refusing = [.. mistake.Victims.Except(serving)];
             site.Note($"REMEDY: starts {string.Join(", ", refusing.AsEnumerable())} with empty directories");
             Array.ForEach(refusing, node => node.Kill());
-            StartEmpty(refusing);
+            await site.AddAsync(refusing, serving[0], site.Addresses);
         }
         else if (mistake.MustHalt.Length > 0 && (survivors.Length == 0 || random.Next(2) == 0))
         {
@@ -57,7 +57,8 @@ internal sealed class Remedy(Site site, Checker checker, OldCopies copies, Rando
         }
         else if (survivors.Length > 0)
         {
-            await RecoverAsync(survivors[random.Next(survivors.Length)]);
+            Node? named = views.FirstOrDefault(view => view.OffersRecovery && survivors.Contains(view.Node))?.Node;
+            await RecoverAsync(named ?? survivors[random.Next(survivors.Length)]);
         }
         else
         {
@@ -81,6 +82,11 @@ internal sealed class Remedy(Site site, Checker checker, OldCopies copies, Rando
         DiskImage.Wipe(first.Data);
         await File.WriteAllBytesAsync(site.PathOf("jobs.backup"), backup);
         await first.RunAsync("restore", site.PathOf("jobs.backup"));
+        if (site.IsFromInit)
+        {
+            await first.InitAsync();
+        }
+
         await RegrowAsync(first);
     }
 
@@ -89,17 +95,6 @@ internal sealed class Remedy(Site site, Checker checker, OldCopies copies, Rando
         copies.Discard();
         first.Start();
         await checker.WaitUntilServingAsync(first);
-        StartEmpty(site.Except([first]));
-    }
-
-    /// <summary>Their old --peers may not lead to the cluster.</summary>
-    private void StartEmpty(Node[] stopped)
-    {
-        foreach (Node node in stopped)
-        {
-            DiskImage.Wipe(node.Data);
-            node.Peers = site.Addresses;
-            node.Start();
-        }
+        await site.AddAsync(site.Except([first]), first, site.Addresses);
     }
 }

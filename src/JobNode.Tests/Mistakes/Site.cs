@@ -12,14 +12,18 @@ internal sealed class Site : IDisposable
     private readonly Socket _dead = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
     private int _lastJob;
 
-    public Site(string binary, int size, bool hasSmallLog, int iterations)
+    public Site(string binary, int size, bool isFromInit, bool hasSmallLog, int iterations)
     {
+        IsFromInit = isFromInit;
         _dead.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         Nodes = [.. Enumerable.Range(0, size).Select(i => new Node(binary, PathOf($"node{i}"), hasSmallLog, iterations))];
-        Note($"nodes: {size}, small log: {hasSmallLog}, iterations per job: {iterations}");
+        Note($"nodes: {size}, from init: {isFromInit}, small log: {hasSmallLog}, iterations per job: {iterations}");
     }
 
     public Node[] Nodes { get; }
+
+    /// <summary>Whether the cluster is set up with init and join, and not with flags.</summary>
+    public bool IsFromInit { get; }
 
     public string[] Addresses => [.. Nodes.Select(node => node.Address)];
 
@@ -52,12 +56,31 @@ internal sealed class Site : IDisposable
         }
     }
 
+    /// <summary>Starts nodes with empty directories, in the way of this kind of cluster.</summary>
+    /// <param name="nodes">They are stopped.</param>
+    /// <param name="member">A node that serves.</param>
+    /// <param name="peers">Their --peers, in a cluster from flags.</param>
+    public async Task AddAsync(Node[] nodes, Node member, string[] peers)
+    {
+        foreach (Node node in nodes)
+        {
+            DiskImage.Wipe(node.Data);
+            node.Peers = IsFromInit ? [] : peers;
+            if (IsFromInit)
+            {
+                await node.JoinAsync(member);
+            }
+
+            node.Start();
+        }
+    }
+
     /// <summary>The names of the jobs in any data directory, including what was set aside.</summary>
     public HashSet<string> FindJobsOnDisks() => [.. Nodes.SelectMany(node => DiskImage.Read(node.Data).FindJobs())];
 
     public void Dispose()
     {
-        Array.ForEach(Nodes, node => node.Kill());
+        Array.ForEach(Nodes, node => node.Dispose());
         _dead.Dispose();
         _root.Delete(recursive: true);
     }

@@ -33,7 +33,9 @@ internal sealed class Story : IDisposable
 
         // A job of three iterations completes at once, and needs a newer log format. The others stay pending.
         int iterations = _random.Next(2) == 0 ? 3 : 1000;
-        _site = new Site(binary, Sizes[(uint)seed % Sizes.Length], _hasSnapshots, iterations);
+
+        // Any six consecutive seeds have each size in both kinds of cluster.
+        _site = new Site(binary, Sizes[(uint)seed % Sizes.Length], isFromInit: seed % 2 == 0, _hasSnapshots, iterations);
         _checker = new Checker(_site);
         _copies = new OldCopies(_site);
     }
@@ -79,7 +81,11 @@ internal sealed class Story : IDisposable
     {
         Node first = _site.Nodes[0];
         int origin = _random.Next(3);
-        if (origin == 0)
+        if (_site.IsFromInit)
+        {
+            await first.InitAsync();
+        }
+        else if (origin == 0)
         {
             _site.Note("all nodes start with one --peers list");
             Array.ForEach(_site.Nodes, node => node.Peers = _site.Addresses);
@@ -88,18 +94,13 @@ internal sealed class Story : IDisposable
             return;
         }
 
-        first.Peers = origin == 1 ? [] : [first.Alias];
+        first.Peers = origin == 1 || _site.IsFromInit ? [] : [first.Alias];
         _site.Note($"{first} starts alone with --peers '{string.Join(',', first.Peers)}', and any others join it");
         first.Start();
         await _checker.WaitUntilServingAsync(first);
         await _site.EnqueueAsync([first], 2);
         _copies.TakeBeforeGrowth();
-        foreach (Node node in _site.Nodes[1..])
-        {
-            node.Peers = [first.Address];
-            node.Start();
-        }
-
+        await _site.AddAsync(_site.Nodes[1..], first, [first.Address]);
         await _checker.WaitUntilHealthyAsync();
     }
 }
