@@ -22,6 +22,7 @@ public sealed class JoinAddressTests
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_silent_API_port_is_announced_at_once_and_may_be_a_firewall()
     {
         await using var cluster = new SecureCluster(2);
@@ -34,6 +35,7 @@ public sealed class JoinAddressTests
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_compute_only_node_that_nobody_can_call_joins_and_follows_its_cluster_by_joining_again()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
@@ -49,6 +51,7 @@ public sealed class JoinAddressTests
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_sole_voter_that_has_moved_calls_its_workers()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
@@ -76,6 +79,7 @@ public sealed class JoinAddressTests
     }
 
     [Fact]
+    [SystemTest]
     public async Task A_copy_of_a_running_node_joins_as_a_new_node()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 2);
@@ -115,6 +119,7 @@ public sealed class JoinAddressTests
     }
 
     [Fact]
+    [SystemTest]
     public async Task Voters_that_have_lost_each_others_addresses_find_them_in_the_log()
     {
         await using SecureCluster cluster = await StartAsync(voters: 3);
@@ -126,7 +131,11 @@ public sealed class JoinAddressTests
             directory.KnownVoters = [.. directory.KnownVoters.Select(line => $"{line[..line.LastIndexOf(' ')]} {_closed}")];
         }
 
-        await cluster.Nodes.StartAsync();
+        await cluster.Nodes.StartAsync(0);
+        await cluster.UntilPrintedAsync("status", "Only 1 of 3 voters");
+        await cluster.UntilPrintedAsync("status", "--peers");
+        await cluster.Nodes.StartAsync(1);
+        await cluster.Nodes.StartAsync(2);
 
         await cluster.UntilPrintedAsync("status", "All is well");
     }

@@ -28,6 +28,22 @@ internal sealed class AddressWatch(
 
     private string? _recorded = options.PreferredHost;
 
+    /// <summary>The reason for <see cref="ConditionKind.NoAddress"/>; null if that does not apply.</summary>
+    public string? DescribeWait()
+    {
+        if (self.IsUsable || discovery.Current is not null)
+        {
+            return null;
+        }
+
+        string problem = learner.LastHost is { } last
+            ? $"This machine lacks its address {last}, and reaches no other node from another one."
+            : "This machine has no network address.";
+        return $"{problem} This node continues by itself once the network is up, and it reaches one of "
+            + $"{string.Join(", ", learner.Others.Take(MaxOthers))}. If all their addresses have changed, restart this node "
+            + "with the new ones in --peers.";
+    }
+
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         self.IsLearned ? WatchAsync(stoppingToken) : Task.CompletedTask;
 
@@ -79,20 +95,5 @@ internal sealed class AddressWatch(
                 lifetime.Warn($"Cannot record the address {host}, so the next start must find it again: {error.Message}");
             }
         });
-    }
-
-    private string? DescribeWait()
-    {
-        if (self.IsUsable || discovery.Current is not null)
-        {
-            return null;
-        }
-
-        string problem = learner.LastHost is { } last
-            ? $"This machine lacks its address {last}, and reaches no other node from another one."
-            : "This machine has no network address.";
-        return $"{problem} This node continues by itself once the network is up, and it reaches one of "
-            + $"{string.Join(", ", learner.Others.Take(MaxOthers))}. If all voters have new addresses, restart it with those in "
-            + "--peers.";
     }
 }

@@ -65,9 +65,10 @@ internal sealed partial class ClusterJoiner(
     /// <summary>Cluster addresses of the voters, according to this node's log; empty on a node without a log.</summary>
     public IReadOnlyList<string> VoterAddresses => [.. voters.Names.Select(addresses.AddressOf).Order()];
 
-    /// <summary>Whether a different node now responds at this voter's address.</summary>
+    /// <summary>Whether a node that is no voter now responds at this voter's address.</summary>
     public bool IsReplaced(string voter) =>
-        voters.Names.Any(name => addresses.AddressOf(name) == voter && addresses.Find(name) is null);
+        voters.Names.Any(name => addresses.AddressOf(name) == voter)
+        && !voters.Names.Any(name => addresses.Find(name) == voter);
 
     /// <summary>
     /// Admits this node to raft ahead of its promotion, and seeds its voter set. Its log may not list the voters yet, and DotNext

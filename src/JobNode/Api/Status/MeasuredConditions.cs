@@ -14,6 +14,7 @@ internal sealed class MeasuredConditions(
     VoterSet voters,
     LeaderDiscovery discovery,
     ClusterJoiner joiner,
+    AddressWatch address,
     RivalClusters rivals,
     ClusterMonitor monitor,
     RunnerService runner,
@@ -32,6 +33,7 @@ internal sealed class MeasuredConditions(
             conditions.Measure(kind, () => joiner.Blocker is { } blocker && blocker.Kind == kind ? blocker.Reason : null);
         }
 
+        conditions.Measure(ConditionKind.NoAddress, address.DescribeWait);
         conditions.Measure(ConditionKind.Conflict, () => rivals.Conflict);
         conditions.Measure(ConditionKind.Disconnected, () => runner.ConnectionProblem);
         conditions.Measure(ConditionKind.Connecting, () => IsConnecting ? "This node has not heard from a leader yet." : null);

@@ -8,6 +8,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Storage;
 using JobNode.Transport;
 
 namespace JobNode.Api.Status;
@@ -20,6 +21,7 @@ internal sealed class StatusView(
     ReplicatedJobs jobs,
     NodeHealth health,
     ClusterJoiner joiner,
+    AddressBook addresses,
     ClusterIdentity identity,
     NodeConditions conditions,
     ClusterMonitor monitor,
@@ -140,31 +142,39 @@ internal sealed class StatusView(
     private List<MemberStatus> ListNodes(Report cluster, Member me, string? leader)
     {
         Member[] voting = [.. cluster.Members.Where(member => member.IsVoter)];
-        List<MemberStatus> reported =
-            [.. cluster.Members.OrderBy(member => member.Address).Select(member => View(member, voting, cluster.QueueBytes))];
+        Member[] reported = [.. cluster.Members.OrderBy(member => member.Address)];
         bool hasLeader = leader is not null && !discovery.IsUnreachable(leader);
-        bool isFromOldLeader = reported.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader);
+        bool isFromOldLeader = reported.Length > 0 && !reported.Any(member => member.IsLeader && FindAddress(member) == leader);
         if (hasLeader && !isFromOldLeader)
         {
-            return reported;
+            return [.. reported.Select(member => View(member, voting, cluster.QueueBytes))];
         }
 
-        IEnumerable<MemberStatus> unreported = joiner.VoterAddresses.Except(reported.Select(node => node.Address))
-            .Select(address => new Member
+        // Voters are matched by name, because they may have moved since the report, or have the same last address.
+        IEnumerable<Member> unreported = voters.Configuration.Uris.ExceptBy(reported.Select(VoterName.Of), name => name.Authority)
+            .Select(name => new Member
             {
-                Address = address,
-                ApiAddress = address == me.Address ? me.ApiAddress : "",
+                VoterName = name.ToString(),
+                Address = addresses.AddressOf(name.Authority),
+                ApiAddress = name.Authority == voters.Self ? me.ApiAddress : "",
                 IsVoter = true,
             })
-            .Select(member => View(member, voting, cluster.QueueBytes));
+            .OrderBy(member => member.Address);
         return
         [
-            .. reported.Concat(unreported).Select(node => node with
+            .. reported.Concat(unreported).Select(member => View(member, voting, cluster.QueueBytes) with
             {
-                Role = RoleOf(isLeader: node.Address == leader, isVoter: node.Role != "worker"),
-                Alive = !discovery.IsUnreachable(node.Address) && !joiner.IsReplaced(node.Address),
+                Role = RoleOf(isLeader: leader is not null && FindAddress(member) == leader, member.IsVoter),
+                Alive = FindAddress(member) is { } address && !discovery.IsUnreachable(address),
             }),
         ];
+    }
+
+    /// <summary>Where this node calls a member; null for a voter whose address another node has taken over.</summary>
+    private string? FindAddress(Member member)
+    {
+        string name = VoterName.Of(member);
+        return addresses.Find(name) ?? (voters.Contains(name) ? null : member.Address);
     }
 
     private MemberStatus AsUnreachable(MemberStatus node, ILookup<string, string> authFailures)
