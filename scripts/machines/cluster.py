@@ -40,11 +40,11 @@ class Status:
 
 
 class Cluster:
-    def __init__(self, package: Path, dice: random.Random) -> None:
+    def __init__(self, package: Path, seed: int) -> None:
         """Sets up three servers and a laptop by the manual."""
         self._package = package
         self._router = Router()
-        self._unused = dice.sample(range(10, 250), 240)
+        self._unused = random.Random(seed).sample(range(10, 250), 240)
         self.servers = [self.add_machine(name, LAN) for name in "abc"]
         self.laptop = self.add_machine("laptop", HOME)
         self.laptop.run(f"sudo dpkg --install {package.name}")

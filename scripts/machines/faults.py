@@ -1,4 +1,4 @@
-"""The faults. Each begins and ends with a healthy cluster."""
+"""The faults. Each begins and ends with a healthy cluster. Any three consecutive seeds cover their main variants."""
 
 import random
 import time
@@ -39,10 +39,11 @@ class Boot:
 
 
 class Faults:
-    def __init__(self, cluster: Cluster, checks: Checks, dice: random.Random) -> None:
+    def __init__(self, cluster: Cluster, checks: Checks, seed: int) -> None:
         self._cluster = cluster
         self._checks = checks
-        self._dice = dice
+        self._seed = seed
+        self._dice = random.Random(seed)
 
     def draw(self) -> list[Callable[[], None]]:
         """Every seed has each fault. The blackout is first, so that no other finding can hide it."""
@@ -63,7 +64,7 @@ class Faults:
 
     def move_one(self) -> None:
         moves = [(self._dice.choice(self._cluster.servers), LAN)]
-        if self._dice.random() < 0.5 and self._cluster.desktop:
+        if self._cluster.desktop:
             moves.append((self._cluster.desktop, HOME))
         for machine, subnet in moves:
             address = self._cluster.draw_address(subnet)
@@ -75,9 +76,10 @@ class Faults:
         """The DHCP server has forgotten its leases in a power cut. Only if no known address is left may the nodes need help."""
         operator = Operator(self._cluster)
         known = {server.address for server in self._cluster.servers}
-        servers = self._dice.sample(self._cluster.servers, self._dice.randint(2, 3))
+        count, is_exchange = [(2, False), (self._dice.randint(2, 3), True), (3, False)][self._seed % 3]
+        servers = self._dice.sample(self._cluster.servers, count)
         addresses = [self._cluster.draw_address(LAN) for _ in servers]
-        if self._dice.random() < 0.3:
+        if is_exchange:
             addresses = [server.address for server in servers[1:] + servers[:1]]
         self._cut(self._cluster.servers)
         for server, address in zip(servers, addresses):
@@ -92,7 +94,7 @@ class Faults:
         operator = Operator(self._cluster)
         # A file that the node replaces meanwhile is no error.
         empty = "sudo sh -c 'rm -rf /var/lib/jobnode/* || rm -rf /var/lib/jobnode/*'"
-        if self._dice.random() < 0.5:
+        if self._seed % 2:
             step(f"emptied directory: on {server}, while its node runs")
             server.run(empty)
         else:
@@ -106,7 +108,7 @@ class Faults:
     def replace_machine(self) -> None:
         servers = self._cluster.servers
         old = self._dice.choice(servers)
-        address = self._dice.choice([old.address, self._cluster.draw_address(LAN)])
+        address = old.address if self._seed % 4 < 2 else self._cluster.draw_address(LAN)
         step(f"replaced machine: {old} at {old.address} is gone for good, and {old}2 comes at {address}")
         # The default would add two minutes of waiting.
         self._cluster.administer("config set replace-after 20s")

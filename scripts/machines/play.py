@@ -19,12 +19,13 @@ from machine import save_journals
 from report import Finding, step
 
 
-def play_faults(cluster: Cluster, load: Load, dice: random.Random) -> None:
+def play_faults(cluster: Cluster, load: Load, seed: int) -> None:
+    dice = random.Random(seed)
     checks = Checks(cluster, load)
     laptop = Laptop(cluster)
     checks.require_return()
     laptop.work()
-    for fault in Faults(cluster, checks, dice).draw():
+    for fault in Faults(cluster, checks, seed).draw():
         time.sleep(dice.uniform(1, 6))
         fault()
         laptop.work()
@@ -34,10 +35,10 @@ def play_faults(cluster: Cluster, load: Load, dice: random.Random) -> None:
     step(f"each of the {load.pull_all()} acknowledged jobs was delivered once, with the right result")
 
 
-def play(package: Path, dice: random.Random) -> Iterator[Exception]:
+def play(package: Path, seed: int) -> Iterator[Exception]:
     """Yields the findings. The servers can go on without the desktop, but any other finding ends the run."""
     try:
-        cluster = Cluster(package, dice)
+        cluster = Cluster(package, seed)
         step("by the manual, a, b and c are a cluster, and the laptop has logged in")
         try:
             cluster.add_desktop()
@@ -45,7 +46,7 @@ def play(package: Path, dice: random.Random) -> Iterator[Exception]:
         except Finding as finding:
             yield finding
         with Load(cluster) as load:
-            play_faults(cluster, load, dice)
+            play_faults(cluster, load, seed)
     except (Finding, Unavailable) as finding:
         yield finding
 
@@ -53,7 +54,7 @@ def play(package: Path, dice: random.Random) -> Iterator[Exception]:
 def main() -> None:
     exit_code = 0
     try:
-        for finding in play(Path(sys.argv[2]), random.Random(int(sys.argv[1]))):
+        for finding in play(Path(sys.argv[2]), int(sys.argv[1])):
             step(f"FINDING: {finding}")
             exit_code = 1
     finally:
