@@ -16,6 +16,7 @@ namespace JobNode.Tests.Health;
 public sealed class RescueTests
 {
     [Fact]
+    [SystemTest]
     public async Task The_only_node_saves_its_jobs_and_its_advice_brings_them_back()
     {
         Needs.Unix();
