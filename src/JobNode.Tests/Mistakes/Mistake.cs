@@ -164,7 +164,8 @@ internal sealed class Mistake(Site site, Checker checker, OldCopies copies, Rand
         site.Note($"MISTAKE: copies the directory of {original}, which keeps running, to {Names}");
         return Restart(node => DiskImage.Read(original.Data).WriteTo(node.Data)) with
         {
-            SymptomOf = Shows(Symptom.Exit("same data"), Symptom.Of("no_quorum")),
+            // A copy may displace its original.
+            SymptomOf = node => new Symptom(["no_quorum"], node == original || _victims.Contains(node) ? ["same data"] : []),
         };
     }
 
