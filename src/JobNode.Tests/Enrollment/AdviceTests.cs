@@ -2,10 +2,12 @@ using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Enrollment;
 
+[SystemTest]
 public sealed class AdviceTests
 {
     [Fact]

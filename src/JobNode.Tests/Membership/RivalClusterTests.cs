@@ -128,7 +128,7 @@ public sealed class RivalClusterTests
 
         await cluster.StartAsync(1);
 
-        await UnreadableDataTests.UntilSaysAsync(cluster, 1, "That one has no jobs: restart its nodes");
+        await UnreadableDataTests.UntilSaysAsync(cluster, 1, "That one has no jobs. To let each");
         await cluster.EnqueueAsync(0);
         Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
     }

@@ -57,6 +57,7 @@ public sealed class ConditionTests
 
     /// <summary>The mildest come first, because a node that has halted does not lead again.</summary>
     [Fact]
+    [SystemTest]
     public async Task Every_reader_shows_every_kind()
     {
         await using var cluster = new ClusterUnderTest(1);
