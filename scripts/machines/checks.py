@@ -24,11 +24,11 @@ class Checks:
         require_within(NOTICE_SECONDS, lambda: next(
             (f"a server is still broken, but {status}" for status in self._cluster.read_statuses() if status.is_well), None))
 
-    def require_return(self, repair: Callable[[list[Status]], None] | None = None) -> None:
+    def require_return(self, repair: Callable[[list[Status]], bool] | None = None) -> None:
         """Waits until every node says truthfully that all is well, and has every job. Without a repair, nobody helps."""
         untrue_since: dict[Machine, float] = {}
-
-        def find_problem() -> str | None:
+        deadline = time.monotonic() + RETURN_SECONDS
+        while True:
             statuses = self._cluster.read_statuses()
             for status in statuses:
                 if not (status.is_well and (untruth := self._find_untruth(status))):
@@ -36,16 +36,17 @@ class Checks:
                 elif time.monotonic() - untrue_since.setdefault(status.machine, time.monotonic()) > NOTICE_SECONDS:
                     raise Finding(f"{status} But {untruth}")
             if not untrue_since and all(status.is_well and len(status.fields["nodes"]) == len(statuses) for status in statuses):
-                return None
-            if repair:
-                repair(statuses)
-            how = "by what the status says" if repair else "by itself"
-            return "\n    ".join([f"the cluster has not returned {how}.", *map(str, statuses)])
+                break
+            if repair and repair(statuses):
+                deadline = time.monotonic() + RETURN_SECONDS
+            if time.monotonic() > deadline:
+                how = "by what the status says" if repair else "by itself"
+                problem = f"after {RETURN_SECONDS} s, the cluster has not returned {how}."
+                raise Finding("\n    ".join([problem, *map(str, statuses)]))
+            time.sleep(2)
+        self._require_jobs()
 
-        require_within(RETURN_SECONDS, find_problem)
-        self.require_jobs()
-
-    def require_jobs(self) -> None:
+    def _require_jobs(self) -> None:
         jobs = self._load.list_acknowledged()
         for server in self._cluster.servers:
             require_within(RETURN_SECONDS, functools.partial(self._load.find_unfinished, server, jobs))

@@ -3,6 +3,7 @@
 import json
 import random
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -78,7 +79,8 @@ class Cluster:
         self.desktop = desktop
 
     def read_statuses(self) -> list[Status]:
-        return [Status.read(node) for node in self.nodes if node.is_on]
+        with ThreadPoolExecutor() as pool:
+            return list(pool.map(Status.read, [node for node in self.nodes if node.is_on]))
 
     def administer(self, arguments: str) -> str:
         """Runs a command of jobnode on a server that works."""

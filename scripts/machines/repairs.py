@@ -16,11 +16,11 @@ READING_SECONDS = 5
 
 COMMAND = re.compile(r"'((?:sudo|jobnode|systemctl) [^']+)'")
 CONDITION = re.compile(r"(?:If|Only if|Unless|Otherwise|To)\b[^,]*")
-NAMED_NODES = re.compile(r"(?:[\d.]+:\d+(?:, | and )?)+: ")
+NAMED_NODES = re.compile(r"(?:[\d.]+:\d+(?: \(cluster port\))?(?:, | and )?)+:? ")
 
 
 def read_sentences(status: Status) -> list[str]:
-    """Leaves out the warnings of other nodes, since they are read on those machines."""
+    """Leaves out the findings about other nodes. For those, the operator reads the status on their machines."""
     sentences = []
     for line in status.text.splitlines():
         names = NAMED_NODES.match(line)
@@ -37,8 +37,8 @@ class Operator:
         self._first_seen: dict[tuple[Machine, str], float] = {}
         self._followed: set[tuple[Machine, str]] = set()
 
-    def repair(self, statuses: list[Status]) -> None:
-        """Follows one sentence at most, because that may change what the others say. Each must work the first time."""
+    def repair(self, statuses: list[Status]) -> bool:
+        """Follows at most one sentence, since that may change the others, and returns whether it has. None is tried twice."""
         now = time.monotonic()
         shown = [(status.machine, sentence) for status in statuses for sentence in read_sentences(status)]
         self._first_seen = {advice: self._first_seen.get(advice, now) for advice in shown if advice not in self._followed}
@@ -48,7 +48,8 @@ class Operator:
                 step(f"following the status on {machine}: {sentence}")
                 self._follow(sentence, machine)
                 self._followed.add((machine, sentence))
-                return
+                return True
+        return False
 
     def _applies(self, sentence: str, machine: Machine, statuses: list[Status]) -> bool:
         """A condition that is not listed here counts as false."""

@@ -26,7 +26,10 @@ def step(text: str) -> None:
 def require_within(seconds: float, find_problem: Callable[[], str | None]) -> None:
     """Waits until there is no problem. One that outlasts the time is a finding."""
     deadline = time.monotonic() + seconds
-    while problem := find_problem():
-        if time.monotonic() > deadline:
+    while True:
+        is_last_try = time.monotonic() > deadline
+        if not (problem := find_problem()):
+            return
+        if is_last_try:
             raise Finding(f"after {seconds:.0f} s, {problem}")
         time.sleep(1)
