@@ -24,7 +24,7 @@ class Laptop:
             return
         saved = "".join(file.read_text() for file in self._cluster.login.iterdir())
         knows_a_server = any(f"{server.address}:" in saved for server in self._cluster.servers)
-        if knows_a_server or "jobnode login" not in done.stderr:
+        if knows_a_server or "run 'jobnode login'" not in done.stderr:
             raise Finding(f"the cluster works, but the laptop says: {(done.stdout + done.stderr).strip()}")
         step("as its error says, the laptop logs in again")
         manual.paste("laptop", self._machine, self._cluster.invite("client operator --scopes admin"))

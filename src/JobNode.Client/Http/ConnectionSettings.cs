@@ -22,6 +22,9 @@ internal sealed record ConnectionSettings
     /// <summary>A sentence that ends every error, if the settings are from a <see cref="SavedLogin"/>.</summary>
     public string? Origin { get; init; }
 
+    /// <summary>Follows <see cref="Origin"/> if a node does not answer.</summary>
+    public string? UnreachableAdvice { get; init; }
+
     public required SettingNames Names { get; init; }
 
     public required Action<string> Warn { get; init; }

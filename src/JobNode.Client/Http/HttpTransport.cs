@@ -58,7 +58,8 @@ internal sealed class HttpTransport : IDisposable
         }
         catch (JobNodeException failure) when (_settings.Origin is not null)
         {
-            throw failure.Copy($"{failure.Message} {_settings.Origin}");
+            string? advice = failure.Kind == JobNodeException.Unreachable ? _settings.UnreachableAdvice : null;
+            throw failure.Copy($"{failure.Message} {_settings.Origin} {advice}".TrimEnd());
         }
     }
 

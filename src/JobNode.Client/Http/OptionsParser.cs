@@ -41,6 +41,7 @@ internal sealed class OptionsParser(Func<string, string?> readVariable)
                 ? ParseToken(options.Token ?? Find("JOBNODE_TOKEN") ?? login?.ReadToken())
                 : ReadToken(tokenFile),
             Origin = login?.Origin,
+            UnreachableAdvice = login?.UnreachableAdvice,
             ReadToken = tokenFile is null ? null : () => ReadToken(tokenFile),
             CaCertificates = caFile is null || options.HttpClient is not null ? null : ReadCertificates(caFile),
             HttpClient = options.HttpClient,

@@ -28,6 +28,11 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
         ? $"This is the cluster at {ReadNodes()[0]}, from 'jobnode login'; 'jobnode logout' forgets it."
         : $"This is the node whose data is in {Path.GetDirectoryName(Path.GetFullPath(Root))}.";
 
+    /// <summary>A sentence for when no node answers, or null. A node keeps its own login up to date.</summary>
+    public string? UnreachableAdvice => IsOfUser
+        ? "If all its addresses have changed, run 'jobnode login' with an invitation from 'jobnode invite client'."
+        : null;
+
     /// <returns>The place of the user's login, whether or not there is one; null if the user has no home.</returns>
     public static SavedLogin? OfUser(Func<string, string?> readVariable)
     {

@@ -245,6 +245,21 @@ public sealed class SecureClusterTests
     }
 
     [Fact]
+    public async Task A_login_says_how_to_follow_a_moved_cluster_only_if_no_node_answers()
+    {
+        const string Advice = "If all its addresses have changed, run 'jobnode login'";
+        await using SecureCluster cluster = await StartAsync(voters: 1);
+        var library = new OptionsParser(name => name == "XDG_CONFIG_HOME" ? cluster.Home : null);
+        Assert.DoesNotContain(Advice, (await cluster.RunAsync($"jobs {Guid.CreateVersion7()}")).Errors);
+
+        await cluster.Nodes.StopAsync(0);
+
+        Assert.Contains(Advice, (await cluster.RunAsync("status")).Errors);
+        Assert.Contains(Advice, library.Parse(new()).UnreachableAdvice);
+        Assert.DoesNotContain(Advice, (await cluster.RunOnAsync(0, "status")).Errors);
+    }
+
+    [Fact]
     public async Task A_saved_login_is_private_goes_only_to_its_cluster_and_ends_with_logout()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1);

@@ -95,6 +95,7 @@ internal sealed class ConnectionFlags(Verb verb)
             Token = token ?? login?.ReadToken(),
             ReadToken = canReread ? () => ReadToken(tokenFile!) : null,
             Origin = isDefault ? logins.Hint : login?.Origin,
+            UnreachableAdvice = login?.UnreachableAdvice,
         };
         return new ApiClient(new Connection(settings)) { Login = login };
     }
