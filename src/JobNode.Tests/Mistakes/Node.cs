@@ -1,6 +1,7 @@
 using System.Net;
 using System.Text;
 using System.Text.Json.Nodes;
+using JobNode.Cli;
 using JobNode.Cli.Enrollment;
 using JobNode.Harness;
 using JobNode.Security.Enrollment;
@@ -55,7 +56,15 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
         JsonNode created = await Checker.RetryAsync(
             $"{member} gives no invitation.",
             () => member.TryReadAsync(HttpMethod.Post, "/invitations?kind=node", RequestTimeout));
-        await RunAsync(["join", $"{created["invitation"]}", .. ListenFlags]);
+
+        // An operator repeats a command that has timed out, as it may beside dozens of starting nodes.
+        ServerProcess join = await Checker.RetryAsync($"'jobnode join' on {this} gets no answer.", async () =>
+        {
+            ServerProcess attempt = Launch(["join", $"{created["invitation"]}", .. ListenFlags]);
+            await attempt.WaitForExitAsync();
+            return attempt.ExitCode == (int)ExitCode.Unreachable ? null : attempt;
+        });
+        Assert.True(join.ExitCode == 0, $"'jobnode join' failed on {this}: {Log[_outputStart..]}");
     }
 
     public void Kill() => _process?.Kill(entireProcessTree: false);
@@ -70,7 +79,12 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
 
     public async Task<NodeView> ObserveAsync()
     {
-        if (_process?.ExitCode is { } code)
+        if (_process is null)
+        {
+            return new NodeView(this, NodeState.Silent, "It was never started.");
+        }
+
+        if (_process.ExitCode is { } code)
         {
             return new NodeView(this, NodeState.Exited, Log[_outputStart..].Trim()) { ExitCode = code };
         }
