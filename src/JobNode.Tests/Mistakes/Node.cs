@@ -62,7 +62,7 @@ internal sealed class Node(string binary, string home, bool hasSmallLog, int ite
         {
             ServerProcess attempt = Launch(["join", $"{created["invitation"]}", .. ListenFlags]);
             await attempt.WaitForExitAsync();
-            return attempt.ExitCode == (int)ExitCode.Unreachable ? null : attempt;
+            return attempt.ExitCode == ExitCode.Unreachable ? null : attempt;
         });
         Assert.True(join.ExitCode == 0, $"'jobnode join' failed on {this}: {Log[_outputStart..]}");
     }
