@@ -85,7 +85,7 @@ interruptions: ## inject faults at every step of every membership change; 'make 
 	@HANG_AFTER=1h STEPS=all bash scripts/test.sh "$(or $(FILTER),InterruptionTests)" all
 
 mistakes: ## play an operator's mistakes on real nodes, as 'make chaos' does last (SEEDS=200, SEED=, JOBNODE_BINARY=)
-	@HANG_AFTER=1h SEEDS="$(or $(SEEDS),200)" bash scripts/test.sh MistakeTests
+	@HANG_AFTER=1h SEEDS="$(or $(SEEDS),200)" SKIP_PUBLISH="$(JOBNODE_BINARY)" bash scripts/test.sh MistakeTests
 
 upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
 	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev

@@ -4,6 +4,7 @@
 # Usage: scripts/test.sh [FILTER [OUTPUT]]
 # FILTER is a namespace of the tests, such as Jobs, or has the syntax of 'dotnet test'. By default, it selects all but the system
 # tests. The binary is published first if a selected test runs it. With 'all' as OUTPUT, tests that pass show their output too.
+# Environment: SKIP_PUBLISH is for tests that have been given another binary.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,7 +14,7 @@ log=artifacts/test.log
 
 # As a part of a name, Jobs would also select every test whose sentence mentions jobs.
 filter=${1:-Suite!=System}
-if grep -rqsxF --include='*.cs' "namespace JobNode.Tests.$filter;" src/JobNode.Tests; then
+if grep -rqsixF --include='*.cs' "namespace JobNode.Tests.$filter;" src/JobNode.Tests; then
     filter=JobNode.Tests.$filter.
 fi
 
@@ -24,7 +25,10 @@ publish_if_needed() {
     local listing status=0
     listing=$(runner -- --list-tests --filter "($filter)&Binary=Published" 2>&1) || status=$?
     case $status in
-        0) MAKEFLAGS='' make -s publish >&4 2>&4 ;;
+        0)
+            echo "test: the published binary is needed by $(grep -om 1 'JobNode\.Tests\.[A-Z][^(]*' <<<"$listing")." >&4
+            MAKEFLAGS='' make -s publish >&4 2>&4 || { echo "'make publish' has failed." && return 1; }
+            ;;
         8) ;; # No such test.
         *) echo "$listing" && return 1 ;;
     esac
@@ -33,7 +37,7 @@ publish_if_needed() {
 run_tests() {
     local built=""
     echo "test: compiling the tests. After a change, this takes a minute or two on two cores." >&4
-    if [ -n "$1" ]; then
+    if [[ -n $1 && -z ${SKIP_PUBLISH:-} ]]; then
         publish_if_needed || return 1
         built=--no-build
     fi
@@ -73,7 +77,10 @@ sed -n 's/^failed /  Failed /p' "$log" | sort -u
 sed -n '/^The following tests were still running/,/^[^[]/ s/^\[[0-9:]*\] /  Hung: /p' "$log"
 
 # The runner exits with 2 if tests have failed. Any other code means a failed build, a hang, a crash, or no test at all.
-if [ "$code" -ne 0 ] && { [ "$code" -ne 2 ] || [ "$failed" -eq 0 ]; }; then
+if [ "$code" -eq 8 ] && [ "$skipped" -eq 0 ]; then
+    echo "  No test matches '$filter'. Name a namespace, or a part of a test's name without its arguments."
+    failed=1
+elif [ "$code" -ne 0 ] && { [ "$code" -ne 2 ] || [ "$failed" -eq 0 ]; }; then
     echo "  The run was aborted, so some tests did not run. $log has the reason."
     failed=$((failed + 1))
 elif [ $((passed + failed)) -eq 0 ]; then

@@ -77,7 +77,7 @@ jobs:
       matrix:
         include:
           - {runner: windows-latest, test: dotnet test -c Release --project src/JobNode.Tests --filter Suite!=System}
-          - {runner: macos-latest, test: make test}
+          - {runner: macos-latest, test: make test && make test FILTER=Binary=Published}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 40
     steps:

@@ -19,6 +19,10 @@ public sealed unsafe class MessageLanesTests
 
     public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 6 * HashFunction.All.Count)];
 
+    /// <summary>The quick suite has the first seed of each function.</summary>
+    public static IEnumerable<TheoryDataRow<int>> UploadSeeds =>
+        Seeds.Select(row => row.Data % 6 == 1 ? row : row.InSystemSuite());
+
     [Theory]
     [MemberData(nameof(Seeds))]
     public void Short_messages_of_mixed_lengths_have_the_right_digests(int seed)
@@ -40,8 +44,7 @@ public sealed unsafe class MessageLanesTests
     }
 
     [Theory]
-    [MemberData(nameof(Seeds))]
-    [SystemTest]
+    [MemberData(nameof(UploadSeeds))]
     public void Uploads_of_any_length_and_chunking_have_the_right_digest_while_others_are_aborted(int seed)
     {
         var random = new Random(seed);

@@ -51,9 +51,11 @@ public sealed class VoterPlannerTests
     private static IEnumerable<Kind[]> Clusters =>
         Extend([Kind.Live]).Where(cluster => cluster.Count(IsVoter) <= 5);
 
-    [Fact]
-    [SystemTest]
-    public void No_change_takes_the_majority_or_lowers_the_fault_tolerance() => Assert.All(Clusters, cluster =>
+    public static IEnumerable<TheoryDataRow<int>> Sizes => [new(5), new TheoryDataRow<int>(MaxNodes).InSystemSuite()];
+
+    [Theory]
+    [MemberData(nameof(Sizes))]
+    public void No_change_takes_the_majority_or_lowers_the_fault_tolerance(int maxNodes) => Assert.All(UpTo(maxNodes), cluster =>
     {
         Kind[] before = cluster;
         foreach (Kind[] after in Follow(cluster))
@@ -151,6 +153,8 @@ public sealed class VoterPlannerTests
     [InlineData("Live Live Wiped", "Live Live Live")]
     public void The_changes_end_as_an_operator_expects(string start, string end) =>
         Assert.Equal(end, string.Join(' ', Settle([.. start.Split(' ').Select(Enum.Parse<Kind>)])));
+
+    private static IEnumerable<Kind[]> UpTo(int maxNodes) => Clusters.Where(cluster => cluster.Length <= maxNodes);
 
     private static IEnumerable<Kind[]> Extend(Kind[] cluster) => Kinds
         .Where(kind => cluster.Length < MaxNodes && kind >= cluster[^1] && kind != Kind.Small)

@@ -20,18 +20,16 @@ public sealed class MainJobTests : IDisposable
     [BinaryTest]
     public Task Three_nodes_return_every_result_once_although_their_leader_is_killed() => RunAsync(Needs.Binary());
 
+    /// <summary>These nodes spend most of their time compiling code, and the variables make that cheaper.</summary>
     [Fact]
-    public Task Three_nodes_of_the_quick_build_return_every_result_once_although_their_leader_is_killed()
-    {
-        Needs.Unix();
-        return RunAsync(Path.Combine(AppContext.BaseDirectory, "jobnode"));
-    }
+    public Task Three_nodes_of_the_quick_build_return_every_result_once_although_their_leader_is_killed() =>
+        RunAsync(Needs.QuickBuild(), new() { ["DOTNET_EnableWriteXorExecute"] = "0", ["DOTNET_TC_CallCounting"] = "0" });
 
     public void Dispose() => File.Delete(_file);
 
-    private async Task RunAsync(string binary)
+    private async Task RunAsync(string binary, Dictionary<string, string>? variables = null)
     {
-        using PublishedCluster cluster = await PublishedCluster.StartAsync(Nodes, binary: binary);
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(Nodes, variables, binary);
         foreach (int iterations in (int[])[1, 3, 1_000, 20_000])
         {
             await EnqueueAtEachAsync(cluster.Urls, iterations);

@@ -50,7 +50,6 @@ public sealed class NameVectorTests
         s_vectors, each => Assert.Equal(each.Name, StoredName.Shorten(StoredName.Escape(each.Path))));
 
     [Fact]
-    [BinaryTest]
     public async Task The_command_line_prints_these_lines()
     {
         var page = new ResultPage(
@@ -61,7 +60,7 @@ public sealed class NameVectorTests
         await using FakeNode node = await FakeNode.StartAsync(_ => JsonSerializer.Serialize(page, ApiJson.Default.ResultPage));
 
         string output = await Shell.RunAsync(
-            $"'{Needs.Binary()}' results --batch b --node {node.Address} 2>/dev/null | od -An -v -tx1 | tr -d ' \\n'");
+            $"'{Needs.QuickBuild()}' results --batch b --node {node.Address} 2>/dev/null | od -An -v -tx1 | tr -d ' \\n'");
 
         Assert.Equal(string.Concat(s_vectors.Select(each => Hex(each.Line))), output);
     }

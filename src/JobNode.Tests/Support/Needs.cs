@@ -18,6 +18,13 @@ internal static class Needs
 
     public static void Avx2() => That(System.Runtime.Intrinsics.X86.Avx2.IsSupported, "a CPU with AVX2");
 
+    /// <summary>Returns the path of the ordinary build that is compiled with the tests.</summary>
+    public static string QuickBuild()
+    {
+        Unix();
+        return Path.Combine(AppContext.BaseDirectory, "jobnode");
+    }
+
     /// <summary>Returns the path of the published binary, which may be the portable build.</summary>
     public static string Binary()
     {
