@@ -61,6 +61,8 @@ public sealed class QuorumAdviceTests
     {
         Assert.DoesNotMatch("jobnode (init|join|invite)", $"{Remedies.ForFlags}");
         Assert.DoesNotMatch("--|jobnode certs|EC2", $"{Remedies.ForInit}");
+        var desktop = new NodeOptions { DataDirectory = "data", IsEnrolled = true, ComputeOnly = true };
+        Assert.EndsWith("'jobnode invite compute-only'", Remedies.Of(desktop).StartEmpty);
     }
 
     private static QuorumAdvice AdviceOf(GreetReply self, string voters) =>

@@ -1,11 +1,12 @@
 using JobNode.Api.Proxying;
 using JobNode.Membership;
 using JobNode.Raft;
+using JobNode.Runtime;
 
 namespace JobNode.Api;
 
 /// <summary>Rejects requests that need a <see cref="LogProtocol"/> feature which some voter lacks.</summary>
-internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, TimeProvider time)
+internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, NodeConditions conditions, TimeProvider time)
 {
     /// <summary>This is long enough for all nodes to connect to a new leader.</summary>
     private static readonly TimeSpan NegotiationTimeout = TimeSpan.FromSeconds(3);
@@ -43,7 +44,8 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
     {
         if (monitor.Report is not { } report)
         {
-            return Problems.NotReady("This node has not heard from the leader yet: try again, possibly on another node.");
+            return Problems.NotReady(
+                conditions.NotReadyReason ?? "This node has not heard from the leader yet: try again, possibly on another node.");
         }
 
         string outdated = report.Totals is { Outdated.Length: > 0 } totals ? totals.Outdated : report.Members.FindOutdated();

@@ -174,9 +174,15 @@ internal sealed class DataWatch(
             string restore = lacksCredentials
                 ? commands.Restore(backup.Name)
                 : "restore that backup as docs/operations.md#files-were-deleted says";
-            string choice = isAlone ? "" : " start them. Only if most voters have lost their data, and none has a higher index,";
-            return $"It has saved {HumanFormat.Count(backup.Jobs, "job")} to {backup.Name} (index {backup.Index}). "
-                + $"{next}{choice} {restore}.";
+            string saved = $"It has saved {HumanFormat.Count(backup.Jobs, "job")} to {backup.Name} (index {backup.Index}).";
+            if (isAlone)
+            {
+                return $"{saved} {next} {restore}.";
+            }
+
+            return $"{saved} {next} start them, and follow 'jobnode status' on one that has its data. If none has, or that names "
+                + "this node, restore a backup with the highest index on one node only, and let the others join it. To restore "
+                + $"this one, {restore}.";
         }
 
         if (rescue.Failure is { } failure)

@@ -20,8 +20,8 @@ internal sealed record Remedies(
 {
     private const string Deployments = "On EC2, run deploy/renew.sh. On Kubernetes, follow docs/kubernetes.md.";
 
-    private const string Join =
-        "start it after 'jobnode join INVITATION' for that directory, with an invitation from 'jobnode invite node'";
+    private const string JoinWith = "start it after 'jobnode join INVITATION' for that directory, with an invitation from";
+    private const string Join = $"{JoinWith} 'jobnode invite node'";
 
     private const string JoinAfresh = $"stop it, move the contents of its data directory away, and {Join} (or compute-only)";
 
@@ -41,5 +41,13 @@ internal sealed record Remedies(
         RenewCertificate: "This node renews it by itself, and 'jobnode status' says why it cannot.",
         ReplaceCa: "Replace it, as docs/security.md#replacing-the-ca describes.");
 
-    public static Remedies Of(NodeOptions options) => options.IsEnrolled ? ForInit : ForFlags;
+    /// <summary>An ordinary invitation would give such a node the CA's key.</summary>
+    private static Remedies ForComputeOnly { get; } = ForInit with { StartEmpty = $"{JoinWith} 'jobnode invite compute-only'" };
+
+    public static Remedies Of(NodeOptions options) => options switch
+    {
+        { IsEnrolled: false } => ForFlags,
+        { ComputeOnly: true } => ForComputeOnly,
+        _ => ForInit,
+    };
 }

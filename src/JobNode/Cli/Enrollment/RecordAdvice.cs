@@ -40,7 +40,8 @@ internal static class RecordAdvice
         if (DataDirectory.HasState(node.Directory))
         {
             return $"has data in {node.Directory}, but no credentials. If it is the only node, or that is a restored backup, "
-                + $"stop it, and run {commands.Quote("init")}. If its cluster still runs, empty that directory, {rejoin}.";
+                + $"stop it, and run {commands.Quote("init")}. If its cluster still runs, stop this node, move the contents of "
+                + "that directory away, and repeat this command.";
         }
 
         string lost = $"has lost its data in {node.Directory}. If that was moved or is not mounted, bring it back, or name its "
@@ -52,7 +53,8 @@ internal static class RecordAdvice
 
         if (new RescueFiles(folders, node.Directory).FindLast(File.GetLastWriteTimeUtc(file.FullName)) is { } backup)
         {
-            return $"{lost} It has saved its memory to a backup. If no other voter has the jobs, {commands.Restore(backup)}.";
+            return $"{lost} It has saved its memory to a backup. If no other voter has its data, restore one node only, and let "
+                + $"the others join it. To restore this one, {commands.Restore(backup)}.";
         }
 
         return $"{lost} If no other voter has the jobs, leave it running until its log names a backup, and restore that or your "

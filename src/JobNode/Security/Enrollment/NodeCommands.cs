@@ -12,7 +12,7 @@ internal sealed class NodeCommands(StateFolders folders, string directory)
     public string Start => IsService ? $"'{StartService}'" : Quote("serve");
 
     /// <summary>A clause, since only a service has a command for this.</summary>
-    private string Stop => IsService ? "stop it with 'sudo systemctl stop jobnode'" : "stop it";
+    private string Stop => IsService ? "stop this node with 'sudo systemctl stop jobnode'" : "stop this node";
 
     public string Quote(string command) => $"'{Line(command)}'";
 
