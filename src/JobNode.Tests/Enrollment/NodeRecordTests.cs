@@ -56,11 +56,26 @@ public sealed class NodeRecordTests : IDisposable
     }
 
     [Fact]
+    public async Task An_emptied_node_on_its_own_ports_is_named_by_commands_and_is_restored_on_those_ports()
+    {
+        await AcceptAsync($"init {OwnPorts}", "real");
+        Directory.Delete(PathOf("real"), recursive: true);
+        Assert.Contains("on port 6000 has lost its data", new RecordedLogins(new Variables([]), _machine).Hint);
+
+        string backup = Repository.PathOf("src/JobNode.Tests/Storage/Legacy/Formats/0.26.backup");
+        Succeed(await CliRun.OfAsync(["restore", backup, "--data-dir", PathOf("real")]));
+        await AcceptAsync("init", "real");
+
+        Assert.Equal(OwnPorts, $"--listen {Recorded.Node!.Listen} --cluster-listen {Recorded.Node.ClusterListen}");
+    }
+
+    [Fact]
     public async Task Nodes_with_their_own_ports_coexist_and_commands_do_not_guess_between_them()
     {
         await AcceptAsync($"init {OwnPorts}", "a");
         await AcceptAsync("serve", "open");
         Assert.Equal(["a"], Followed(port: null));
+        Assert.Empty(Followed(port: null, hasOtherDefault: true));
 
         await AcceptAsync($"init {OwnPorts.Replace("600", "700")}", "b");
         Assert.Empty(Followed(port: null));
@@ -200,9 +215,10 @@ public sealed class NodeRecordTests : IDisposable
 
     private string PathOf(string name) => Path.Combine(_root, name);
 
-    private string[] Followed(int? port) =>
+    private string[] Followed(int? port, bool hasOtherDefault = false) =>
     [
-        .. new RecordedLogins(new Variables([]), _machine).Find(port).Where(login => FullPaths.IsWithin(login.Root, _root))
+        .. new RecordedLogins(new Variables([]), _machine) { HasOtherDefault = () => hasOtherDefault }.Find(port)
+            .Where(login => FullPaths.IsWithin(login.Root, _root))
             .Select(login => Directory.GetParent(login.Root)!.Name),
     ];
 

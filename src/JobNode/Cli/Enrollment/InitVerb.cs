@@ -53,7 +53,7 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
                 CliJson.Default.FoundedCluster);
         }
 
-        Listening listening = flags.Read(parsed, new Listening { Preferred = LocalAddress.List().FirstOrDefault() });
+        Listening listening = flags.Read(parsed) with { Preferred = LocalAddress.List().FirstOrDefault() };
         NodeOptions options = flags.ToOptions(parsed, listening);
         OwnAddresses self = OwnAddresses.Of(options);
         string api = self.Api;

@@ -73,7 +73,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
 
     private async Task<string> JoinAsync(NodeCredentials? existing, bool isStale, CancellationToken cancellation)
     {
-        Listening listening = flags.Read(parsed, existing is null ? new Listening() : Listening.Read(existing));
+        Listening listening = flags.Read(parsed);
         using var directory = new DataDirectory(_path);
         int jobs = await OfflineData.CountJobsAsync(directory, cancellation);
         if (jobs > 0 && existing is null)

@@ -47,8 +47,7 @@ internal sealed class ListenFlags(Verb verb)
         DataVerbs.AsOwnerAsync(DataDirectory(parsed), async () =>
         {
             Crypto.RequireTls();
-            NodeCredentials? existing = NodeCredentials.Find(DataDirectory(parsed));
-            NodeOptions options = ToOptions(parsed, Read(parsed, existing is null ? new Listening() : Listening.Read(existing)));
+            NodeOptions options = ToOptions(parsed, Read(parsed));
             new RecordCheck(options, command).RequireFree();
             await enroll();
             if (RecordFile.Save(options) is { } warning)
@@ -57,10 +56,11 @@ internal sealed class ListenFlags(Verb verb)
             }
         });
 
-    /// <summary>Returns the settings, with the flags that are given in place of theirs.</summary>
+    /// <summary>Returns the node's settings, with the flags that are given in place of theirs.</summary>
     /// <exception cref="CliException">A node could not run with them.</exception>
-    public Listening Read(ParseResult parsed, Listening settings)
+    public Listening Read(ParseResult parsed)
     {
+        Listening settings = ReadRecorded(parsed);
         HostPort[] hosts = parsed.GetValue(_allowHost) ?? [];
         settings = settings with
         {
@@ -86,7 +86,7 @@ internal sealed class ListenFlags(Verb verb)
     public string Update(ParseResult parsed, NodeCredentials credentials)
     {
         Listening recorded = Listening.Read(credentials);
-        Listening wanted = Read(parsed, recorded);
+        Listening wanted = Read(parsed);
         if (wanted with { AllowedHosts = recorded.AllowedHosts } == recorded
             && wanted.AllowedHosts.SequenceEqual(recorded.AllowedHosts))
         {
@@ -95,5 +95,19 @@ internal sealed class ListenFlags(Verb verb)
 
         wanted.Write(credentials);
         return " The new addresses are recorded, and apply from the node's next start.";
+    }
+
+    /// <summary>An emptied node must not move to the default ports, or from one interface to all.</summary>
+    private Listening ReadRecorded(ParseResult parsed)
+    {
+        string path = DataDirectory(parsed);
+        if (NodeCredentials.Find(path) is { } credentials)
+        {
+            return Listening.Read(credentials);
+        }
+
+        NodeRecord? node = RecordFile.List(parsed.StateFolders).Where(file => file.IsTrusted).Select(file => file.Node)
+            .FirstOrDefault(known => known is not null && FullPaths.AreSame(known.Directory, path));
+        return node is null ? new Listening() : new Listening { Listen = node.Listen, ClusterListen = node.ClusterListen };
     }
 }

@@ -1,3 +1,4 @@
+using System.Net.NetworkInformation;
 using JobNode.Cli.Enrollment;
 using JobNode.Client.Http;
 using JobNode.Platform;
@@ -13,9 +14,24 @@ internal sealed class RecordedLogins(Variables variables, StateFolders folders)
     private readonly string? _named = variables.Find("JOBNODE_DATA_DIR");
 
     /// <summary>For a command that has found no login, and then fails at the default address. It may be null.</summary>
-    public string? Hint => Records.Select(file => file.Node?.Directory).OfType<string>().ToArray() is [_, ..] directories
-        ? $"This machine's records name {HumanFormat.List(directories)}. To use such a node, set JOBNODE_DATA_DIR to it."
-        : null;
+    public string? Hint
+    {
+        get
+        {
+            if (Records is [var only] && only.Node?.Locate() is Presence.Lost or Presence.Replaced)
+            {
+                return $"But {RecordAdvice.Describe(only, folders)}";
+            }
+
+            return Records.Select(file => file.Node?.Directory).OfType<string>().ToArray() is [_, ..] directories
+                ? $"This machine's records name {HumanFormat.List(directories)}. To use such a node, set JOBNODE_DATA_DIR to it."
+                : null;
+        }
+    }
+
+    /// <summary>Whether a node without a record may have the default address, or may be starting there.</summary>
+    public Func<bool> HasOtherDefault { get; init; } = () => DataDirectory.Exists("jobnode-data")
+        || IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Any(open => open.Port == HostPort.DefaultApiPort);
 
     private RecordFile[] Records => field ??=
     [
@@ -75,6 +91,6 @@ internal sealed class RecordedLogins(Variables variables, StateFolders folders)
             return usual;
         }
 
-        return Records is [var only] && (_named is not null || !DataDirectory.Exists("jobnode-data")) ? only : null;
+        return Records is [var only] && (_named is not null || !HasOtherDefault()) ? only : null;
     }
 }
