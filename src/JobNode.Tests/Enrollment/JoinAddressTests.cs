@@ -6,6 +6,7 @@ using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
+using JobNode.Transport;
 using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Enrollment;
@@ -100,6 +101,24 @@ public sealed class JoinAddressTests
         Assert.NotEqual(cluster.CredentialsOf(1).ReadIdentity(), cluster.CredentialsOf(2).ReadIdentity());
         await cluster.ServeAsync(2);
         await cluster.Nodes.UntilVotersAsync(0, 1, 2);
+    }
+
+    [Fact]
+    [SystemTest]
+    public async Task A_copy_of_a_worker_that_is_off_joins_as_a_new_node()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1, spares: 2);
+        string invitation = await cluster.SucceedAsync("invite compute-only");
+        Succeed(await cluster.JoinAsync(1, invitation));
+        await cluster.ServeAsync(1);
+        await cluster.UntilPrintedAsync("members", cluster.ApiOf(1));
+        await cluster.Nodes.StopAsync(1);
+        ClusterUnderTest.CopyDirectory(cluster.DataOf(1), cluster.DataOf(2));
+        Listening.WritePreferred(cluster.CredentialsOf(2), "203.0.113.9");
+
+        Assert.Contains("has joined", Succeed(await cluster.JoinAsync(2, invitation)));
+
+        Assert.NotEqual(cluster.CredentialsOf(1).ReadIdentity(), cluster.CredentialsOf(2).ReadIdentity());
     }
 
     [Fact]

@@ -130,13 +130,15 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
             return false;
         }
 
-        if (directory.HasLog)
+        bool knowsVoter = view.Voters.IntersectBy(ReadVoters(directory).Keys, voter => voter.Name).Any();
+        if (isRunningElsewhere || (directory.HasLog && !knowsVoter))
         {
-            return isRunningElsewhere || !view.Voters.IntersectBy(ReadVoters(directory).Keys, voter => voter.Name).Any();
+            return true;
         }
 
-        // While the original is off, a copy looks like a node that has moved. Without a log, either can afford a new identity.
-        return isRunningElsewhere || IsOnOtherMachine();
+        // While the original is off, a copy looks like a node that has moved. Only a voter cannot afford a new identity.
+        string name = VoterName.Of(directory.NodeId).Authority;
+        return !view.Voters.Any(voter => voter.Name == name) && IsOnOtherMachine();
     }
 
     private bool IsOnOtherMachine() => Listening.Read(credentials).Preferred is { } host
@@ -165,12 +167,16 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
         if (answered.Length == 0 && greetings is [{ Failure: { } failure }, ..])
         {
             // A node that may vote renews an expired certificate only when it starts.
-            if (new DateTimeOffset(certificate.NotAfter) > parsed.Time.GetUtcNow())
+            bool hasExpired = new DateTimeOffset(certificate.NotAfter) <= parsed.Time.GetUtcNow();
+            bool knowsAddress = addresses.Intersect(known.Values.Select(fields => fields[^1])).Any();
+            if (!hasExpired && !knowsAddress)
             {
                 throw failure;
             }
 
-            parsed.WriteNotice("this node's certificate has expired. If it does not find its cluster, stop it, and join again.");
+            parsed.WriteNotice(hasExpired
+                ? "this node's certificate has expired. If it does not find its cluster, stop it, and join again."
+                : failure.Message);
         }
 
         foreach (ClusterPort.Greeting voter in answered)
