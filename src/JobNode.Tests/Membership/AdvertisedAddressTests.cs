@@ -5,6 +5,7 @@ using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
+using JobNode.Transport;
 
 namespace JobNode.Tests.Membership;
 
@@ -99,6 +100,31 @@ public sealed class AdvertisedAddressTests
         await cluster.UntilFindingAsync($"The voter at {cluster.OptionsOf(voter).ClusterListen} advertises {dead}");
         await cluster.EnqueueAsync(leader);
         await cluster.AssertConvergedAsync();
+    }
+
+    [Fact]
+    public async Task A_voter_that_only_the_leader_reaches_is_named_until_its_address_has_worked()
+    {
+        await using ClusterUnderTest cluster = await StartVotersAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        (int caller, int hidden) = ((leader + 1) % 3, (leader + 2) % 3);
+        var claims = cluster.Get<AddressClaims>(caller);
+        KnownVoter voter = cluster.Get<AddressBook>(leader).KnownVoters
+            .Single(known => known.Address == $"{cluster.OptionsOf(hidden).ClusterListen}");
+
+        cluster.Network.CutOneWay(cluster.PortOf(caller), cluster.PortOf(hidden));
+        await UntilNamedAsync(true);
+
+        cluster.Network.Heal();
+        await UntilNamedAsync(false);
+
+        Task UntilNamedAsync(bool isNamed) => cluster.SkipUntilAsync(
+            () =>
+            {
+                claims.Verify(voter.Name, voter.Address);
+                return Task.FromResult($"{claims.Warning}".Contains($"{voter.Address} is running") == isNamed);
+            },
+            () => $"the warning changes from '{claims.Warning}'");
     }
 
     /// <summary>Starts three voters, and leaves a fourth node to the test.</summary>

@@ -144,6 +144,10 @@ internal sealed partial class ClusterMonitor(
         foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
         {
             claims.Add(VoterName.Of(voter), voter.Address);
+            if (self.IsLearned && voters.IsVoter && voter.Address != self.Cluster)
+            {
+                claims.Verify(VoterName.Of(voter), voter.Address);
+            }
         }
 
         addresses.LearnVoters([.. reported.Select(VoterName.Of).Order(StringComparer.Ordinal)]);

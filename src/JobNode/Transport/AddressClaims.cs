@@ -13,31 +13,39 @@ internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, T
     /// <summary>Claims are repeated with every heartbeat, so one that finds no room is only delayed.</summary>
     private const int MaxClaims = 64;
 
+    private const string Remedy =
+        "Open each such address to all voters, or restart its voter with an --advertise that all reach.";
+
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(8);
 
     /// <summary>A claim that nobody repeats for this long is dropped.</summary>
     private static readonly TimeSpan ClaimTtl = TimeSpan.FromSeconds(5);
 
-    /// <summary>Guards <see cref="_open"/>.</summary>
+    /// <summary>Guards <see cref="_open"/> and <see cref="_answered"/>.</summary>
     private readonly Lock _lock = new();
 
     /// <summary>The claims under test, with the timestamps at which each was made first and last.</summary>
     private readonly Dictionary<Claim, (long First, long Last)> _open = [];
     private readonly Channel<Claim> _new = Channel.CreateUnbounded<Claim>();
 
-    /// <summary>Names a voter that keeps advertising an address at which it does not answer; null if there is none.</summary>
+    /// <summary>The address at which each node has last passed a test.</summary>
+    private readonly Dictionary<string, string> _answered = [];
+
+    /// <summary>Names the voters that keep advertising an address at which they do not answer; otherwise null.</summary>
     public string? Warning
     {
         get
         {
             using Lock.Scope scope = _lock.EnterScope();
-            return _open.Where(open => time.GetElapsedTime(open.Value.First, open.Value.Last) > WarningDelay)
-                .Select(open => open.Key)
-                .Where(claim => addresses.IsVoter(claim.Name))
-                .Select(claim => $"The voter at {addresses.AddressOf(claim.Name)} advertises {claim.Address}, but does not "
-                    + "answer there. Open that address to the other nodes, or restart that voter with the right --advertise.")
-                .FirstOrDefault();
+            string[] problems =
+            [
+                .. _open.Where(open => time.GetElapsedTime(open.Value.First, open.Value.Last) > WarningDelay)
+                    .Select(open => open.Key)
+                    .Where(claim => addresses.IsVoter(claim.Name))
+                    .Select(Describe),
+            ];
+            return problems.Length == 0 ? null : $"{string.Join(' ', problems)} {Remedy}";
         }
     }
 
@@ -51,12 +59,29 @@ internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, T
     /// <param name="address">Where that node is said to be; empty in the greeting of an <see cref="AddressProbe"/>.</param>
     public void Add(string name, string address)
     {
-        if (address.Length == 0 || addresses.TryLearnUntested(name, address))
+        if (address.Length > 0 && !addresses.TryLearnUntested(name, address))
         {
-            return;
+            Open(new Claim(name, address));
         }
+    }
 
-        var claim = new Claim(name, address);
+    /// <summary>Tests an address until it has worked once. A voter's may be on a network that it shares only with the leader,
+    /// and nothing else would show that before the next election.</summary>
+    public void Verify(string name, string address)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        if (_answered.GetValueOrDefault(name) != address)
+        {
+            Open(new Claim(name, address));
+        }
+    }
+
+    private string Describe(Claim claim) => addresses.AddressOf(claim.Name) == claim.Address
+        ? $"The voter at {claim.Address} is running, but this node cannot reach it there."
+        : $"The voter at {addresses.AddressOf(claim.Name)} advertises {claim.Address}, but does not answer there.";
+
+    private void Open(Claim claim)
+    {
         long now = time.GetTimestamp();
         using Lock.Scope scope = _lock.EnterScope();
         if (_open.TryGetValue(claim, out (long First, long Last) made))
@@ -83,6 +108,11 @@ internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, T
             if (reply?.Address == claim.Address && VoterName.Of(reply.VoterName, reply.Address) == claim.Name)
             {
                 addresses.Learn(claim.Name, claim.Address);
+                lock (_lock)
+                {
+                    _answered[claim.Name] = claim.Address;
+                }
+
                 break;
             }
 
