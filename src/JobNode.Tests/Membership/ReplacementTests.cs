@@ -81,6 +81,7 @@ public sealed class ReplacementTests
         await cluster.StartAsync(Spare);
 
         await cluster.UntilVotersAsync(leader, other, Spare);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<RaftNode>(leader).HasAdoptedVoters, "raft counts three voters");
         await cluster.StopAsync(other);
         await cluster.EnqueueAsync(leader);
         if (defect == Defect.ClosedPort)

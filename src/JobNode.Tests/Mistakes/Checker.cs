@@ -71,7 +71,8 @@ internal sealed class Checker(Site site)
             }
 
             // A node records its start in the event history, and renews its certificate, before it reads the journal.
-            string[] changed = [.. DiskImage.Read(view.Node.Data).FindDifferences(image).Except(["logbook", "credentials/node.pem"])];
+            string[] changed =
+                [.. DiskImage.Read(view.Node.Data).FindDifferences(image).Except(["logbook", "credentials/node.pem"])];
             if (changed.Length > 0)
             {
                 return $"has changed newer data: {string.Join(", ", changed)}";
