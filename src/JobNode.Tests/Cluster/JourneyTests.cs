@@ -137,7 +137,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
         // If the restart took several seconds, the leader mistook the new node for the wiped voter and promoted it instead.
         await cluster.UntilHealthyAsync();
-        await journey.EndAsync(0, cluster.Get<ClusterJoiner>(0).VoterAddresses.Contains($"{old}") ? 3 : 1, 2);
+        await journey.EndAsync(0, cluster.Get<VoterSet>(0).Contains(cluster.Get<VoterSet>(3).Self) ? 3 : 1, 2);
     }
 
     [Fact]
