@@ -86,7 +86,10 @@ internal sealed partial class RunnerService(
         catch (Exception error) when (ClusterNetwork.IsTransportError(error))
         {
             string reason = error is RpcException rpc ? rpc.Status.Detail : error.Message;
-            _failure = (reason, time.GetTimestamp());
+            string remedy = error is RpcException { StatusCode: StatusCode.Unavailable, Status.DebugException: not null }
+                ? $" If the leader is running, open {leader.Address} to this node, or give the leader another --advertise."
+                : "";
+            _failure = (reason + remedy, time.GetTimestamp());
 
             // Two cases are not worth logging: a new leader that is not ready yet, and one that steps down (empty detail).
             bool isExpected = error is RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } };
