@@ -36,6 +36,9 @@ esac
 nodes=${NODES:-3}
 program=artifacts/chaos-program
 mkdir -p $program
+# The simulated hosts must not see the record of this user's own node.
+export XDG_STATE_HOME=$PWD/artifacts/chaos/state
+
 [ -n "${HARNESS:-}" ] ||
     dotnet publish src/JobNode.Chaos -c Release -o $program -p:RunAnalyzers=false --disable-build-servers -v quiet --nologo
 gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o $program/shim.so src/JobNode.Chaos/shim.c
