@@ -13,12 +13,12 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 15;
+    public const uint Protocol = 16;
 
     private const int CommandsPerPrefetch = 128;
 
     /// <summary>The version that introduced <see cref="Protocol"/>.</summary>
-    public static readonly Version ProtocolVersion = new(0, 26);
+    public static readonly Version ProtocolVersion = new(0, 28);
 
     private static readonly Outcome _success = new();
 

@@ -82,6 +82,7 @@ internal static class LogProtocol
         Replacing => new(0, 22),
         VersionMarkers => new(0, 23),
         Tombstones => new(0, 24),
+        Rules => new(0, 26),
         _ => JobStateMachine.ProtocolVersion,
     };
 
