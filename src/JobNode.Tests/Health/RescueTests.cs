@@ -53,6 +53,7 @@ public sealed class RescueTests
         await cluster.StopAsync(0);
 
         Assert.Equal(1, BackupSummary.Read(Assert.Single(Directory.GetFiles(Path.GetDirectoryName(data)!, "*.backup")))!.Jobs);
+        Assert.Contains("1 backup", Assert.Single(new RescueFiles(StateFolders.None, $"{data}-next").DescribeLeftovers()));
     }
 
     [Fact]

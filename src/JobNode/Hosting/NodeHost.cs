@@ -89,6 +89,11 @@ internal static partial class NodeHost
                 {
                     run.Lifetime.Warn(warning);
                 }
+
+                foreach (string leftovers in new RescueFiles(options.StateFolders, directory.Root).DescribeLeftovers())
+                {
+                    run.Lifetime.Warn(leftovers);
+                }
             }
 
             await run.StartAsync();

@@ -3,18 +3,21 @@ using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Platform;
+using JobNode.Settings;
 
 namespace JobNode.Storage;
 
 /// <summary>Names and finds the backups that a node saves by itself when its files vanish.</summary>
 internal sealed class RescueFiles(StateFolders folders, string dataDirectory)
 {
+    private const string Stem = "jobnode-rescue-";
+
     private readonly string _directory = FullPaths.Of(dataDirectory);
 
     /// <summary>The places to try, in order. The temporary directory is none: a service's is deleted when it stops.</summary>
     public IEnumerable<string> Folders => folders.ToWrite(_directory).Append(Path.GetDirectoryName(_directory)).OfType<string>();
 
-    private string Prefix => $"jobnode-rescue-{XxHash32.HashToUInt32(Encoding.UTF8.GetBytes(_directory)):x8}-";
+    private string Prefix => $"{Stem}{XxHash32.HashToUInt32(Encoding.UTF8.GetBytes(_directory)):x8}-";
 
     /// <summary>The random part keeps other users of the folder from putting a link in its way.</summary>
     public string CreateName(DateTimeOffset now) => Prefix
@@ -22,10 +25,18 @@ internal sealed class RescueFiles(StateFolders folders, string dataDirectory)
         + $"-{RandomNumberGenerator.GetHexString(6, lowercase: true)}.backup";
 
     /// <returns>The path of the last one that was saved from this time on, or null.</returns>
-    public string? FindLast(DateTime sinceUtc) => Folders.Union(folders.ToRead()).Where(FileOwner.MayRead)
-        .SelectMany(folder => Directory.GetFiles(folder, $"{Prefix}*.backup").Where(path => IsTrusted(folder, path)))
-        .Where(path => File.GetLastWriteTimeUtc(path) >= sinceUtc)
-        .MaxBy(File.GetLastWriteTimeUtc);
+    public string? FindLast(DateTime sinceUtc) =>
+        List(Prefix).Where(path => File.GetLastWriteTimeUtc(path) >= sinceUtc).MaxBy(File.GetLastWriteTimeUtc);
+
+    /// <summary>Each may be the only copy of its jobs, so nothing deletes them. They must not fill the disk unnoticed either.
+    /// </summary>
+    /// <returns>A warning for each folder that has any, of whichever data directory.</returns>
+    public IEnumerable<string> DescribeLeftovers() => List(Stem).GroupBy(path => Path.GetDirectoryName(path)!).Select(folder =>
+        $"This machine has {HumanFormat.Count(folder.Count(), "backup")} from nodes whose files were deleted while they ran. "
+        + $"Once you no longer need their jobs, delete {Path.Combine(Shell.Quote(folder.Key), Stem)}*.backup.");
+
+    private IEnumerable<string> List(string prefix) => Folders.Union(folders.ToRead()).Where(FileOwner.MayRead)
+        .SelectMany(folder => Directory.GetFiles(folder, $"{prefix}*.backup").Where(path => IsTrusted(folder, path)));
 
     private bool IsTrusted(string folder, string path) =>
         FileSystem.Current.Stat(Encoding.UTF8.GetBytes(path), followsLinks: false) is { Type: FileType.Regular } status
