@@ -10,7 +10,7 @@ namespace JobNode.Cli.Enrollment;
 /// <summary>Calls the cluster ports of nodes that may vote, with the certificate of this machine's node.</summary>
 internal sealed class ClusterPort(X509Certificate2 certificate, X509Certificate2 ca, TimeProvider time)
 {
-    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>Asks who is at an address. The greeting names no caller, so the other node learns no address from it.</summary>
     public async Task<Greeting> GreetAsync(string address, CancellationToken cancellation)

@@ -116,13 +116,11 @@ internal sealed class Inviter : IDisposable
             ? $"no answer over HTTPS from {result.Address} ({reason})"
             : $"{result.Address} is not a node of this invitation's cluster");
         bool isAnySilent = Array.Exists(results, result => result.Failure is not null);
-        string check = isAnySilent
-            ? "Check that no firewall blocks that port, and that 'jobnode serve' runs there."
-            : "Ask for a new invitation.";
         throw new JobNodeException(
             isAnySilent ? JobNodeException.Unreachable : JobNodeException.UnexpectedResponse,
             $"{string.Join("; ", problems)}. The invitation's secret was not sent. "
-            + $"{DescribeOwnAddress(invitation.Addresses) ?? check} To try another address of a voter, name it with --via.");
+            + $"{DescribeOwnAddress(invitation.Addresses) ?? Advise(results)} To try another address of a voter, name it with "
+            + "--via.");
     }
 
     /// <summary>Explains addresses that lead to no other machine, because this one has them all; otherwise null.</summary>
@@ -153,6 +151,19 @@ internal sealed class Inviter : IDisposable
     {
         _connection.Dispose();
         _http.Dispose();
+    }
+
+    private static string Advise(Probe[] results)
+    {
+        Probe[] silent = Array.FindAll(results, result => result.Failure is not null);
+        if (silent.Length == 0)
+        {
+            return "Ask for a new invitation.";
+        }
+
+        return Array.TrueForAll(silent, result => result.Local is not null)
+            ? "The port accepts connections: check that the invitation's node runs there, and is not overloaded."
+            : "Check that no firewall blocks that port, and that 'jobnode serve' runs there.";
     }
 
     private static async Task<Probe> ProbeAsync(
