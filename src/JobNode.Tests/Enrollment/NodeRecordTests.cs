@@ -55,6 +55,55 @@ public sealed class NodeRecordTests : IDisposable
         Assert.Contains($"'sudo jobnode join INVITATION --data-dir {PathOf("real")}'", await RefuseAsync(command, "real"));
     }
 
+    [Theory]
+    [InlineData("init", "first")]
+    [InlineData("init", "second")]
+    [InlineData("serve", "second")]
+    public async Task A_script_may_delete_a_node_with_its_own_ports_and_use_them_again(string command, string directory)
+    {
+        await AcceptAsync($"init {OwnPorts}", "first");
+        Directory.Delete(PathOf("first"), recursive: true);
+
+        CliRun run = await CliRun.OnAsync(_machine, $"{command} {OwnPorts} --data-dir {PathOf(directory)}");
+
+        Succeed(run);
+        Assert.Equal(command == "init", run.Errors.Contains("This is a new cluster"));
+        Assert.Single(RecordFile.List(_machine));
+    }
+
+    [Theory]
+    [InlineData(OwnPorts, $"serve {OwnPorts}")]
+    [InlineData(OwnPorts, "init")]
+    [InlineData("", "init --listen 0.0.0.0:5000")]
+    public async Task A_deleted_node_gives_its_directory_only_to_an_init_with_its_own_ports(string flags, string command)
+    {
+        await AcceptAsync($"init {flags}", "real");
+        Directory.Delete(PathOf("real"), recursive: true);
+
+        Assert.Contains("has lost its data", await RefuseAsync(command, "real"));
+    }
+
+    [Fact]
+    public async Task A_node_whose_disk_is_not_mounted_keeps_its_place()
+    {
+        await AcceptAsync($"init {OwnPorts}", "disk/real");
+        await File.WriteAllTextAsync(Recorded.FullName, (Recorded.Node! with { Mount = PathOf("disk") }).Text);
+        Directory.Delete(PathOf("disk/real"), recursive: true);
+
+        Assert.Contains("not mounted", await RefuseAsync($"init {OwnPorts}", "disk/real"));
+        Assert.Contains("not mounted", await RefuseAsync($"serve {OwnPorts}", "other"));
+    }
+
+    [Fact]
+    public async Task Records_of_earlier_and_later_versions_are_read()
+    {
+        await AcceptAsync("init", "real");
+        NodeRecord node = Recorded.Node!;
+
+        Assert.Equal(node, NodeRecord.Parse($"zone a\n{node.Text}"));
+        Assert.Equal(node with { Mount = "" }, NodeRecord.Parse(node.Text.Replace($"mount {node.Mount}\n", "")));
+    }
+
     [Fact]
     public async Task An_emptied_node_on_its_own_ports_is_named_by_commands_and_is_restored_on_those_ports()
     {

@@ -9,10 +9,14 @@ internal static class FullPaths
 
     public static bool AreSame(string first, string second) => Path.GetRelativePath(Resolve(first), Resolve(second)) == ".";
 
-    public static bool IsWithin(string path, string directory)
+    public static bool IsWithin(string path, string directory) => StartsWith(Resolve(path), Resolve(directory));
+
+    /// <summary>Compares only the names of the mount points, since a look into a hung network share would block.</summary>
+    /// <returns>"none" if no drive holds the path.</returns>
+    public static string MountPointOf(string path)
     {
-        string relative = Path.GetRelativePath(Resolve(directory), Resolve(path));
-        return !Path.IsPathRooted(relative) && relative.Split(Path.DirectorySeparatorChar)[0] != "..";
+        string resolved = Resolve(path);
+        return Directory.GetLogicalDrives().Where(mount => StartsWith(resolved, mount)).MaxBy(mount => mount.Length) ?? "none";
     }
 
     /// <summary>Returns the directory itself, or else the nearest of its parents that exists.</summary>
@@ -25,6 +29,12 @@ internal static class FullPaths
         }
 
         return path;
+    }
+
+    private static bool StartsWith(string path, string directory)
+    {
+        string relative = Path.GetRelativePath(directory, path);
+        return !Path.IsPathRooted(relative) && relative.Split(Path.DirectorySeparatorChar)[0] != "..";
     }
 
     private static string Resolve(string path)

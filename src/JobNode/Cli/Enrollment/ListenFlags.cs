@@ -48,7 +48,12 @@ internal sealed class ListenFlags(Verb verb)
         {
             Crypto.RequireTls();
             NodeOptions options = ToOptions(parsed, Read(parsed));
-            new RecordCheck(options, command).RequireFree();
+            var check = new RecordCheck(options, command) { NamesPorts = parsed.GetValue(_listen) is not null };
+            if (check.RequireFree() is { } notice)
+            {
+                parsed.WriteNotice(notice);
+            }
+
             await enroll();
             if (RecordFile.Save(options) is { } warning)
             {

@@ -10,17 +10,23 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
 {
     private readonly NodeRecord _wanted = NodeRecord.Of(options);
 
+    /// <summary>False if the command has only inherited its ports from the record.</summary>
+    public bool NamesPorts { get; init; } = true;
+
     /// <summary>Call this before anything is created in the data directory.</summary>
+    /// <returns>A notice if a new cluster takes the place of a deleted node.</returns>
     /// <exception cref="CliException">The place is taken. That is no usage error: a service must try again, since its disk may
     /// only be mounted late.</exception>
-    public void RequireFree()
+    public string? RequireFree()
     {
         RecordFile[] rivals = [.. RecordFile.List(options.StateFolders).Where(IsRival).OrderByDescending(file => file.IsTrusted)];
         bool isRecorded = rivals.Any(file => file.IsTrusted && file.Node?.SharesDirectory(_wanted) == true);
         RecordFile[] objecting = Array.FindAll(rivals, file => (file.IsTrusted || !isRecorded) && !Allows(file));
         if (objecting is not [var first, ..])
         {
-            return;
+            return verb == NodeVerb.Init && Array.Find(rivals, IsDiscarded)?.Node is { } deleted
+                ? $"the earlier node on port {deleted.Listen.Port} was deleted with {deleted.Directory}. This is a new cluster."
+                : null;
         }
 
         string records = HumanFormat.List([.. objecting.Select(file => Shell.Quote(file.FullName))]);
@@ -50,8 +56,19 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
             return _wanted.IsEnrolled || verb == NodeVerb.Join;
         }
 
-        return node.SharesDirectory(_wanted) ? AllowsInPlace(node) : AllowsElsewhere(node);
+        if (node.SharesDirectory(_wanted))
+        {
+            return AllowsInPlace(node) || (verb == NodeVerb.Init && IsDiscarded(file));
+        }
+
+        return AllowsElsewhere(node) || IsDiscarded(file);
     }
+
+    /// <summary>Scripts make nodes with a directory and ports of their own, delete them, and use the ports again.</summary>
+    private bool IsDiscarded(RecordFile file) => NamesPorts
+        && file is { IsTrusted: true, Port: not HostPort.DefaultApiPort, Node: { IsDeleted: true } node }
+        && node.Cluster != _wanted.Cluster
+        && !new NodeCommands(options.StateFolders, node.Directory).IsService;
 
     /// <summary>An invitation says which cluster is meant. Data without credentials is a restored backup, or awaits a new CA.
     /// </summary>

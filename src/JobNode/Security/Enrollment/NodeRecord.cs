@@ -12,14 +12,18 @@ namespace JobNode.Security.Enrollment;
 /// <param name="Listen">The API's listen address.</param>
 /// <param name="ClusterListen">The listen address for other nodes.</param>
 /// <param name="Machine">See <see cref="StateFolders.MachineId"/>.</param>
+/// <param name="Mount">The mount point of the directory. It is empty in a record of 0.27.</param>
 internal sealed record NodeRecord(
-    string Directory, string Cluster, bool IsComputeOnly, HostPort Listen, HostPort ClusterListen, string Machine)
+    string Directory, string Cluster, bool IsComputeOnly, HostPort Listen, HostPort ClusterListen, string Machine, string Mount)
 {
     public bool IsEnrolled => Cluster.Length > 0;
 
+    /// <summary>Whether the directory is gone although its disk is mounted.</summary>
+    public bool IsDeleted => Locate() == Presence.Lost && !Path.Exists(Directory) && Mount == MountOf(Directory);
+
     /// <summary>The directory comes last, since its name may have line breaks.</summary>
     public string Text => $"cluster {Cluster}\nkind {(IsComputeOnly ? "compute-only" : "node")}\nlisten {Listen}\n"
-        + $"cluster-listen {ClusterListen}\nmachine {Machine}\ndata-dir {Directory}\n";
+        + $"cluster-listen {ClusterListen}\nmachine {Machine}\nmount {Mount}\ndata-dir {Directory}\n";
 
     /// <summary>Describes the node that would run with these options.</summary>
     public static NodeRecord Of(NodeOptions options)
@@ -31,22 +35,32 @@ internal sealed record NodeRecord(
             credentials?.ReadIdentity().IsComputeOnly ?? false,
             options.Listen,
             options.ClusterListen,
-            options.StateFolders.MachineId);
+            options.StateFolders.MachineId,
+            MountOf(options.DataDirectory));
     }
 
+    /// <summary>Ignores the fields that a later version has added.</summary>
     /// <returns>Null if the text is damaged.</returns>
     public static NodeRecord? Parse(string text)
     {
-        string[] values = [.. text.Split('\n', 6).Select(line => line.Split(' ', 2)[^1])];
-        if (values is not [{ Length: > 0 } cluster, var kind, var api, var peers, var machine, [.. var directory, '\n']]
-            || !HostPort.TryParse(api, null, out HostPort listen, out _)
-            || !HostPort.TryParse(peers, null, out HostPort clusterListen, out _))
+        if (text.Split("\ndata-dir ", 2) is not [var head, [.. var directory, '\n']]
+            || !Path.IsPathFullyQualified(directory)
+            || text.Contains('\0'))
         {
             return null;
         }
 
-        var record = new NodeRecord(directory, cluster, kind == "compute-only", listen, clusterListen, machine);
-        return record.Text == text && Path.IsPathFullyQualified(directory) && !text.Contains('\0') ? record : null;
+        var fields = head.Split('\n').Select(line => line.Split(' ', 2)).ToLookup(parts => parts[0], parts => parts[^1]);
+        if (Read("cluster") is not { Length: > 0 } cluster
+            || !HostPort.TryParse(Read("listen"), null, out HostPort listen, out _)
+            || !HostPort.TryParse(Read("cluster-listen"), null, out HostPort clusterListen, out _))
+        {
+            return null;
+        }
+
+        return new(directory, cluster, Read("kind") == "compute-only", listen, clusterListen, Read("machine"), Read("mount"));
+
+        string Read(string name) => fields[name].FirstOrDefault("");
     }
 
     public bool SharesDirectory(NodeRecord other) => FullPaths.AreSame(Directory, other.Directory);
@@ -70,6 +84,8 @@ internal sealed record NodeRecord(
 
         return ReadCluster(ca) == Cluster ? Presence.Present : Presence.Replaced;
     }
+
+    private static string MountOf(string directory) => FullPaths.MountPointOf(directory).ReplaceLineEndings("?");
 
     /// <summary>Clients trust every certificate in the file, so an added one makes it another cluster's.</summary>
     private static string ReadCluster(string caFile)
