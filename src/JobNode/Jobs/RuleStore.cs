@@ -97,7 +97,7 @@ internal sealed class RuleStore
         return Code.Ok;
     }
 
-    /// <summary>Nodes renew every day, so the one that has been silent longest makes room. A revocation never does.</summary>
+    /// <summary>Nodes enroll daily, so the one that has been silent longest makes room. A revocation never does.</summary>
     private static Code Enroll(RepeatedField<EnrolledNode> nodes, EnrolledNode node)
     {
         if (nodes.Any(known => known.Identity == node.Identity && known.IsRevoked))

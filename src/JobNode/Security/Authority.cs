@@ -60,6 +60,18 @@ internal static class Authority
 
     public static bool IsHost(string name) => Uri.CheckHostName(name) != UriHostNameType.Unknown;
 
+    /// <summary>
+    /// Whether a certificate has all these hosts, and no other host name. It may have more IP addresses, since a machine that
+    /// boots lacks some of its own for a while.
+    /// </summary>
+    public static bool IsIssuedFor(X509Certificate2 certificate, IEnumerable<string> hosts)
+    {
+        var wanted = new X509SubjectAlternativeNameExtension(SubjectAltNames(hosts).RawData);
+        return certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().Any(issued =>
+            issued.EnumerateDnsNames().ToHashSet(StringComparer.OrdinalIgnoreCase).SetEquals(wanted.EnumerateDnsNames())
+            && issued.EnumerateIPAddresses().ToHashSet().IsSupersetOf(wanted.EnumerateIPAddresses()));
+    }
+
     private static X509Extension SubjectAltNames(IEnumerable<string> hosts)
     {
         var builder = new SubjectAlternativeNameBuilder();

@@ -1,3 +1,4 @@
+using JobNode.Platform;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
@@ -46,10 +47,13 @@ internal sealed record Listening
     public static string[] HostsOf(NodeOptions options)
     {
         OwnAddresses self = OwnAddresses.Of(options);
+
+        // A temporary address would cause a renewal every day.
+        IEnumerable<string> lasting = LocalAddress.List().Except(TemporaryAddresses.List().Select(address => $"{address}"));
         string?[] hosts =
         [
             OwnAddresses.HostOf(self.Cluster), OwnAddresses.HostOf(self.Api), options.PreferredHost, .. options.AllowedHosts,
-            Environment.MachineName, "localhost", "127.0.0.1", .. LocalAddress.List(),
+            Environment.MachineName, "localhost", "127.0.0.1", .. lasting,
         ];
         return [.. hosts.OfType<string>().Where(Authority.IsHost).Distinct().Take(Authority.MaxHosts)];
     }

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Forwarding;
@@ -14,8 +15,9 @@ using JobNode.Transport;
 namespace JobNode.Membership.Rules;
 
 /// <summary>
-/// Renews an enrolled node's certificate at each start, once a day, and when its machine gets an address. A node that may vote
-/// signs its own, so a cluster that was off for a year still starts. The leader signs the others, and records all.
+/// Renews an enrolled node's certificate if that is due (<see cref="NodeIdentity.NeedsRenewal"/>), and has the leader record the
+/// node: at each start, once a day, and when its addresses change. A node that may vote signs its own, so a cluster that was off
+/// for a year still starts. The leader signs the others.
 /// </summary>
 internal sealed class CertificateRenewal(
     LeaderClient leader,
@@ -23,18 +25,21 @@ internal sealed class CertificateRenewal(
     DataDirectory directory,
     OwnAddresses self,
     NodeOptions options,
-    TimeProvider time,
-    [FailureClock] TimeProvider failureClock) : BackgroundService
+    TimeProvider time) : BackgroundService
 {
     private const int FailuresBeforeWarning = 3;
 
+    private const string Expired =
+        "This node has been away for so long that its certificate has expired. Run 'jobnode join' with a new invitation.";
+
     private static readonly TimeSpan Interval = TimeSpan.FromDays(1);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan AddressPollInterval = TimeSpan.FromSeconds(2);
 
-    /// <summary>A timer stands still while its machine is suspended, so the wall clock is read this often.</summary>
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMinutes(1);
+    /// <summary>There may be no leader until this node renews, as after its clock was corrected.</summary>
+    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>For the addresses, and for the wall clock: a timer stands still while its machine is suspended.</summary>
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>Says why the renewal keeps failing; null if it does not.</summary>
     public string? Warning { get; private set; }
@@ -48,18 +53,16 @@ internal sealed class CertificateRenewal(
             return;
         }
 
-        bool hasExpired = new DateTimeOffset(credentials.ReadCertificate().NotAfter) < now;
+        bool hasExpired = HasExpired(credentials, now);
         if (hasExpired && !credentials.HasSigningKey)
         {
-            throw new IOException(
-                $"This node has been away for more than {NodeIdentity.Lifetime.Days} days, so its certificate has expired. Run "
-                + "'jobnode join' with a new invitation.");
+            throw new IOException(Expired);
         }
 
         try
         {
             credentials.WriteLocalAddress(options.Listen);
-            RenewIfSigner(credentials, options, now);
+            RenewIfSigner(credentials, Listening.HostsOf(options), now);
         }
         catch (IOException) when (!hasExpired)
         {
@@ -74,82 +77,97 @@ internal sealed class CertificateRenewal(
             return;
         }
 
-        while (true)
-        {
-            using var round = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
-            Task moving = WaitForNewAddressAsync(round.Token);
-            Task renewing = RenewDailyAsync(credentials, round.Token);
-            Task first = await Task.WhenAny(moving, renewing);
-            await round.CancelAsync();
-            await Task.WhenAll(moving, renewing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await first;
-        }
-    }
-
-    private async Task WaitForNewAddressAsync(CancellationToken token)
-    {
-        string advertised = self.Cluster;
-        HashSet<string> known = [.. LocalAddress.List()];
-        while (self.Cluster == advertised && (!options.Listen.IsWildcard || known.IsSupersetOf(LocalAddress.List())))
-        {
-            await Task.Delay(AddressPollInterval, time, token);
-        }
-    }
-
-    private async Task RenewDailyAsync(NodeCredentials credentials, CancellationToken token)
-    {
-        DateTimeOffset? renewedAt = null;
+        (DateTimeOffset At, string Names)? recorded = null;
         int failures = 0;
         while (true)
         {
             DateTimeOffset now = time.GetUtcNow();
-            if (renewedAt is not { } last || (now - last).Duration() >= Interval)
+            string[] hosts = Listening.HostsOf(options);
+            string names = string.Join(' ', hosts.Prepend(self.Cluster));
+            if (recorded is not { } last || last.Names != names || (now - last.At).Duration() >= Interval)
             {
-                string? failure = await TryRenewAsync(credentials, now, token);
-                renewedAt = failure is null ? now : null;
-                failures = failure is null ? 0 : failures + 1;
-                Warning = failures < FailuresBeforeWarning ? null : $"Cannot renew this node's certificate: {failure}";
+                try
+                {
+                    recorded = await RenewAndRecordAsync(credentials, hosts, now, stoppingToken) ? (now, names) : null;
+                    failures = 0;
+                    Warning = null;
+                }
+                catch (Exception error) when (error is EnrollmentException or IOException or UnauthorizedAccessException)
+                {
+                    recorded = null;
+                    failures++;
+                    Warning = failures < FailuresBeforeWarning ? null : $"Cannot renew this node's certificate: {error.Message}";
+                }
             }
 
-            await Task.Delay(renewedAt is null ? RetryDelay : PollInterval, time, token);
+            await Task.Delay(failures > 0 ? RetryDelay : PollInterval, time, stoppingToken);
         }
     }
 
-    private static void RenewIfSigner(NodeCredentials credentials, NodeOptions options, DateTimeOffset now)
+    private static bool HasExpired(NodeCredentials credentials, DateTimeOffset now) =>
+        new DateTimeOffset(credentials.ReadCertificate().NotAfter) < now;
+
+    private static void RenewIfSigner(NodeCredentials credentials, string[] hosts, DateTimeOffset now)
     {
-        if (credentials.HasSigningKey)
+        if (!credentials.HasSigningKey)
         {
-            credentials.Renew(credentials.ReadIdentity(), Listening.HostsOf(options), now);
+            return;
+        }
+
+        // This also finds a damaged key, long before it is needed.
+        using X509Certificate2 ca = credentials.ReadSigner(now);
+        if (NodeIdentity.NeedsRenewal(credentials.ReadCertificate(), ca, hosts, now))
+        {
+            credentials.Renew(credentials.ReadIdentity(), hosts, now);
         }
     }
 
-    /// <returns>Why it failed, or null.</returns>
-    private async Task<string?> TryRenewAsync(NodeCredentials credentials, DateTimeOffset now, CancellationToken token)
+    /// <returns>False if the certificate is up to date, but no leader has answered.</returns>
+    private async Task<bool> RenewAndRecordAsync(
+        NodeCredentials credentials, string[] hosts, DateTimeOffset now, CancellationToken token)
     {
+        await DedicatedThread.RunAsync(() => RenewIfSigner(credentials, hosts, now));
+        NodeIdentity identity = credentials.ReadIdentity();
+        bool isDue = NodeIdentity.NeedsRenewal(credentials.ReadCertificate(), credentials.ReadCa(), hosts, now);
+        using ECDsa? key = isDue ? Authority.CreateKey() : null;
+        var request = new EnrollRequest
+        {
+            Node = directory.NodeId,
+            Hosts = { hosts },
+            PublicKey = ByteString.CopyFrom(key?.ExportSubjectPublicKeyInfo() ?? []),
+        };
+        string? certificate = await TryEnrollAsync(identity, request, token);
+        if (key is not null)
+        {
+            if (certificate is null)
+            {
+                throw new EnrollmentException(
+                    HasExpired(credentials, now) ? Expired : "No leader answers. Check the voters, and the network to them.");
+            }
+
+            await DedicatedThread.RunAsync(() => credentials.WriteCertificate(certificate, key));
+        }
+
+        if (!identity.IsComputeOnly && !credentials.HasSigningKey)
+        {
+            throw new IOException(
+                $"{credentials.Root} lacks ca-key.pem, which this node needs as a leader. Copy it from another voter.");
+        }
+
+        return certificate is not null;
+    }
+
+    /// <returns>The certificate; empty if the request has no key, and null if no leader answers in time.</returns>
+    private async Task<string?> TryEnrollAsync(NodeIdentity identity, EnrollRequest request, CancellationToken token)
+    {
+        using var timeout = new TimeoutTokenSource(LeaderTimeout, time, token);
         try
         {
-            await DedicatedThread.RunAsync(() => RenewIfSigner(credentials, options, now));
-            NodeIdentity identity = credentials.ReadIdentity();
-            using ECDsa? key = credentials.HasSigningKey ? null : Authority.CreateKey();
-            var request = new EnrollRequest
-            {
-                Node = directory.NodeId,
-                Hosts = { Listening.HostsOf(options) },
-                PublicKey = ByteString.CopyFrom(key?.ExportSubjectPublicKeyInfo() ?? []),
-            };
-            string certificate = await leader.CallAsync((target, abort) => EnrollAsync(target, identity, request, abort), token);
-            if (key is not null)
-            {
-                await DedicatedThread.RunAsync(() => credentials.WriteCertificate(certificate, key));
-            }
-
-            return identity.IsComputeOnly || credentials.HasSigningKey
-                ? null
-                : $"{credentials.Root} lacks ca-key.pem, which this node needs as a leader. Copy it from another voter.";
+            return await leader.CallAsync((target, abort) => EnrollAsync(target, identity, request, abort), timeout.Token);
         }
-        catch (Exception error) when (error is EnrollmentException or IOException or UnauthorizedAccessException)
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
-            return error.Message;
+            return null;
         }
     }
 
@@ -164,10 +182,9 @@ internal sealed class CertificateRenewal(
             return await registrar.EnrollAsync(identity, request, ByteString.Empty, token);
         }
 
-        using var timeout = new TimeoutTokenSource(CallTimeout, failureClock, token);
         try
         {
-            return (await target.Rpc.RenewAsync(request, cancellationToken: timeout.Token)).Certificate;
+            return (await target.Rpc.RenewAsync(request, cancellationToken: token)).Certificate;
         }
         catch (RpcException refusal) when (refusal.StatusCode == StatusCode.PermissionDenied)
         {

@@ -82,15 +82,28 @@ internal sealed record NodeCredentials(string Root)
     public ClusterRules ReadFounding() =>
         IsFounding ? ClusterRules.Parser.ParseFrom(TextFile.ReadBytes(FoundingFile, FileLimit.Tokens)) : new ClusterRules();
 
-    /// <summary>Signs a certificate for this node or another one.</summary>
-    /// <exception cref="IOException">The signing key is missing or unusable, or the CA has expired.</exception>
-    public string Issue(NodeIdentity node, ECDsa key, IEnumerable<string> hosts, DateTimeOffset now)
+    /// <summary>Returns the CA with its signing key.</summary>
+    /// <exception cref="IOException">The key is missing or unusable, or the CA is not valid now.</exception>
+    public X509Certificate2 ReadSigner(DateTimeOffset now)
     {
-        using X509Certificate2 ca = CertificateFile.ReadPair(Tls.Ca!, SigningKeyFile).Leaf;
+        X509Certificate2 ca = CertificateFile.ReadPair(Tls.Ca!, SigningKeyFile).Leaf;
+        if (CertificateDates.FindNotYetValid([ca], now) is { } early)
+        {
+            throw new IOException($"The cluster's CA {early}");
+        }
+
         return new DateTimeOffset(ca.NotAfter) > now
-            ? node.Issue(ca, key, hosts, now)
+            ? ca
             : throw new IOException(
                 $"The cluster's CA expired on {ca.NotAfter:yyyy-MM-dd}: see docs/security.md#replacing-the-ca.");
+    }
+
+    /// <summary>Signs a certificate for this node or another one.</summary>
+    /// <exception cref="IOException">See <see cref="ReadSigner"/>.</exception>
+    public string Issue(NodeIdentity node, ECDsa key, IEnumerable<string> hosts, DateTimeOffset now)
+    {
+        using X509Certificate2 ca = ReadSigner(now);
+        return node.Issue(ca, key, hosts, now);
     }
 
     /// <summary>Gives this node a new key, and signs its certificate. That needs the signing key, but no other node.</summary>

@@ -11,8 +11,14 @@ namespace JobNode.Security.Enrollment;
 /// <param name="IsComputeOnly">Whether the node may never vote.</param>
 internal sealed record NodeIdentity(string Name, bool IsComputeOnly)
 {
-    /// <summary>Nodes renew daily, so this is how long a compute-only node may stay away without a new invitation.</summary>
+    /// <summary>How long a certificate lasts from its renewal on.</summary>
     public static readonly TimeSpan Lifetime = TimeSpan.FromDays(90);
+
+    /// <summary>
+    /// A certificate begins this long before its renewal, for peers with a slow clock. Apple's systems reject one that is valid
+    /// for more than 825 days in all.
+    /// </summary>
+    private static readonly TimeSpan Backdating = TimeSpan.FromDays(730);
 
     private const string CommonNameOid = "2.5.4.3";
     private const string UnitOid = "2.5.4.11";
@@ -32,15 +38,25 @@ internal sealed record NodeIdentity(string Name, bool IsComputeOnly)
                 ?.GetSingleElementValue();
     }
 
-    /// <summary>
-    /// Returns a new certificate in PEM format. It is valid from the start of the CA on, so that no peer with a slow clock
-    /// rejects a node that has just renewed.
-    /// </summary>
+    /// <summary>A browser distrusts each new certificate, so a node keeps its own for a third of its lifetime.</summary>
+    public static bool NeedsRenewal(
+        X509Certificate2 certificate, X509Certificate2 ca, IEnumerable<string> hosts, DateTimeOffset now)
+    {
+        var start = new DateTimeOffset(certificate.NotBefore);
+        var end = new DateTimeOffset(certificate.NotAfter);
+        bool isOld = now >= end - (Lifetime * 2 / 3) && certificate.NotAfter < ca.NotAfter;
+
+        // Up to version 0.27, a certificate began with its CA.
+        bool isTooLong = end - start > Backdating + Lifetime;
+        return isOld || isTooLong || now < start || !Authority.IsIssuedFor(certificate, hosts);
+    }
+
+    /// <summary>Returns a new certificate in PEM format.</summary>
     public string Issue(X509Certificate2 ca, ECDsa key, IEnumerable<string> hosts, DateTimeOffset now)
     {
         string unit = IsComputeOnly ? EnrolledSubject.ComputeOnlyUnit : EnrolledSubject.MayVoteUnit;
         string subject = $"CN={Name}, OU={unit}, O=jobnode";
-        using X509Certificate2 certificate = Authority.Issue(ca, subject, key, hosts, DateTimeOffset.MinValue, now + Lifetime);
+        using X509Certificate2 certificate = Authority.Issue(ca, subject, key, hosts, now - Backdating, now + Lifetime);
         return certificate.ExportCertificatePem();
     }
 }
