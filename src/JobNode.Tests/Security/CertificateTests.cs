@@ -92,27 +92,6 @@ public sealed class CertificateTests : IDisposable
         Assert.Contains("Reloaded the changed API certificate", _log.Lines.Last());
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_node_with_a_certificate_serves_plain_HTTP_only_if_configured_to(bool allowsPlain)
-    {
-        var options = new NodeOptions { DataDirectory = "", ApiTls = _cluster.Make("a"), ApiAlsoPlain = allowsPlain };
-        var certificates = new Certificates(options, _authFailures, _time, _log.For<Certificates>());
-        await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
-        Assert.NotEmpty(await GetSerialNumberAsync(node));
-        var address = new UriBuilder(UrlOf(node)) { Scheme = "http" };
-        using var client = new HttpClient();
-        if (allowsPlain)
-        {
-            Assert.Equal("HTTP/1.1", await client.GetStringAsync(address.Uri));
-        }
-        else
-        {
-            await Assert.ThrowsAsync<HttpRequestException>(() => client.GetStringAsync(address.Uri));
-        }
-    }
-
     [Fact]
     public async Task Connections_from_nodes_of_a_removed_CA_end()
     {

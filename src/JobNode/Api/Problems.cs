@@ -121,6 +121,8 @@ internal static class Problems
     public static Problem RequestMalformed(string detail) =>
         new("request-malformed", 400, "Request malformed", detail);
 
+    public static Problem HttpsRequired(string detail) => new("https-required", 400, "HTTPS required", detail);
+
     public static Problem TokenNeeded(string detail) => new("token-needed", 401, "Token needed", detail);
 
     public static Problem Forbidden(string detail) => new("forbidden", 403, "Not allowed", detail);

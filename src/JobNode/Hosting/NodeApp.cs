@@ -120,6 +120,7 @@ internal static class NodeApp
         app.Use(ConnectionLimits.CheckAsync);
         app.Use((http, next) => http.Connection.LocalPort == clusterPort ? next(http) : RequestMetrics.CountAsync(http, next));
         app.Use(ProblemException.HandleAsync);
+        app.UseHttpsCheck(options);
         app.UseRaft();
         app.UseApi();
         app.MapGrpcService<NodesService>().AllowAnonymous();

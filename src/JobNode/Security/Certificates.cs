@@ -73,24 +73,20 @@ internal sealed class Certificates(
         RemoteCertificateValidationCallback = (_, certificate, chain, _) => ValidateClient(certificate, chain, node),
     };
 
-    /// <summary>Enables HTTPS if the API has a certificate.</summary>
+    /// <summary>Enables HTTPS if the API has a certificate. Plain HTTP passes too, so that it can be refused in words.</summary>
     public void UseOnApiPort(ListenOptions port)
     {
         if (_api is not null)
         {
             ConnectionDelegate? plaintext = null;
-            if (options.ApiAlsoPlain)
+            port.Use(next => async connection =>
             {
-                port.Use(next => async connection =>
+                if (await StartsWithTlsAsync(connection) is { } isTls)
                 {
-                    if (await StartsWithTlsAsync(connection) is { } isTls)
-                    {
-                        ConnectionDelegate serve = isTls ? next : plaintext!;
-                        await serve(connection);
-                    }
-                });
-            }
-
+                    ConnectionDelegate serve = isTls ? next : plaintext!;
+                    await serve(connection);
+                }
+            });
             port.UseHttps(new TlsHandshakeCallbackOptions
             {
                 OnConnection = _ => ValueTask.FromResult(new SslServerAuthenticationOptions

@@ -1,0 +1,65 @@
+using JobNode.Settings;
+using JobNode.Transport;
+using Microsoft.AspNetCore.Http.Extensions;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace JobNode.Api;
+
+/// <summary>Answers plain HTTP at a port that serves only HTTPS. No such request reaches a route.</summary>
+internal static class PlainHttp
+{
+    private const int DefaultPort = 80;
+
+    public static void UseHttpsCheck(this WebApplication app, NodeOptions options)
+    {
+        if (options is { ApiTls: not null, ApiAlsoPlain: false })
+        {
+            app.Use((http, next) => http.Request.IsHttps || http.Connection.LocalPort == options.ClusterListen.Port
+                ? next(http)
+                : AnswerAsync(http, options.IsEnrolled));
+        }
+    }
+
+    private static Task AnswerAsync(HttpContext http, bool isEnrolled)
+    {
+        HttpRequest request = http.Request;
+
+        // Behind NAT, only the caller knows the host and the port that lead here.
+        HostString host = request.Host.HasValue
+            ? new HostString(request.Host.Host, request.Host.Port ?? DefaultPort)
+            : new HostString($"{LocalAddress.Unmap(http.Connection.LocalIpAddress!)}", http.Connection.LocalPort);
+        string remedy = isEnrolled
+            ? "with the cluster's ca.pem and a token. 'jobnode login INVITATION' gets both"
+            : "with your CA's certificate if you have your own, or start the node with --api-http";
+        string detail = $"This port serves only HTTPS, so the request had no effect: use https://{host}, {remedy}.";
+        if (request.Headers.Authorization.Count > 0)
+        {
+            return Problems.HttpsRequired($"{detail} The token was sent unencrypted: replace it if others can read this network.")
+                .ExecuteAsync(http);
+        }
+
+        if (!MayRedirect(request))
+        {
+            return Problems.HttpsRequired(detail).ExecuteAsync(http);
+        }
+
+        // A browser would remember a permanent redirect, even once an open node has this port.
+        string target = UriHelper.BuildAbsolute(Uri.UriSchemeHttps, host, path: request.Path, query: request.QueryString);
+        http.Response.Redirect(target, permanent: false, preserveMethod: true);
+        return Results.Text($"{detail}\n").ExecuteAsync(http);
+    }
+
+    private static bool MayRedirect(HttpRequest request)
+    {
+        bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
+        bool hasBody = request.HttpContext.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
+
+        // Health checkers take a redirect for "ready", and a proxy that ends TLS would bring it back here.
+        bool isProbe = request.Path.StartsWithSegments("/readyz", StringComparison.OrdinalIgnoreCase);
+        bool isProxied = request.Headers.ContainsKey("X-Forwarded-Proto");
+
+        // A client library would follow, and then complain only about the certificate.
+        bool isLibrary = request.Headers.Accept.ToString().StartsWith("application/json", StringComparison.Ordinal);
+        return isRead && !hasBody && !isProbe && !isProxied && !isLibrary;
+    }
+}
