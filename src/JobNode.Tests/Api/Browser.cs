@@ -24,6 +24,7 @@ internal static class Browser
         IBrowserContext context = await browser.NewContextAsync(new()
         {
             ColorScheme = scheme,
+            IgnoreHTTPSErrors = true,
             ViewportSize = new() { Width = width, Height = 900 },
             Permissions = ["clipboard-read", "clipboard-write"],
         });

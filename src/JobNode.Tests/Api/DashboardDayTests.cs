@@ -48,7 +48,7 @@ public sealed class DashboardDayTests
         // Without the long timers, only the sign-in itself can bring the history.
         await using OpenPage open = await Browser.OpenAsync(
             node.Url, script: "{ const set = setTimeout; window.setTimeout = (run, ms) => ms > 2000 ? 0 : set(run, ms); }");
-        await open.Field("Token").FillAsync("the-right-token");
+        await open.Field("Invitation or token").FillAsync("the-right-token");
         await open.Button("Sign in").ClickAsync();
         await Expect(open.Page.Locator("#chart-caption")).ToHaveTextAsync("peak 90 M/s");
         await Expect(open.Page.Locator("#chart text")).ToHaveTextAsync(["0", "50 M/s", "100 M/s"]);

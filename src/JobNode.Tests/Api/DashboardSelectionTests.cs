@@ -64,7 +64,7 @@ public sealed class DashboardSelectionTests : IAsyncLifetime
         await open.Dialog.GetByLabel("Batch", new() { Exact = true }).FillAsync("mistake");
         await open.Button("Send").ClickAsync();
         await open.Button("Sign in to cancel").ClickAsync();
-        await open.Field("Token").FillAsync(TokenOf("bob"));
+        await open.Field("Invitation or token").FillAsync(TokenOf("bob"));
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Button("Cancel the batch")).ToBeVisibleAsync();
 
@@ -82,7 +82,7 @@ public sealed class DashboardSelectionTests : IAsyncLifetime
         await using OpenPage open = await Browser.OpenAsync($"{_cluster.Api(0, "/")}#job/{job.Id[^12..]}");
         await Expect(open.Heading).ToHaveTextAsync("b-2");
         await open.Button("Sign in to cancel").ClickAsync();
-        await open.Field("Token").FillAsync(TokenOf("eve"));
+        await open.Field("Invitation or token").FillAsync(TokenOf("eve"));
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Page.Locator("#job-error")).ToContainTextAsync("Your token shows only the jobs of eve. Sign out");
         await open.Page.GotoAsync($"{_cluster.Api(0, "/")}#all?batch=nightly&client=bob");

@@ -285,7 +285,7 @@ public sealed class DashboardTests
         node.Authorization = "Bearer the-right-token";
         await using OpenPage open = await Browser.OpenAsync(
             node.Url, script: "Object.defineProperty(window, 'isSecureContext', { value: false })");
-        ILocator field = open.Field("Token");
+        ILocator field = open.Field("Invitation or token");
         await Expect(field).ToBeFocusedAsync();
         await Expect(open.Dialog.GetByText("does not use HTTPS")).ToBeVisibleAsync();
         foreach ((string text, string error) in new[] { ("a-wrong-token", "does not know this"), ("tökén", "is not a token") })
@@ -315,7 +315,7 @@ public sealed class DashboardTests
         node.Authorization = "Bearer another-token";
         await Expect(open.Dialog).ToContainTextAsync("no longer accepts your token");
         await open.Dialog.GetByText("Sign out").ClickAsync();
-        await Expect(open.Dialog).ToContainTextAsync("This cluster requires a token.");
+        await Expect(open.Dialog).ToContainTextAsync("Paste the invitation or the token");
     }
 
     [Fact]
@@ -333,7 +333,7 @@ public sealed class DashboardTests
         await using OpenPage open = await Browser.OpenAsync(node.Url);
         foreach (string text in ofCli.Concat([$"# tokens\n\n* pull\n{Token} admin\n", $"“{Token}”", $"\u200B`{Token}`\u00A0"]))
         {
-            await open.Field("Token").FillAsync("");
+            await open.Field("Invitation or token").FillAsync("");
             await open.Page.EvaluateAsync("text => navigator.clipboard.writeText(text)", text);
             await open.Page.Keyboard.PressAsync("Control+V");
             IRequest sent = await open.Page.RunAndWaitForRequestAsync(

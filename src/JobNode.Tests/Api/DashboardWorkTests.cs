@@ -111,7 +111,7 @@ public sealed class DashboardWorkTests
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer the-right-token";
         await using OpenPage open = await Browser.OpenAsync(node.Url);
-        await open.Field("Token").FillAsync("the-right-token");
+        await open.Field("Invitation or token").FillAsync("the-right-token");
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Heading).ToContainTextAsync("All is well");

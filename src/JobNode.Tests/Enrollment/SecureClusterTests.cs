@@ -289,6 +289,17 @@ public sealed class SecureClusterTests
     }
 
     [Fact]
+    public async Task Init_prints_the_address_of_the_page()
+    {
+        await using var cluster = new SecureCluster(1);
+
+        CliRun run = await cluster.RunOnAsync(
+            0, $"init --listen {cluster.ApiOf(0)} --cluster-listen {cluster.Nodes.OptionsOf(0).ClusterListen}");
+
+        Assert.Contains($"the page at https://{cluster.ApiOf(0)}/", Succeed(run));
+    }
+
+    [Fact]
     public async Task Flags_for_other_credentials_are_refused()
     {
         await using var cluster = new SecureCluster(1);

@@ -11,6 +11,7 @@ import { confirmRequest } from "./confirm.js";
  * @property {string} role
  * @property {boolean} alive
  * @property {boolean} draining
+ * @property {boolean} computeOnly
  * @property {string} zone
  * @property {string} version
  * @property {string} isa
@@ -39,6 +40,9 @@ byId("all-nodes").onclick = () => {
 
 /** @param {Node} node */
 export const nameOf = node => node.apiAddress ?? node.address;
+
+/** Whether to send the user to a node's own page. They sign in there, so it must be one that may vote. @param {Node} node */
+export const isOffered = node => node.alive && Boolean(node.apiAddress) && !node.computeOnly;
 
 /** @param {Node} node */
 export const downLabel = node => node.draining ? "stopped" : "unreachable";
@@ -182,7 +186,7 @@ const showDetails = () => {
     { label: "Cluster port", text: node.address },
     { label: "ID", text: node.id, isCode: true },
   ]);
-  link.hidden = !node.alive || !node.apiAddress || isSureToAnswer(node);
+  link.hidden = !isOffered(node) || isSureToAnswer(node);
   link.href = `${location.protocol}//${node.apiAddress}/`;
   byId("node-drain-hint").hidden = link.hidden;
   setText(byId("node-command"), `jobnode drain --node ${location.protocol === "https:" ? "https://" : ""}${node.apiAddress}`);

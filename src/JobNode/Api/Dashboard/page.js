@@ -7,7 +7,7 @@ import { steady } from "./estimate.js";
 import "./focus.js";
 import { pollHistory } from "./history.js";
 import { pollJobs, showCounts } from "./jobs.js";
-import { downLabel, nameOf, showNodes } from "./nodes.js";
+import { downLabel, isOffered, nameOf, showNodes } from "./nodes.js";
 import "./sections.js";
 import { isDefaultList, onRoute, route, sectionOf, setDefaultView } from "./route.js";
 import { isSender } from "./send.js";
@@ -45,25 +45,34 @@ let status;
 let baseline;
 let respondedAt = 0; // time of the last status response
 let latencyMs = 0; // latency of that response
-let hasFailed = false; // the last request failed, as opposed to merely being slow
+/** Why the last request failed; null if it succeeded, or is merely slow. @type {ApiError | null} */
+let failure = null;
 let isAvailable = true;
 /** The work on display, and what it was worded for. */
 let heldWork = { key: "", text: "" };
 
 const staleMs = () => Date.now() - respondedAt;
 const isSlow = () => staleMs() > Math.max(graceMs, 2 * latencyMs);
-const isUnreachable = () => hasFailed && staleMs() > graceMs;
+const isUnreachable = () => failure !== null && staleMs() > graceMs;
+
+/** @returns {Verdict} */
+const describeFailure = () => {
+  const asOf = `Showing the state as of ${formatTime(respondedAt)}.`;
+  const hasOthers = status.nodes.some(node => isOffered(node) && node.address !== status.node.address);
+  const findings = hasOthers ? ["Other nodes serve this page too: select a voter below."] : [];
+  if (failure?.type === "/problems/node-removed") {
+    return { health: "down", headline: "Node removed", detail: `${location.host} has left its cluster. ${asOf}`, findings };
+  }
+  // A script cannot tell a certificate that the browser rejects from a node that is down.
+  const mayBeRenewed = location.protocol === "https:" && failure?.status === 0;
+  const advice = mayBeRenewed ? " If the node is running, it may have a new certificate: reload this page." : "";
+  const detail = `${location.host} is unreachable from this browser. ${asOf}${advice}`;
+  return { health: "down", headline: "Node unreachable", detail, findings };
+};
 
 /** The node's verdict, unless the node itself is unreachable or slow. @returns {Verdict} */
 const currentVerdict = () => {
-  if (isUnreachable()) {
-    return {
-      health: "down",
-      headline: "Node unreachable",
-      detail: `${location.host} is unreachable from this browser. Showing the state as of ${formatTime(respondedAt)}.`,
-      findings: status.nodes.length > 1 ? ["The other nodes serve this page too: select one below."] : [],
-    };
-  }
+  if (isUnreachable()) return describeFailure();
   if (isSlow()) {
     return {
       health: "concern",
@@ -204,14 +213,14 @@ const poll = async () => {
     status = JSON.parse(await request("GET", "status"));
     respondedAt = Date.now();
     latencyMs = respondedAt - sentAt;
-    hasFailed = false;
+    failure = null;
     if (isFirst && isSender()) setDefaultView("home", "work");
     if (isFirst) pollHistory();
     diffNodes();
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    hasFailed = true;
-    if (!status) setText(byId("reason"), error.message);
+    failure = error;
+    if (!status) setText(byId("reason"), error.status === 401 ? "Sign in to see this cluster." : error.message);
   }
   update();
   setTimeout(poll, pollIntervalMs);

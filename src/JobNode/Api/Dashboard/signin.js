@@ -1,11 +1,22 @@
 // Signing in and out. A token is stored only once the node has accepted it.
-import { ApiError, caller, isAnonymous, request } from "./api.js";
+import { ApiError, caller, exchange, isAnonymous, request } from "./api.js";
 import { buttonsOf, byId, setText } from "./common.js";
-import { forgetToken, parseToken, readAnonymousName, readToken, storeToken } from "./token.js";
+import { findMisuse, parseInvitation, redeem, resemblesInvitation } from "./invitation.js";
+import { forgetToken, isFromInvitation, parseToken, readAnonymousName, readToken, storeToken } from "./token.js";
 
 const dialog = byId("login-dialog", HTMLDialogElement), field = byId("token", HTMLInputElement), close = byId("login-close");
+const submit = byId("login-submit", HTMLButtonElement);
+const logoutTimeoutMs = 5000;
 
-const signOut = () => {
+const signOut = async () => {
+  try {
+    if (isFromInvitation()) await exchange("POST", "logout", {}, logoutTimeoutMs);
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    if (error.status !== 401) {
+      alert(`${error.message} This browser forgets your token, but it may stay valid until an operator removes it.`);
+    }
+  }
   forgetToken();
   location.reload();
 };
@@ -15,9 +26,9 @@ byId("sign-out").onclick = signOut;
 byId("login-insecure").hidden = isSecureContext;
 
 const whySignIn = () => {
-  if (readToken()) return "The cluster no longer accepts your token. Enter another one.";
+  if (readToken()) return "The cluster no longer accepts your token. Paste another one, or an invitation.";
   if (isAnonymous()) return "A token lets you pause and cancel jobs. The cluster's operator can give you one.";
-  return "This cluster requires a token. Its operator can give you one.";
+  return "Paste the invitation or the token that this cluster's operator has given you.";
 };
 
 const open = () => {
@@ -39,10 +50,12 @@ dialog.oncancel = event => { if (!isAnonymous()) event.preventDefault(); };
 // The field would join the lines of a token file.
 field.onpaste = event => {
   const text = event.clipboardData?.getData("text") ?? "", token = parseToken(text);
-  if (!token || !/[\r\n]/.test(text)) return;
+  if (!token || !/[\r\n]/.test(text) || parseInvitation(text)) return;
   event.preventDefault();
   field.value = token;
 };
+
+field.oninput = () => { byId("login-expiry").hidden = !parseInvitation(field.value)?.isForClient; };
 
 /** @param {string} message */
 const askAgain = message => {
@@ -50,19 +63,46 @@ const askAgain = message => {
   field.select();
 };
 
-byId("login").onsubmit = async event => {
-  event.preventDefault();
-  const token = parseToken(field.value);
-  if (!token) return askAgain("This is not a token: a token has only letters, digits and -._~+/=. Copy it again.");
-  try {
-    await request("GET", "status", { Authorization: `Bearer ${token}` });
-  } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    return askAgain(error.status === 401 ? "The cluster does not know this token. Check that you copied all of it."
-      : error.message);
-  }
-  storeToken(token, isAnonymous() ? caller.name : readAnonymousName(), byId("keep-token", HTMLInputElement).checked);
+/** @param {string} token @param {boolean} isInvited */
+const finish = (token, isInvited) => {
+  const anonymousName = isAnonymous() ? caller.name : readAnonymousName();
+  storeToken(token, { anonymousName, isInvited, isLasting: byId("keep-token", HTMLInputElement).checked });
   field.value = "";
+  byId("login-expiry").hidden = true;
   byId("sign-out").hidden = false;
   dialog.close();
+};
+
+/** @param {string} text */
+const signIn = async text => {
+  const invitation = parseInvitation(text);
+  if (invitation) {
+    const misuse = await findMisuse(invitation);
+    return misuse ? askAgain(misuse) : finish(await redeem(invitation), true);
+  }
+  const token = parseToken(text);
+  if (!token) return reject(text, "This is not a token: a token has only letters, digits and -._~+/=. Copy it again.");
+  await request("GET", "status", { Authorization: `Bearer ${token}` });
+  finish(token, false);
+};
+
+/** @param {string} text @param {string} asToken what is wrong with it, unless it was meant as an invitation */
+const reject = (text, asToken) =>
+  askAgain(resemblesInvitation(text) ? "This invitation is mistyped or incomplete. Copy all of it again." : asToken);
+
+byId("login").onsubmit = async event => {
+  event.preventDefault();
+  const text = field.value;
+  setText(byId("login-error"), "");
+  // Each use of an invitation makes another token.
+  submit.disabled = parseInvitation(text) !== null;
+  try {
+    await signIn(text);
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    if (error.status === 401) reject(text, "The cluster does not know this token. Check that you copied all of it.");
+    else askAgain(error.message);
+  } finally {
+    submit.disabled = false;
+  }
 };

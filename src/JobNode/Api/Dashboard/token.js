@@ -1,6 +1,6 @@
 // The caller's token. It is kept in sessionStorage, or in localStorage if the user chose to stay signed in.
 
-const tokenKey = "jobnode-token", anonymousKey = "jobnode-anonymous";
+const tokenKey = "jobnode-token", anonymousKey = "jobnode-anonymous", invitedKey = "jobnode-invited";
 const quotes = "\"'`“”„‘’‚«»‹›";
 const tokenLine = new RegExp(
   String.raw`^[${quotes}\s]*(?:authorization:\s*)?(?:bearer\s+)?[${quotes}]*([\w.~+/=-]+)(?![^\s${quotes}])`, "i");
@@ -21,14 +21,23 @@ export const readToken = () => parseToken(read(tokenKey));
 /** The client that this browser was before it signed in; empty if it needed a token from the start. */
 export const readAnonymousName = () => read(anonymousKey);
 
+/** Whether the token was made for this browser, so that nobody else has it. */
+export const isFromInvitation = () => read(invitedKey) === "true";
+
 export const forgetToken = () => {
-  for (const store of [sessionStorage, localStorage]) for (const key of [tokenKey, anonymousKey]) store.removeItem(key);
+  for (const store of [sessionStorage, localStorage]) {
+    for (const key of [tokenKey, anonymousKey, invitedKey]) store.removeItem(key);
+  }
 };
 
-/** @param {string} token @param {string} anonymousName @param {boolean} isLasting whether it outlives the tab */
-export const storeToken = (token, anonymousName, isLasting) => {
+/**
+ * @param {string} token
+ * @param {{ anonymousName: string, isInvited: boolean, isLasting: boolean }} options A lasting token outlives the tab.
+ */
+export const storeToken = (token, { anonymousName, isInvited, isLasting }) => {
   forgetToken();
   const store = isLasting ? localStorage : sessionStorage;
   store.setItem(tokenKey, token);
   store.setItem(anonymousKey, anonymousName);
+  store.setItem(invitedKey, String(isInvited));
 };

@@ -90,6 +90,8 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
 
               {client.Command}
 
+            Or paste that line into the page at https://{api}/
+
             Keep both lines secret. They work for a day, and 'jobnode invite' makes more.
             """);
     }
@@ -119,9 +121,9 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
     private void RequireAlone(DataDirectory directory)
     {
         string self = VoterName.Of(directory.NodeId).Authority;
-        string[] others = [.. directory.KnownVoters.Select(line => line.Split(' '))
-            .Where(fields => fields.Length > 1 ? fields[0] != self : directory.KnownVoters.Count > 1)
-            .Select(fields => fields[^1])];
+        string[][] voters = AddressBook.Parse(directory.KnownVoters);
+        string[] others =
+            [.. voters.Where(fields => fields.Length > 1 ? fields[0] != self : voters.Length > 1).Select(fields => fields[^1])];
         if (others.Length > 0)
         {
             throw new CliException(

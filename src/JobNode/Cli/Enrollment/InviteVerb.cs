@@ -48,11 +48,22 @@ internal static class InviteVerb
             await parsed.Out.WriteLineAsync(parsed.AsJson ? json : made.Invitation);
             if (!parsed.AsJson)
             {
+                string use = client is null
+                    ? "'jobnode join INVITATION'"
+                    : $"'jobnode login INVITATION', or paste it into the page at {PageOf(api, made)}";
                 parsed.WriteNotice(
-                    $"use it as 'jobnode {(client is null ? "join" : "login")} INVITATION', until {ShowTime(made.ExpiresAt)}. "
-                    + $"Keep it secret; 'jobnode invite revoke {made.Id}' ends it sooner.");
+                    $"use it as {use} before {ShowTime(made.ExpiresAt)}. Keep it secret; 'jobnode invite revoke {made.Id}' ends "
+                    + "it sooner.");
             }
         });
+    }
+
+    /// <summary>The address that has just worked is better than an advertised one, unless only this machine has it.</summary>
+    private static string PageOf(ApiClient api, InvitationView made)
+    {
+        Uri used = api.Connection.Nodes.Current;
+        bool suitsOthers = !used.IsLoopback && used.Scheme == Uri.UriSchemeHttps;
+        return suitsOthers ? $"{used}" : $"https://{Invitation.Parse(made.Invitation!)!.Addresses[0]}/";
     }
 
     private static Verb CreateList()
