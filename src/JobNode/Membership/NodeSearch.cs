@@ -67,7 +67,7 @@ internal sealed class NodeSearch(
 
     private Task<GreetReply?[]> GreetSomeAsync(IEnumerable<string> candidates, CancellationToken token) => Task.WhenAll(
         candidates.Except([self.Cluster, .. addresses.LastVoterAddresses])
-            .Where(address => Uri.TryCreate($"http://{address}/", UriKind.Absolute, out _))
+            .Where(AddressBook.IsAddress)
             .Shuffle()
             .Take(GreetingsPerRound)
             .Select(address => discovery.CallBackAsync(address, token)));

@@ -84,11 +84,9 @@ internal sealed class AddressBook
     /// <summary>Splits saved lines, "name [protocol] address", and skips corrupt ones. Up to version 0.3, a line held only the
     /// address, which was also the name.</summary>
     public static string[][] Parse(IEnumerable<string> lines) =>
-    [
-        .. lines.Select(line => line.Split(' '))
-            .Where(fields => Uri.TryCreate($"http://{fields[^1]}/", UriKind.Absolute, out _))
-            .DistinctBy(fields => fields[0]),
-    ];
+        [.. lines.Select(line => line.Split(' ')).Where(fields => IsAddress(fields[^1])).DistinctBy(fields => fields[0])];
+
+    public static bool IsAddress(string text) => Uri.TryCreate($"http://{text}/", UriKind.Absolute, out _);
 
     public bool IsVoter(string name) => _voters.Contains(name);
 
