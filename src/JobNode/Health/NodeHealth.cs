@@ -7,6 +7,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Security;
+using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
@@ -57,6 +58,7 @@ internal sealed partial class NodeHealth(
     private static readonly TimeSpan FailureDisplayTime = TimeSpan.FromSeconds(20);
 
     private readonly string? _legacyDataWarning = LegacyDirectory.FindWarning(directory.Root);
+    private readonly string? _keyWarning = UnusedSigningKey.FindWarning(options, directory.NodeId);
 
     private readonly SettingValue[] _flags =
     [
@@ -110,7 +112,7 @@ internal sealed partial class NodeHealth(
     /// <summary>Current problems of this node, each with its remedy. Beside a halt, the others would be symptoms.</summary>
     public IReadOnlyList<string> Warnings => conditions.Halt is { } halt
         ? [halt.Reason]
-        : [.. FindWarnings(), .. credentials.Warnings, .. new[] { rules.Warning, renewal.Warning }.OfType<string>()];
+        : [.. FindWarnings(), .. credentials.Warnings, .. new[] { rules.Warning, renewal.Warning, _keyWarning }.OfType<string>()];
 
     /// <summary>Only the leader knows that the queue is full (<see cref="QueueRoom.MarkLimitingVoters"/>).</summary>
     private Member? AsReported => monitor.Report?.Members.FirstOrDefault(member => member.Id == directory.NodeId);
