@@ -89,6 +89,7 @@ internal sealed record GrowthRequest(string Route, string Case = "", string Clie
         new("GET /tokens"),
         new("DELETE /tokens/{name}") { Parameter = "visitor", Times = 1 },
         new("POST /logout", "refused") { Status = 404 },
+        new("GET /certificates"),
         new("GET /invitations"),
         new("POST /invitations", "refused", Operator, "kind=node") { Status = 409 },
         new("DELETE /invitations/{id}", "unknown") { Parameter = "0", Status = 404 },

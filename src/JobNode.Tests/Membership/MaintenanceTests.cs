@@ -21,11 +21,13 @@ public sealed class MaintenanceTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
+        string id = cluster.Get<DataDirectory>(2).NodeId;
         await cluster.StopUntilMissedAsync(2);
         await UntilReportedAsync(report => report.Members.Count(voter => voter.IsUnreachable) == 1);
 
         string dead = $"{cluster.OptionsOf(2).ClusterListen}";
-        await OneNode.AssertProblemAsync(await LeaveAsync(), 409, "membership-refused", $"'jobnode members remove {dead}'");
+        string advice = await (await LeaveAsync()).Content.ReadAsStringAsync();
+        Assert.Matches($"membership-refused.*'jobnode members remove ({id}|{dead})'", advice);
         Assert.False(cluster.Get<NodeLifetime>(1).Stopping.IsCancellationRequested);
 
         // A plain drain can be undone, so it only warns. Nothing stops a node that runs in this process.

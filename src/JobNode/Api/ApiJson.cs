@@ -32,6 +32,7 @@ namespace JobNode.Api;
 [JsonSerializable(typeof(List<TokenView>))]
 [JsonSerializable(typeof(InvitationView))]
 [JsonSerializable(typeof(List<InvitationView>))]
+[JsonSerializable(typeof(List<CertificateView>))]
 [JsonSerializable(typeof(SettingView))]
 [JsonSerializable(typeof(List<SettingView>))]
 [JsonSerializable(typeof(AdmissionView))]

@@ -54,7 +54,11 @@ internal static class ClusterEndpoints
             .WithSummary("Stop this node gracefully")
             .WithDescription("The node hands over its work and stops. With leave=true, it is also removed from the voters.")
             .Produces<Done>();
+        MapOnLeader(routes);
+    }
 
+    private static void MapOnLeader(IEndpointRouteBuilder routes)
+    {
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
         routes.MapPost("/members/{id}/release", (HttpContext http, string id, ChangeSequencer sequencer, EventLog log) =>
                 sequencer.RunAsync(http, (propose, _) => ReleaseAsync(http, id, propose, log)))
@@ -69,6 +73,12 @@ internal static class ClusterEndpoints
             .WithName("RemoveMember")
             .WithSummary("Remove a permanently lost voter, or revoke a node that has joined with an invitation")
             .Produces<Done>();
+        routes.MapGet(
+                "/certificates", (HttpContext http, MemberRemoval removal) => removal.ListCertificatesAsync(http.RequestAborted))
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
+            .WithName("ListCertificates")
+            .WithSummary("List the valid certificates of the nodes from 'jobnode init' and 'jobnode join'")
+            .Produces<List<CertificateView>>();
         routes.MapPost("/transfer", TransferAsync).RequireScope("admin")
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("TransferLeadership")
@@ -95,9 +105,11 @@ internal static class ClusterEndpoints
         MemberStatus? missing = FindMissingVoter(status.Describe(), isLeaving);
         if (isLeaving && missing is not null)
         {
+            // Its address may also be that of a node which it has replaced.
+            string name = missing.Id.Length > 0 ? missing.Id : missing.Address;
             throw new ProblemException(Problems.MembershipRefused(
                 $"{self.Api} keeps running, because the other voters would have no majority without it. First bring back "
-                + $"{Verdict.NameOf(missing)}, or run 'jobnode members remove {missing.Address}' if that is gone for good."));
+                + $"{Verdict.NameOf(missing)}, or run 'jobnode members remove {name}' if that is gone for good."));
         }
 
         lifetime.IsLeaving = isLeaving;
@@ -144,11 +156,13 @@ internal static class ClusterEndpoints
         MemberStatus? target = null;
         if (to is not null)
         {
-            target = nodes.FirstOrDefault(node => node.Id == to || node.Address == to || node.ApiAddress == to);
-            if (target is null)
+            MemberStatus[] named = [.. nodes.Where(node => node.Id == to || node.Address == to || node.ApiAddress == to)];
+            if (named.Length != 1)
             {
-                return Problems.MemberUnknown(to);
+                return named.Length == 0 ? Problems.MemberUnknown(to) : KnownNode.Ambiguous(to, named.Select(node => node.Id));
             }
+
+            target = named[0];
         }
 
         if (target is { Role: "leader" })

@@ -11,7 +11,8 @@ using JobNode.Storage;
 namespace JobNode.Api.Rules;
 
 /// <summary>
-/// <c>DELETE /members/{id}</c>, on the leader. An enrolled node is revoked first. That cuts it off, so it may even be running.
+/// On the leader: removes nodes, and lists the certificates that a removal would revoke. An enrolled node is revoked first. That
+/// cuts it off, so it may even be running.
 /// </summary>
 internal sealed class MemberRemoval(
     VoterReconciler reconciler,
@@ -27,16 +28,20 @@ internal sealed class MemberRemoval(
     private static readonly TimeSpan CutOffTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
+    public async Task<IResult> ListCertificatesAsync(CancellationToken token) =>
+        new JsonResponse((await ListNodesAsync(token)).SelectMany(node => node.Valid, CertificateView.Of).ToList());
+
     public async Task<IResult> RemoveAsync(HttpContext http, string id)
     {
-        NodeInfo? node = Find(id);
-        if (monitor.Nodes.Count == 0 || node is { IsConnected: false, IsUnreachable: false })
+        KnownNode? found = KnownNode.Find(await ListNodesAsync(http.RequestAborted), id);
+        NodeInfo? node = found?.Info;
+        if (node is { IsConnected: false, IsUnreachable: false })
         {
-            // Within seconds, this leader will know its nodes, and whether that one is down. The proxy asks again.
+            // Within seconds, this leader will know whether that node is down. The proxy asks again.
             throw new LeaderLostException(mayBeLogged: false);
         }
 
-        EnrolledNode[] enrolled = await FindEnrolledAsync(id, node, http.RequestAborted);
+        EnrolledNode[] enrolled = found?.Certificates ?? [];
         if (node is { IsUnreachable: false } && (enrolled.Length == 0 || !MayCutOff(node)))
         {
             return Problems.MembershipRefused(
@@ -75,32 +80,17 @@ internal sealed class MemberRemoval(
         return new JsonResponse(new Done($"{node.Member.Address} is no longer a member{revoked}."));
     }
 
-    /// <summary>A leader that has never heard from a voter knows its ID only as a part of its name.</summary>
-    private NodeInfo? Find(string id) =>
-        monitor.Nodes.FirstOrDefault(
-            node => node.Member.Id == id || node.Member.Address == id || VoterName.IdOf(node.Member) == id);
-
-    /// <summary>Finds the certificates of a member, or of a node that has left, which the status no longer lists.</summary>
-    private async Task<EnrolledNode[]> FindEnrolledAsync(string id, NodeInfo? member, CancellationToken token)
+    private async Task<KnownNode[]> ListNodesAsync(CancellationToken token)
     {
-        if (!options.IsEnrolled || !voters.Supports(LogProtocol.Rules))
+        IReadOnlyCollection<NodeInfo> members = monitor.Nodes;
+        if (members.Count == 0 || (options.IsEnrolled && !voters.Supports(LogProtocol.Rules)))
         {
-            return [];
+            // This leader is too new to know its nodes. The proxy asks again.
+            throw new LeaderLostException(mayBeLogged: false);
         }
 
-        IEnumerable<EnrolledNode> all = (await rules.ReadAsync(token)).Nodes;
-        if (member is not null)
-        {
-            return [.. all.Where(node => node.Node == VoterName.IdOf(member.Member))];
-        }
-
-        // Another node may have the address by now.
-        HashSet<string> members = [.. monitor.Nodes.Select(node => node.Member.Id)];
-        return
-        [
-            .. all.Where(node => node.Node == id || node.Address == id || node.ApiAddress == id)
-                .Where(node => !members.Contains(node.Node)),
-        ];
+        IEnumerable<EnrolledNode> enrolled = options.IsEnrolled ? (await rules.ReadAsync(token)).Nodes : [];
+        return KnownNode.List(members, enrolled, time.GetUtcNow());
     }
 
     /// <summary>Whether the other voters are a majority without this node, and it is not the leader.</summary>

@@ -44,6 +44,22 @@ internal sealed record InvitationView(
         IsoTime.Format(invitation.ExpiresMs));
 }
 
+/// <summary>A node's certificate that is neither revoked nor expired.</summary>
+/// <param name="Node">The ID by which to remove the node.</param>
+/// <param name="ApiAddress">Where the node was last.</param>
+/// <param name="Member">Whether the status lists the node. If not, it can return until it is removed.</param>
+/// <param name="HasCaKey">Whether it was invited as a node that may vote. It then renews its certificate by itself.</param>
+/// <param name="ExpiresBy">The latest time at which it expires, if the node stays away.</param>
+internal sealed record CertificateView(string Node, string ApiAddress, bool Member, bool HasCaKey, string ExpiresBy)
+{
+    public static CertificateView Of(KnownNode node, EnrolledNode certificate) => new(
+        node.Id,
+        certificate.ApiAddress,
+        Member: node.Info is not null,
+        HasCaKey: !certificate.IsComputeOnly,
+        IsoTime.Format(certificate.ExpiresMs));
+}
+
 /// <summary>A setting that concerns the whole cluster.</summary>
 /// <param name="Name">Its flag, without the dashes.</param>
 /// <param name="Value">The value that is in effect on the leader.</param>

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Api.Rules;
 using JobNode.Api.Status;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
@@ -31,10 +32,8 @@ internal static class MemberVerbs
             "jobnode members",
             "jobnode members remove 10.0.0.4:5000");
         verb.DefineJson("Print the nodes of GET /status, a line of JSON.");
-        verb.Add(CreateChange(
-            "remove", "Remove a node that is gone, and revoke it if it joined.", HttpMethod.Delete, "/members/{0}"));
-        verb.Add(CreateChange(
-            "release", "Release a node from quarantine so it gets work again.", HttpMethod.Post, "/members/{0}/release"));
+        verb.Add(CreateChange("remove", "Remove a node that is gone, and revoke it if it joined.", RemoveAsync));
+        verb.Add(CreateChange("release", "Release a node from quarantine so it gets work again.", ReleaseAsync));
         return verb.WithApiAction(ListAsync);
     }
 
@@ -125,39 +124,19 @@ internal static class MemberVerbs
     {
         string name = text.Trim();
         string? address = ToAddress(name);
-        return [.. nodes.Where(node => IsAddress(node.Address) || IsAddress(node.ApiAddress) || IsId(node.Id))];
+        return [.. nodes.Where(node => IsAddress(node.Address) || IsAddress(node.ApiAddress) || IsPrefix(name, node.Id))];
 
         bool IsAddress(string? known) => known == name || known == address;
-
-        bool IsId(string id) => name.Length > 0 && id.StartsWith(name, StringComparison.OrdinalIgnoreCase);
     }
+
+    private static bool IsPrefix(string text, string id) =>
+        text.Length > 0 && id.StartsWith(text, StringComparison.OrdinalIgnoreCase);
 
     private static string? ToAddress(string text) =>
         HostPort.TryParse(text, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? endpoint.ToString() : null;
 
-    /// <summary>A node that has left is not in the status, but its certificate is valid until it is revoked.</summary>
-    /// <returns>False if the cluster knows no such node.</returns>
-    private static async Task<bool> TryRevokeAsync(ParseResult parsed, ApiClient api, string text, CancellationToken cancellation)
-    {
-        string name = text.Trim();
-        bool isId = name.Length == NodeIdLength && name.All(char.IsAsciiHexDigitLower);
-        if (api.Connection.Nodes.Current.Scheme != Uri.UriSchemeHttps || (isId ? name : ToAddress(name)) is not { } member)
-        {
-            return false;
-        }
-
-        try
-        {
-            await api.ChangeAsync(parsed, HttpMethod.Delete, $"/members/{Uri.EscapeDataString(member)}", cancellation);
-            return true;
-        }
-        catch (JobNodeException failure) when (failure.Kind == "member-unknown")
-        {
-            return false;
-        }
-    }
-
-    private static Verb CreateChange(string name, string description, HttpMethod method, string path)
+    private static Verb CreateChange(
+        string name, string description, Func<ParseResult, ApiClient, string, CancellationToken, Task> change)
     {
         var verb = new Verb(
             name,
@@ -166,29 +145,87 @@ internal static class MemberVerbs
             $"jobnode members {name} 1f2e                     # an ID prefix");
         Argument<string> id = verb.Define(new Argument<string>("ID") { Description = "The node's ID, ID prefix or address." });
         verb.DefineJson();
-        return verb.WithApiAction(async (parsed, api, cancellation) =>
+        return verb.WithApiAction(
+            (parsed, api, cancellation) => change(parsed, api, parsed.GetRequiredValue(id).Trim(), cancellation));
+    }
+
+    /// <summary>The status has no ID for a voter that has been down since before the leader started.</summary>
+    private static string PathOf(MemberStatus node) => PathOf(node.Id.Length > 0 ? node.Id : node.Address);
+
+    private static string PathOf(string member) => $"/members/{Uri.EscapeDataString(member)}";
+
+    private static async Task ReleaseAsync(ParseResult parsed, ApiClient api, string text, CancellationToken cancellation)
+    {
+        MemberStatus node = FindMember((await api.GetStatusAsync(cancellation)).Status.Nodes, text);
+        await api.ChangeAsync(parsed, HttpMethod.Post, $"{PathOf(node)}/release", cancellation, ApiClient.NewKey());
+    }
+
+    private static async Task RemoveAsync(ParseResult parsed, ApiClient api, string text, CancellationToken cancellation)
+    {
+        ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
+        MemberStatus[] members = FindMembers(status.Nodes, text);
+        string? id = CompleteId(text, members, await ReadCertificatesAsync(api, status, cancellation) ?? []);
+        if (members is [var only] && only.Id == status.Node.Id && api.Login is { IsOfUser: true })
         {
-            ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
-            string text = parsed.GetRequiredValue(id);
-            bool mayHaveLeft = method == HttpMethod.Delete && FindMembers(status.Nodes, text).Length == 0;
-            if (mayHaveLeft && await TryRevokeAsync(parsed, api, text, cancellation))
-            {
-                return;
-            }
+            // The revocation would cut that node off before it could answer.
+            api.FailOver();
+        }
 
-            MemberStatus node = FindMember(status.Nodes, text);
-            if (method == HttpMethod.Delete && node.Id == status.Node.Id && api.Login is { IsOfUser: true })
-            {
-                // The revocation would cut that node off before it could answer.
-                api.FailOver();
-            }
+        // The leader resolves an address, since the status lacks the nodes that have left it with a valid certificate.
+        string? name = id ?? (MayBeEnrolled(api, status) ? ToAddress(text) : null);
+        if (name is null || !await TryRemoveAsync(parsed, api, name, cancellation))
+        {
+            await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(FindMember(status.Nodes, text)), cancellation);
+        }
+    }
 
-            string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
+    /// <returns>Null if the text is neither an ID nor the prefix of a known one.</returns>
+    private static string? CompleteId(string text, MemberStatus[] matching, List<CertificateView> certificates)
+    {
+        IEnumerable<string> certified = certificates.Select(certificate => certificate.Node).Where(id => IsPrefix(text, id));
+        string[] ids = [.. matching.Select(node => node.Id).Union(certified)];
+        if (!Array.Exists(ids, id => IsPrefix(text, id)))
+        {
+            return text.Length == NodeIdLength && text.All(char.IsAsciiHexDigitLower) ? text : null;
+        }
 
-            // The status has no ID for a voter that has been down since before the leader started.
-            string member = node.Id.Length > 0 ? node.Id : Uri.EscapeDataString(node.Address);
-            await api.ChangeAsync(parsed, method, string.Format(path, member), cancellation, key);
-        });
+        return ids is [var only]
+            ? only
+            : throw new CliException($"'{text}' matches {ids.Length} nodes: choose one of {string.Join(", ", ids)}.");
+    }
+
+    /// <returns>False if the leader knows no such node. Before version 0.28, it knows no member by its API address.</returns>
+    private static async Task<bool> TryRemoveAsync(ParseResult parsed, ApiClient api, string name, CancellationToken cancellation)
+    {
+        try
+        {
+            await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(name), cancellation);
+            return true;
+        }
+        catch (JobNodeException failure) when (failure.Kind == "member-unknown")
+        {
+            return false;
+        }
+    }
+
+    /// <summary>A node before version 0.27 does not say whether it is enrolled.</summary>
+    private static bool MayBeEnrolled(ApiClient api, ClusterStatus status) =>
+        status.Node.Enrolled ?? (api.Connection.Nodes.Current.Scheme == Uri.UriSchemeHttps);
+
+    /// <returns>Null if the node or its leader is older than version 0.28.</returns>
+    private static async Task<List<CertificateView>?> ReadCertificatesAsync(
+        ApiClient api, ClusterStatus status, CancellationToken cancellation)
+    {
+        try
+        {
+            return MayBeEnrolled(api, status)
+                ? await api.GetAsync("/certificates", ApiJson.Default.ListCertificateView, cancellation)
+                : [];
+        }
+        catch (JobNodeException failure) when (failure.Kind == "path-unknown")
+        {
+            return null;
+        }
     }
 
     private static async Task WaitUntilStoppedAsync(ApiClient api, CancellationToken cancellation)
@@ -249,9 +286,64 @@ internal static class MemberVerbs
         {
             using JsonDocument document = JsonDocument.Parse(json);
             await parsed.Out.WriteLineAsync(document.RootElement.GetProperty("nodes").GetRawText());
+        }
+        else
+        {
+            WriteMembers(parsed, status);
+        }
+
+        // The members must be listed even while the cluster is broken.
+        const string Incomplete = "other nodes may have valid certificates too";
+        try
+        {
+            if (status.Leader is null && MayBeEnrolled(api, status))
+            {
+                parsed.WriteNotice($"{Incomplete}, but only a leader can list them.");
+            }
+            else if (await ReadCertificatesAsync(api, status, cancellation) is { } certificates)
+            {
+                WriteAbsent(parsed, certificates.FindAll(certificate => !certificate.Member));
+            }
+            else
+            {
+                parsed.WriteNotice($"{Incomplete}. To list them, upgrade the cluster.");
+            }
+        }
+        catch (JobNodeException failure) when (failure.IsTransient)
+        {
+            parsed.WriteNotice($"{Incomplete}, but the leader has not listed them: {failure.Message}");
+        }
+    }
+
+    /// <summary>This goes to standard error, because scripts take each row of the output for a member.</summary>
+    private static void WriteAbsent(ParseResult parsed, List<CertificateView> absent)
+    {
+        if (absent.Count == 0)
+        {
             return;
         }
 
+        var table = new ResponsiveTable("ID", "LAST ADDRESS", "HAS CA KEY", "?EXPIRES BY");
+        foreach (CertificateView certificate in absent)
+        {
+            table.AddRow(
+                Style.Plain,
+                certificate.Node,
+                certificate.ApiAddress,
+                certificate.HasCaKey ? "yes" : "no",
+                Terminal.ToLocalTime(certificate.ExpiresBy, "yyyy-MM-dd"));
+        }
+
+        IAnsiConsole console = Terminal.Open(parsed.Error);
+        console.WriteLine();
+        console.Write(new Message(
+            "These nodes are not members now, but their certificates are valid. If one is gone for good, revoke it with "
+            + "'jobnode members remove ID'."));
+        console.Write(table);
+    }
+
+    private static void WriteMembers(ParseResult parsed, ClusterStatus status)
+    {
         var table = new ResponsiveTable("ID", "NODE", "ROLE", "?ZONE", "?VERSION", "?>THREADS", ">BEHIND");
         foreach (MemberStatus node in status.Nodes)
         {

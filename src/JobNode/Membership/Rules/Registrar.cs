@@ -36,9 +36,8 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
             Node = request.Node,
             Address = request.Address,
             ApiAddress = request.ApiAddress,
-            ExpiresMs = (now + NodeIdentity.Lifetime).ToUnixTimeMilliseconds(),
+            ExpiresMs = FindExpiryMs(node, await rules.ReadAsync(token), now),
         };
-        await rules.ReadAsync(token);
         return await rules.ChangeAsync([new RuleChange { Enroll = record, Invitation = invitation }], token) switch
         {
             Code.Ok => certificate,
@@ -46,6 +45,20 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
                 throw new EnrollmentException("The cluster has revoked too many nodes. See docs/security.md#replacing-the-ca."),
             _ => throw new EnrollmentException("The node or its invitation has been revoked. Ask for a new invitation."),
         };
+    }
+
+    /// <summary>When the log may forget a node, because it can no longer have a valid certificate.</summary>
+    private long FindExpiryMs(NodeIdentity node, ClusterRules stored, DateTimeOffset now)
+    {
+        if (!node.IsComputeOnly)
+        {
+            // It renews its own, however long it has been away.
+            return new DateTimeOffset(NodeCredentials.Of(options)!.ReadCa().NotAfter).ToUnixTimeMilliseconds();
+        }
+
+        // Its certificate may be from a leader whose clock was ahead.
+        long recordedMs = stored.Nodes.FirstOrDefault(known => known.Identity == node.Name)?.ExpiresMs ?? 0;
+        return Math.Max(recordedMs, (now + NodeIdentity.Lifetime).ToUnixTimeMilliseconds());
     }
 
     private string Sign(NodeIdentity node, EnrollRequest request, DateTimeOffset now)
@@ -73,5 +86,5 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
     }
 }
 
-/// <summary>The leader refuses to enroll a node. The message gives the remedy.</summary>
+/// <summary>The leader does not enroll a node. The message gives the remedy.</summary>
 internal sealed class EnrollmentException(string message) : Exception(message);
