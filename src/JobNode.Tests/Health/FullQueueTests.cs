@@ -1,11 +1,14 @@
 using System.Net;
+using JobNode.Api.Status;
 using JobNode.Harness;
 using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
+using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Health;
 
@@ -32,6 +35,8 @@ public sealed class FullQueueTests
             await ClusterUnderTest.UntilAsync(
                 () => cluster.JobsOf(0).Read(tables => tables.Footprint.Bytes) <= 0.8 * Room, "it has room");
         }
+
+        await UntilEvictionIsReportedAsync(cluster);
     }
 
     [Fact]
@@ -67,6 +72,23 @@ public sealed class FullQueueTests
 
         await UntilAcceptedAsync(cluster);
         await FillAsync(cluster, JobsThatFit - 1, iterations: 1_000);
+    }
+
+    [Fact]
+    public async Task Jobs_with_proofs_get_the_room_of_any_number_of_cancelled_jobs_and_an_event_says_so()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(32 * Limit);
+        await SendListAsync(cluster, 32 * JobsThatFit, iterations: 1_000);
+        (await cluster.Http.PostAsync(cluster.Api(0, "/jobs/cancel?state=pending"), null)).EnsureSuccessStatusCode();
+        Command[] proofs = [.. Enumerable.Range(1, (int)(32 * Room / Footprint.MaxJobBytes)).Select(id => new Command
+        {
+            EnqueueWithProof = new Job { Id = Number(id), Digest = Digest(0), Iterations = Limits.MaxIterations },
+        })];
+
+        IReadOnlyList<Outcome> outcomes = await cluster.Get<Proposer>(0).ProposeAsync(proofs, default);
+
+        Assert.All(outcomes, outcome => Assert.Equal(Code.Ok, outcome.Code));
+        await UntilEvictionIsReportedAsync(cluster);
     }
 
     [Fact]
@@ -170,9 +192,13 @@ public sealed class FullQueueTests
         static string Cells(long jobs, double rate) => $"{jobs / 100_000 / 10.0} million | {(int)rate / 100 * 100:N0}";
     }
 
-    private static async Task<ClusterUnderTest> StartAsync()
+    private static Task UntilEvictionIsReportedAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+        () => cluster.Get<EventHistory>(0).Read().Events.Any(entry => entry.Kind == "evicted" && entry.Text.Contains("memory")),
+        "an event reports the eviction");
+
+    private static async Task<ClusterUnderTest> StartAsync(long memory = Limit)
     {
-        var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { MaxMemoryBytes = Limit });
+        var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { MaxMemoryBytes = memory });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         return cluster;

@@ -166,8 +166,8 @@ public sealed class AdmissionTests
 
         for (int oldest = 1; oldest <= endings.Length; oldest++)
         {
-            _admission.Room = new QueueRoom(Tables.Footprint.Bytes);
-            Propose(_admission.FindEviction(Tables)!);
+            _admission.Room = new QueueRoom(Tables.Footprint.Bytes * 10 / 9);
+            Sweep();
             Assert.Equal(Enumerable.Range(oldest + 1, 5 - oldest), Ids);
         }
 
@@ -189,7 +189,7 @@ public sealed class AdmissionTests
         _time.Advance(9 * Minute);
         Assert.Equal(Number(1), Propose(Retry(1))[0].Id);
         _time.Advance(2 * Minute);
-        Propose(_admission.FindEviction(Tables)!);
+        Sweep();
         Assert.Equal(Code.Ok, Propose(Retry(1))[0].Code);
     }
 
@@ -240,15 +240,79 @@ public sealed class AdmissionTests
         Assert.Equal(Number(1), Propose(Retry(1))[0].Id);
     }
 
-    [Fact]
-    public void A_disk_that_others_have_filled_costs_no_history()
+    [Theory]
+    [InlineData(0, "Disk")]
+    [InlineData(50, "Disk")]
+    [InlineData(50, "None")]
+    [InlineData(101, "None")]
+    public void A_disk_that_others_have_filled_refuses_jobs_and_costs_no_history(int percentOfQueue, string blocker)
     {
-        Propose(Enqueue(1), Cancel(1));
+        Propose(Enqueue(1, iterations: 1), Pull(1));
         _time.Advance(60 * Minute);
-        _admission.Room = new QueueRoom(Memory: 1 << 30, Disk: 0, Shortage.Disk);
+        Propose(Enqueue(2), Cancel(2));
+        long bytes = Tables.Footprint.Bytes;
+        _admission.Room = new QueueRoom(1 << 30, bytes * percentOfQueue / 100, Enum.Parse<Shortage>(blocker), 2 * bytes);
+
         Assert.Null(_admission.FindEviction(Tables));
-        Assert.Equal(Shortage.Disk, Propose(Enqueue(2))[0].Shortage);
-        Assert.Equal([1], Ids);
+        Assert.Equal(Shortage.Disk, Propose(Enqueue(3))[0].Shortage);
+        Assert.Equal([1, 2], Ids);
+        Assert.True(_admission.IsFull(Tables));
+    }
+
+    [Fact]
+    public void History_gives_way_on_a_disk_that_the_queue_has_nearly_to_itself()
+    {
+        _admission.Room = new QueueRoom(1 << 30, Disk: 90 * KeyedBytes, DiskCapacity: 100 * KeyedBytes);
+        Propose([.. Enumerable.Range(1, 90).Select(id => Enqueue(id))]);
+        Propose([.. Enumerable.Range(1, 90).Select(Cancel)]);
+
+        Outcome[] outcomes = Propose([.. Enumerable.Range(91, 40).Select(id => Enqueue(id))]);
+
+        Assert.All(outcomes, outcome => Assert.Equal(Code.Ok, outcome.Code));
+        _time.Advance(11 * Minute);
+        Assert.Equal(EvictionReason.Disk, _admission.FindEviction(Tables)?.Reason);
+    }
+
+    [Fact]
+    public void No_more_jobs_with_proofs_give_way_than_the_queue_needs()
+    {
+        static Command WithProof(int id) => new() { EnqueueWithProof = Enqueue(id, iterations: 1_000_000_000).Enqueue };
+        Propose([.. Enumerable.Range(1, 100).Select(WithProof)]);
+        Propose([.. Enumerable.Range(1, 100).Select(Cancel)]);
+        _admission.Room = new QueueRoom(Tables.Footprint.Bytes);
+
+        Propose(WithProof(101));
+        Assert.InRange(Tables.Queues.Cancelled.Count, 98, 99);
+
+        _time.Advance(11 * Minute);
+        Sweep();
+        Assert.InRange(Tables.Queues.Cancelled.Count, 77, 79);
+    }
+
+    [Fact]
+    public void A_cancellation_gives_way_behind_any_number_that_must_stay()
+    {
+        const int Batches = Limits.MaxJobsPerCommand + 9;
+        for (int id = 1; id <= Batches + 3; id++)
+        {
+            int batch = Math.Min(id, Batches);
+            var job = new Job(Enqueue(id).Enqueue) { Batch = $"{batch}", BatchKey = Number(batch) };
+            Propose(new Command { Enqueue = job }, Cancel(id));
+        }
+
+        _admission.Room = new QueueRoom(Tables.Footprint.Bytes);
+        Assert.Equal(Code.Ok, Propose(Enqueue(2 * Batches))[0].Code);
+    }
+
+    [Theory]
+    [InlineData(10, 20, 30, 20)]
+    [InlineData(10, 20, 0, 20)]
+    [InlineData(10, 0, 0, long.MaxValue)]
+    public void Only_disks_whose_size_is_known_limit_the_history(long first, long second, long third, long capacity)
+    {
+        IEnumerable<Member> voters = new[] { first, second, third }
+            .Select(size => new Member { IsVoter = true, QueueRoom = 99, DiskRoom = 1, DiskCapacity = size });
+        Assert.Equal(capacity, QueueRoom.Of(new Report { Members = { voters } })!.DiskCapacity);
     }
 
     [Fact]
@@ -314,6 +378,14 @@ public sealed class AdmissionTests
         _admission = new Admission(new EarlyEviction(_leader.Clock), () => _protocol, room, maxJobs);
     }
 
+    private void Sweep()
+    {
+        while (_admission.FindEviction(Tables) is { } eviction)
+        {
+            _leader.Propose(eviction.Command);
+        }
+    }
+
     /// <summary>Takes the steps of <see cref="Proposer"/>.</summary>
     private Outcome[] Propose(params Command[] commands)
     {
@@ -324,7 +396,7 @@ public sealed class AdmissionTests
 
         while (_admission.MakeRoom(Tables, commands) is { } eviction)
         {
-            _leader.Propose(eviction);
+            _leader.Propose(eviction.Command);
         }
 
         AdmittedCommands admitted = _admission.Admit(Tables, commands);

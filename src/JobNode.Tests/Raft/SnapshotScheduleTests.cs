@@ -96,6 +96,12 @@ public sealed class SnapshotScheduleTests : IDisposable
     public void A_disk_has_room_for_a_queue_whose_snapshot_fits_twice(long free, long journal, long snapshots, long room) =>
         Assert.Equal(room, new DiskSpace(free, MinFreeBytes: 20, journal, snapshots).Room);
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(90)]
+    public void The_capacity_of_a_disk_does_not_depend_on_its_free_space(long free) =>
+        Assert.Equal(40, new DiskSpace(free, MinFreeBytes: 20, JournalBytes: 5, SnapshotBytes: 5, TotalBytes: 100).Capacity);
+
     private static async Task ApplyAsync(LogUnderTest log, int size)
     {
         var entries = new LogEntryProducer<BinaryLogEntry>([LogUnderTest.EntryOf(term: 1, size)]);

@@ -88,7 +88,14 @@ public sealed class RetentionSweeperTests
         var settings = new EffectiveSettings(cluster.OptionsOf(0) with { RetentionUnpulled = TimeSpan.FromMilliseconds(1) });
         settings.Resolve(voters: []);
         var sweeper = new RetentionSweeper(
-            jobs, cluster.Get<FrozenStates>(0), proposer, cluster.Get<Admission>(0), settings, cluster.Get<EntryClock>(0), _real);
+            jobs,
+            cluster.Get<FrozenStates>(0),
+            proposer,
+            cluster.Get<Admission>(0),
+            cluster.Get<EvictionNotices>(0),
+            settings,
+            cluster.Get<EntryClock>(0),
+            _real);
         _ = sweeper.RunAsync(end.Token);
         await ClusterUnderTest.UntilAsync(
             () =>

@@ -28,7 +28,8 @@ internal sealed class DiskBudget(
             return;
         }
 
-        snapshots.Disk = space;
+        // A volume in a shared pool, as on ZFS, seems to shrink while others fill the pool.
+        snapshots.Disk = space with { TotalBytes = Math.Max(space.TotalBytes, Space?.TotalBytes ?? 0) };
 
         // A spare that has copied the queue must not disqualify itself by that.
         bool isOutgrown = voters.IsVoter && jobs.Read(tables => tables.Footprint.Bytes) > space.Room;

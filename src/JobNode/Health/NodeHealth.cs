@@ -76,10 +76,11 @@ internal sealed partial class NodeHealth(
     {
         get
         {
-            string effect = voters.IsVoter
-                ? "new jobs are refused while most voters are low on disk space."
-                : "this node cannot replace a voter until then.";
-            return IsDiskLow ? $"{disk.DescribeShortage()} Free some space: {effect}" : null;
+            string advice = voters.IsVoter
+                ? "New jobs are refused while most voters are low on disk space. Free some space, enlarge the disk, or keep "
+                    + "fewer jobs: pull or cancel them, and shorten their retention with 'jobnode config set retention TIME'."
+                : "Free some space: this node cannot replace a voter until then.";
+            return IsDiskLow ? $"{disk.DescribeShortage()} {advice}" : null;
         }
     }
 
@@ -201,6 +202,7 @@ internal sealed partial class NodeHealth(
         IsLeaving = lifetime.IsLeaving,
         DiskLow = disk.IsLow,
         DiskRoom = disk.Space?.Room ?? long.MaxValue,
+        DiskCapacity = disk.Space?.Capacity ?? 0,
         MemoryLow = memory.IsLow,
         MemoryLimit = memory.Limit,
         QueueRoom = memory.Room,

@@ -114,6 +114,9 @@ internal abstract class FileSystem
     /// <summary>Returns the space that this user has left on a directory's volume.</summary>
     public virtual long GetFreeBytes(string directory) => new DriveInfo(directory).AvailableFreeSpace;
 
+    /// <summary>Returns the size of a directory's volume.</summary>
+    public virtual long GetTotalBytes(string directory) => new DriveInfo(directory).TotalSize;
+
     /// <summary>.NET does not tell pipes and devices from regular files.</summary>
     protected virtual FileType TypeOf(FileSystemInfo entry) => FileType.Unknown;
 

@@ -18,9 +18,6 @@ namespace JobNode.Raft;
 /// <param name="maxJobs">The capacity of the state machine.</param>
 internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long ownRoom, int maxJobs = Limits.MaxJobs)
 {
-    /// <summary>Above this part of the room, old history is evicted ahead of time, so that enqueues need not wait.</summary>
-    private const double EvictAbove = 0.8;
-
     private volatile QueueRoom _room = new(ownRoom);
 
     public QueueRoom Room
@@ -64,7 +61,7 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
     }
 
     /// <summary>Returns an eviction to log before the commands, or null if they need none or none would help.</summary>
-    public Command? MakeRoom(JobTables tables, IReadOnlyList<Command> commands)
+    public Eviction? MakeRoom(JobTables tables, IReadOnlyList<Command> commands)
     {
         QueueRoom room = Room;
         if (room.Bytes == 0)
@@ -82,8 +79,14 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
         long limit = demands.Min(demand => demand.Settings is { } job ? tables.Capacity.LimitFor(job, maxJobs) : maxJobs);
         long excessWeight = tables.Capacity.Load + demands.Sum(demand => demand.Weight) - limit;
         long excessBytes = tables.Footprint.Bytes + demands.Sum(demand => demand.Bytes) - room.Bytes;
-        bool fits = excessWeight <= 0 && excessBytes <= 0;
-        return fits ? null : history.FindAny(tables, Math.Max(excessWeight, ToJobs(excessBytes)), protocol());
+        if (excessBytes > 0 && room.IsOwnLimit)
+        {
+            return Eviction.Of(history.FindAny(tables, excessBytes, protocol()), room.Reason);
+        }
+
+        return excessWeight > 0
+            ? Eviction.Of(history.FindAny(tables, excessWeight * EarlyEviction.MinJobBytes, protocol()), EvictionReason.Jobs)
+            : null;
     }
 
     /// <summary>Refuses the work that does not fit. A job that the cluster already has always does.</summary>
@@ -119,28 +122,31 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
     }
 
     /// <summary>Returns an eviction that is due although no job is waiting for it, or null.</summary>
-    public Command? FindEviction(JobTables tables)
+    public Eviction? FindEviction(JobTables tables)
     {
         long bytes = tables.Footprint.Bytes;
-        long room = Room.BytesForHistory;
-        if (bytes > room)
+        QueueRoom room = Room;
+        if (bytes > room.HardLimit)
         {
             // The room has shrunk, and the nodes refuse jobs before they reach the leader.
-            return history.FindAny(tables, ToJobs(bytes - room), protocol());
+            return Eviction.Of(history.FindAny(tables, bytes - room.HardLimit, protocol()), room.Reason);
         }
 
-        return bytes > EvictAbove * room ? history.FindOld(tables, Limits.MaxJobsPerCommand) : null;
+        // It frees a little more than the excess, or every entry of a busy cluster would be followed by an eviction.
+        long target = room.SoftLimit - (room.SoftLimit / 100);
+        return bytes > room.SoftLimit ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;
     }
 
     /// <summary>Whether the next job may be refused, and no history can give way to it.</summary>
     public bool IsFull(JobTables tables)
     {
-        long room = Room.Bytes;
-        long nextJob = Math.Clamp(room / 100, Footprint.MaxBytesOf(proofPoints: 0), Footprint.MaxJobBytes);
-        return tables.Footprint.Bytes + nextJob > room && history.FindAny(tables, maxJobs: 1, protocol()) is null;
-    }
+        QueueRoom room = Room;
+        long nextJob = Math.Clamp(room.Bytes / 100, Footprint.MaxBytesOf(proofPoints: 0), Footprint.MaxJobBytes);
+        if (tables.Footprint.Bytes + nextJob <= room.Bytes)
+        {
+            return false;
+        }
 
-    /// <summary>How many evicted jobs free this much, even if each leaves a tombstone.</summary>
-    private static long ToJobs(long bytes) =>
-        (bytes / (Table<JobRecord>.ItemBytes + Table<KeyRecord>.ItemBytes - Table<Tombstone>.ItemBytes)) + 1;
+        return !room.IsOwnLimit || history.FindAny(tables, bytes: 1, protocol()) is null;
+    }
 }

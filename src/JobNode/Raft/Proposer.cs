@@ -20,6 +20,7 @@ internal sealed class Proposer(
     VoterSet voters,
     EntryClock clock,
     Admission admission,
+    EvictionNotices notices,
     Migrations migrations,
     TimeProvider time)
 {
@@ -36,9 +37,6 @@ internal sealed class Proposer(
     /// to this many times to let their commands join the next entry. A fixed delay would also slow down an idle node.
     /// </summary>
     private const int MaxYields = 8;
-
-    /// <summary>Pulls wait for the evictions too, so after this many, the jobs that still do not fit are refused.</summary>
-    private const int MaxEvictionsPerEntry = 4;
 
     /// <summary>Guards the two queues and <see cref="_isBusy"/>.</summary>
     private readonly Lock _lock = new();
@@ -60,7 +58,6 @@ internal sealed class Proposer(
     /// <summary>The latest term in which this node, as leader, has applied all entries of earlier terms.</summary>
     private long _caughtUpTerm = -1;
 
-    private int _evictions;
     private Func<JobTables, NextEntry>? _createEntry;
 
     /// <summary>The number of proposals waiting for an entry.</summary>
@@ -194,7 +191,6 @@ internal sealed class Proposer(
     {
         _inFlight.Clear();
         _commands.Clear();
-        _evictions = 0;
         lock (_lock)
         {
             // A client that interrupts a flood of results gets an entry of its own. The next one has results again.
@@ -237,11 +233,11 @@ internal sealed class Proposer(
             await CatchUpAsync(term);
             _createEntry ??= CreateEntry;
             NextEntry next = jobs.Read(_createEntry);
-            while (next.IsEviction)
+            while (next.Eviction is { } eviction)
             {
-                _evictions++;
                 leading.ThrowIfCancellationRequested();
                 await CommitAsync(next.Entry, term, leading);
+                notices.OnEvicted(eviction.Reason);
                 next = jobs.Read(_createEntry);
             }
 
@@ -328,15 +324,15 @@ internal sealed class Proposer(
         }
 
         AdmittedCommands? admitted = null;
-        bool isEviction = false;
+        Eviction? eviction = null;
         if (admission.SurelyFit(tables, _commands))
         {
             entry.Commands.Add(_commands);
         }
-        else if (_evictions < MaxEvictionsPerEntry && admission.MakeRoom(tables, _commands) is { } eviction)
+        else if (admission.MakeRoom(tables, _commands) is { } needed)
         {
-            isEviction = true;
-            entry.Commands.Add(eviction);
+            eviction = needed;
+            entry.Commands.Add(eviction.Command);
         }
         else
         {
@@ -346,7 +342,7 @@ internal sealed class Proposer(
 
         CommandPreparer.Prepare(tables, entry);
         clock.Stamp(entry, tables, mayMoveLeases: voters.Supports(LogProtocol.TimeJumps));
-        return new NextEntry(entry, isEviction, admitted);
+        return new NextEntry(entry, eviction, admitted);
     }
 
     /// <summary>Whether applying the entry keeps no reference to its commands, so that they need no copy.</summary>
@@ -377,9 +373,9 @@ internal sealed class Proposer(
     }
 
     /// <param name="Entry">The entry to log.</param>
-    /// <param name="IsEviction">Whether it only makes room for the proposals, which need another.</param>
+    /// <param name="Eviction">Set if it only makes room for the proposals, which need another.</param>
     /// <param name="Admitted">Null if all of their commands are in it.</param>
-    private readonly record struct NextEntry(Entry Entry, bool IsEviction, AdmittedCommands? Admitted);
+    private readonly record struct NextEntry(Entry Entry, Eviction? Eviction, AdmittedCommands? Admitted);
 
     /// <summary>One caller's commands. Completes with their outcomes.</summary>
     private sealed class Proposal(IEnumerable<Command> commands)

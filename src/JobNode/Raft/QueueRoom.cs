@@ -8,15 +8,30 @@ namespace JobNode.Raft;
 /// sets that limit. The disks set theirs by a majority, because the cluster goes on without a voter whose disk is full.
 /// </summary>
 /// <param name="Memory">The memory that the voters have for the queue.</param>
-/// <param name="Disk">The queue that their disks can keep.</param>
+/// <param name="Disk">The queue that their disks can keep beside the files of other programs.</param>
 /// <param name="Blocker">What refuses new jobs whatever the size of the queue.</param>
-internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortage Blocker = Shortage.None)
+/// <param name="DiskCapacity">The queue that their disks could keep without those files.</param>
+internal sealed record QueueRoom(
+    long Memory, long Disk = long.MaxValue, Shortage Blocker = Shortage.None, long DiskCapacity = long.MaxValue)
 {
     /// <summary>The size up to which new jobs are admitted.</summary>
     public long Bytes => Blocker == Shortage.None ? Math.Min(Memory, Disk) : 0;
 
-    /// <summary>The size for which history gives way. No eviction helps a disk that others have filled.</summary>
-    public long BytesForHistory => Disk > 0 ? Math.Min(Memory, Disk) : Memory;
+    /// <summary>The size up to which all history stays, whatever other programs do to the disks. Above it, old history is
+    /// evicted ahead of time, so that enqueues need not wait.</summary>
+    public long SoftLimit => Capacity - (Capacity / 5);
+
+    /// <summary>
+    /// The size for which even recent cancellations give way. No disk is entirely free, so this follows <see cref="Disk"/>, but
+    /// only as far as <see cref="SoftLimit"/>. A greater shortage is another program's doing.
+    /// </summary>
+    public long HardLimit => Disk >= SoftLimit ? Math.Min(Capacity, Disk) : Capacity;
+
+    /// <summary>Whether jobs are refused for the queue's own growth, to which history gives way.</summary>
+    public bool IsOwnLimit => Bytes >= HardLimit;
+
+    /// <summary>What sets the limits of the history.</summary>
+    public EvictionReason Reason => HardLimit < Memory ? EvictionReason.Disk : EvictionReason.Memory;
 
     /// <summary>What a job that does not fit is refused for.</summary>
     public Shortage Shortage => Blocker switch
@@ -25,6 +40,8 @@ internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortag
         Shortage.None => Shortage.Memory,
         _ => Blocker,
     };
+
+    private long Capacity => Math.Min(Memory, DiskCapacity);
 
     /// <summary>Returns null if no live voter has said how much room it has.</summary>
     public static QueueRoom? Of(Report report)
@@ -36,9 +53,13 @@ internal sealed record QueueRoom(long Memory, long Disk = long.MaxValue, Shortag
         }
 
         int mayBeFull = MinorityOf(report.Members.Count(member => member.IsVoter));
-        long disk = live.Where(voter => voter.HasDiskRoom).Select(voter => voter.DiskRoom).Order().Skip(mayBeFull)
-            .FirstOrDefault(long.MaxValue);
-        return new QueueRoom(memory, disk, FindBlocker(report));
+        long disk = OfMajority(live.Where(voter => voter.HasDiskRoom).Select(voter => voter.DiskRoom));
+
+        // An unknown size must cost no history, and no eviction helps a disk that is smaller than --min-free-disk.
+        long capacity = OfMajority(live.Select(voter => voter.DiskCapacity).Where(bytes => bytes > 0));
+        return new QueueRoom(memory, disk, FindBlocker(report), capacity);
+
+        long OfMajority(IEnumerable<long> sizes) => sizes.Order().Skip(mayBeFull).FirstOrDefault(long.MaxValue);
     }
 
     /// <summary>Returns what the voters lack for any new job, apart from memory.</summary>

@@ -37,6 +37,7 @@ internal static class RaftRegistration
                 memory.UsualRoom))
             .AddSingleton<EntryClock>()
             .AddSingleton<EarlyEviction>()
+            .AddSingleton<EvictionNotices>()
             .AddSingleton(provider => new Admission(
                 provider.GetRequiredService<EarlyEviction>(),
                 () => provider.GetRequiredService<VoterSet>().Protocol,

@@ -13,6 +13,7 @@ internal sealed class RetentionSweeper(
     FrozenStates frozen,
     Proposer proposer,
     Admission admission,
+    EvictionNotices notices,
     EffectiveSettings settings,
     EntryClock clock,
     TimeProvider time) : ILeaderService
@@ -24,12 +25,10 @@ internal sealed class RetentionSweeper(
         while (true)
         {
             // Use small commands, so that other proposals can interleave.
-            while (jobs.Read(FindEviction) is { } eviction)
+            if (!await TryEvictAsync(leading))
             {
-                await proposer.ProposeAsync([eviction], leading);
+                await Task.Delay(Interval, time, leading);
             }
-
-            await Task.Delay(Interval, time, leading);
         }
     }
 
@@ -59,15 +58,27 @@ internal sealed class RetentionSweeper(
         long Cutoff(TimeSpan retention) => clock.SettledMs(tables, retention) - (long)retention.TotalMilliseconds;
     }
 
-    private Command? FindEviction(JobTables tables)
+    private async Task<bool> TryEvictAsync(CancellationToken leading)
     {
         // A snapshot keeps a copy of every evicted job. If that used up its allowance, clients would wait.
-        if (frozen.IsBehind)
+        if (jobs.Read(_ => frozen.IsBehind))
         {
-            return null;
+            return false;
         }
 
-        Command? expiry = settings.Resolved is { } options ? FindExpiry(tables, options, clock) : null;
-        return expiry ?? admission.FindEviction(tables);
+        if (settings.Resolved is { } options && jobs.Read(tables => FindExpiry(tables, options, clock)) is { } expiry)
+        {
+            await proposer.ProposeAsync([expiry], leading);
+            return true;
+        }
+
+        if (jobs.Read(admission.FindEviction) is not { } eviction)
+        {
+            return false;
+        }
+
+        await proposer.ProposeAsync([eviction.Command], leading);
+        notices.OnEvicted(eviction.Reason);
+        return true;
     }
 }

@@ -7,7 +7,8 @@ namespace JobNode.Storage;
 /// <param name="MinFreeBytes"><c>--min-free-disk</c>.</param>
 /// <param name="JournalBytes">The size of the journal.</param>
 /// <param name="SnapshotBytes">The size of the snapshots, including one that is being written.</param>
-internal sealed record DiskSpace(long FreeBytes, long MinFreeBytes, long JournalBytes, long SnapshotBytes)
+/// <param name="TotalBytes">Its size; 0 if the file system does not tell.</param>
+internal sealed record DiskSpace(long FreeBytes, long MinFreeBytes, long JournalBytes, long SnapshotBytes, long TotalBytes = 0)
 {
     /// <summary>This is more than a page of a snapshot and an entry of the journal.</summary>
     private const long MinJournalReserve = 2 << 20;
@@ -21,11 +22,18 @@ internal sealed record DiskSpace(long FreeBytes, long MinFreeBytes, long Journal
     /// The largest queue that this disk can keep. The last snapshot stays until the next is complete, so it must hold two. The
     /// node's own writes leave this figure unchanged, so an old measurement is as good as a new one.
     /// </summary>
-    public long Room => Math.Max(0, FreeBytes + JournalBytes + SnapshotBytes - MinFreeBytes) / 2;
+    public long Room => RoomIn(FreeBytes + JournalBytes + SnapshotBytes);
+
+    /// <summary>The <see cref="Room"/> that it would have without the files of other programs.</summary>
+    public long Capacity => Math.Max(Room, RoomIn(TotalBytes));
 
     /// <summary>This can block on a hung network file system, so it must not run on the thread pool.</summary>
     public static DiskSpace Measure(DataDirectory directory, long minFreeBytes) => new(
-        FileSystem.Current.GetFreeBytes(directory.Root), minFreeBytes, SizeOf(directory.Journal), SizeOf(directory.Snapshots));
+        FileSystem.Current.GetFreeBytes(directory.Root),
+        minFreeBytes,
+        SizeOf(directory.Journal),
+        SizeOf(directory.Snapshots),
+        FileSystem.Current.GetTotalBytes(directory.Root));
 
     /// <summary>Whether the next snapshot of a queue could reach into <c>--min-free-disk</c>.</summary>
     public bool IsTightFor(long queueBytes) => FreeBytes - MinFreeBytes < queueBytes;
@@ -45,6 +53,8 @@ internal sealed record DiskSpace(long FreeBytes, long MinFreeBytes, long Journal
             }
         };
     }
+
+    private long RoomIn(long bytes) => Math.Max(0, bytes - MinFreeBytes) / 2;
 
     /// <summary>A file that has been deleted since it was listed does not count.</summary>
     private static long SizeOf(string directory) => Directory.Exists(directory)

@@ -13,7 +13,7 @@ internal sealed record EventHistoryView(IReadOnlyList<EventView> Events, IReadOn
 /// <summary>A cluster event or an operator action.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>
 /// <param name="Kind">started, joined, replaced, moved, lost, returned, left, voter, leader, refusing, accepting, request,
-/// halted or setaside; for a change of the verdict, well, concern or down.</param>
+/// halted, setaside, overruled or evicted; for a change of the verdict, well, concern or down.</param>
 /// <param name="Node">ID of the affected node; empty for cluster-wide events.</param>
 /// <param name="Text">Human-readable description.</param>
 /// <param name="SeenBy">API address of the node that observed it first.</param>

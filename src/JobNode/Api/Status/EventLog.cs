@@ -35,6 +35,7 @@ internal enum EventKind
     Halted,
     SetAside,
     Overruled,
+    Evicted,
     Well,
     Concern,
     Down,
@@ -45,6 +46,8 @@ internal sealed partial class EventLog(
     StatusView view,
     VoterSet voters,
     EventHistory history,
+    ReplicatedJobs jobs,
+    EvictionNotices evictions,
     DataWatch data,
     NodeLifetime lifetime,
     OwnAddresses self,
@@ -91,6 +94,11 @@ internal sealed partial class EventLog(
                 Add(verdict);
             }
 
+            if (jobs.Read(evictions.Take) is { } eviction)
+            {
+                Add(new ClusterEvent(EventKind.Evicted, time.GetUtcNow(), Node: "", eviction));
+            }
+
             ReportData(local.Id);
             await Task.Delay(PollInterval, time, stoppingToken);
         }
@@ -131,7 +139,8 @@ internal sealed partial class EventLog(
     private void Add(ClusterEvent clusterEvent)
     {
         bool isProblem = clusterEvent.Kind
-            is EventKind.Lost or EventKind.Refusing or EventKind.Halted or EventKind.Overruled or EventKind.Down;
+            is EventKind.Lost or EventKind.Refusing or EventKind.Halted or EventKind.Overruled or EventKind.Evicted
+                or EventKind.Down;
         LogEvent(
             logger,
             isProblem ? LogLevel.Warning : LogLevel.Information,

@@ -38,7 +38,9 @@ internal static class EventsVerb
             foreach (EventView entry in Responses.Parse(json, ApiJson.Default.EventHistoryView).Events)
             {
                 table.AddRow(
-                    entry.Kind is "lost" or "refusing" or "concern" or "down" ? new Style(Color.Yellow) : Style.Plain,
+                    entry.Kind is "lost" or "refusing" or "evicted" or "concern" or "down"
+                        ? new Style(Color.Yellow)
+                        : Style.Plain,
                     Terminal.ToLocalTime(entry.Time, "yyyy-MM-dd HH:mm:ss"),
                     entry.SeenBy,
                     entry.Text);

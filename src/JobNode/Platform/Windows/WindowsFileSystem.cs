@@ -187,12 +187,16 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
 
     public override bool IsLocked(Exception error) => Win32.CodeOf(error) == Win32.SharingViolation;
 
+    public override long GetFreeBytes(string directory) => MeasureVolume(directory).Free;
+
+    public override long GetTotalBytes(string directory) => MeasureVolume(directory).Total;
+
     /// <summary><see cref="DriveInfo"/> accepts neither relative paths nor network shares.</summary>
-    public override long GetFreeBytes(string directory)
+    private static (long Free, long Total) MeasureVolume(string directory)
     {
         string path = Path.GetFullPath(directory).TrimEnd('\\') + '\\';
-        return Win32.GetDiskFreeSpace(path, out long available, out _, out _)
-            ? available
+        return Win32.GetDiskFreeSpace(path, out long available, out long total, out _)
+            ? (available, total)
             : throw new IOException($"{directory}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
