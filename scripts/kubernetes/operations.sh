@@ -134,7 +134,7 @@ test_full_queue() {
     until_true has_results "$jobs"
     [ "$(client pull --all --json | wc -l)" = "$jobs" ] || fail "not all of the $jobs results could be pulled"
     # Pulled jobs would otherwise stay for ten minutes.
-    quietly admin config set retention 5s
+    quietly admin config set retention 5s --yes
     until_true enqueue accepted
     step "$jobs jobs filled the voters' memory, and were pulled through the Service; new ones are accepted again"
 }

@@ -83,6 +83,7 @@ internal sealed record GrowthRequest(string Route, string Case = "", string Clie
         new("POST /members/{id}/release") { Parameter = Worker },
         new("DELETE /members/{id}", "refused") { Parameter = Worker, Status = 409 },
         new("GET /config"),
+        new("GET /config/{name}/preview", "", Operator, "value=0") { Parameter = "retention" },
         new("PUT /config/{name}", "", Operator, "value=10m") { Parameter = "drain-target" },
         new("DELETE /config/{name}") { Parameter = "drain-target", Times = 1 },
         new("POST /tokens/{name}", "", Operator, "scopes=pull") { Parameter = "visitor" },

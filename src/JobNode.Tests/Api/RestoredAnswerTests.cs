@@ -93,6 +93,7 @@ public sealed partial class RestoredAnswerTests : IDisposable
                 "/jobs" => clients.SelectMany(client => (string[])[$"/jobs?{client}", $"/jobs?limit=3&batch=batch1&{client}"]),
                 "/batches" => clients.Select(client => $"/batches?{client}"),
                 "/clients" or "/config" or "/invitations" or "/certificates" or "/tokens" => [route],
+                "/config/{name}/preview" => ["/config/retention/preview?value=0"],
                 "/batches/{name}" => batches.SelectMany(_ => clients, (batch, client) => $"/batches/{batch}?{client}"),
                 "/results" => batches.SelectMany(_ => clients, (batch, client) => $"/results?batch={batch}&{client}"),
                 _ when route.StartsWith("/jobs/{id}", StringComparison.Ordinal) =>

@@ -5,6 +5,32 @@ namespace JobNode.Tests.Jobs;
 public sealed class SequenceQueueTests
 {
     [Fact]
+    public void The_leading_items_are_counted_across_gaps_and_tags()
+    {
+        var queue = new SequenceQueue();
+        Assert.Equal(0, queue.CountWhile(_ => true));
+        List<int> kept = [];
+        for (int slot = 0; slot < 4_096; slot++)
+        {
+            ulong sequence = queue.Append(slot);
+            queue.SetState(sequence, slot % 2 == 0 ? SequenceQueue.Hidden : default);
+            if (slot % 7 == 1 || slot is < 1_500 or (> 2_000 and < 3_000))
+            {
+                queue.Remove(sequence, slot);
+            }
+            else
+            {
+                kept.Add(slot);
+            }
+        }
+
+        for (int end = 0; end <= 4_096; end += 32)
+        {
+            Assert.Equal(kept.Count(slot => slot < end), queue.CountWhile(slot => slot < end));
+        }
+    }
+
+    [Fact]
     public void It_behaves_like_a_sorted_dictionary_over_many_chunks()
     {
         for (int seed = 0; seed < 30; seed++)

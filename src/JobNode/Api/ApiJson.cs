@@ -33,6 +33,7 @@ namespace JobNode.Api;
 [JsonSerializable(typeof(InvitationView))]
 [JsonSerializable(typeof(List<InvitationView>))]
 [JsonSerializable(typeof(List<CertificateView>))]
+[JsonSerializable(typeof(SettingPreview))]
 [JsonSerializable(typeof(SettingView))]
 [JsonSerializable(typeof(List<SettingView>))]
 [JsonSerializable(typeof(AdmissionView))]

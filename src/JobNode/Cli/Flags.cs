@@ -10,6 +10,9 @@ namespace JobNode.Cli;
 /// <summary>Factories for typed flags. Parse errors state the expected format and give an example.</summary>
 internal static class Flags
 {
+    private static string ExpectedTime =>
+        $"a time such as 500ms, 90s, 30m, 12h or 7d, up to {InputParser.MaxDuration.TotalDays}d";
+
     public static Option<bool> Switch(string name, string description) => new(name) { Description = description };
 
     public static Option<string?> Text(string name, string valueName, string description) =>
@@ -113,7 +116,10 @@ internal static class Flags
         description,
         (string text, out string? hint) =>
             InputParser.TryParseDuration(text, needsUnit, out TimeSpan time, out hint) ? time : null,
-        $"a time such as 500ms, 90s, 30m, 12h or 7d, up to {InputParser.MaxDuration.TotalDays}d");
+        ExpectedTime);
+
+    public static Option<TimeSpan?> Retention(string name, string description, Retention retention) =>
+        Value<TimeSpan?>(name, "TIME", description, retention.Parse, $"{ExpectedTime}, or never");
 
     public static Option<long?> Size(string name, string description) => Value<long?>(
         name,

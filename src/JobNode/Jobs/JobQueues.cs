@@ -166,7 +166,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
         return oldest;
     }
 
-    private SequenceQueue QueueOf(JobState finished) => finished switch
+    public SequenceQueue QueueOf(JobState finished) => finished switch
     {
         JobState.Completed => Completed,
         JobState.Pulled => Pulled,

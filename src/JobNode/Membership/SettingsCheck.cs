@@ -121,7 +121,7 @@ internal sealed class SettingsCheck(TimeSpan interval)
             return "Each node accepts what its own file lists, even if the others have revoked it. Give all nodes the same file.";
         }
 
-        string effect = ClusterSetting.Find(value.Flag)?.Extend is null
+        string effect = ClusterSetting.Find(value.Flag)?.Retention is null
             ? "Which applies depends on the node that leads or is asked."
             : "The voter that keeps jobs longest decides.";
         return $"{effect} Start all nodes with the same value, or store one with 'jobnode config set {value.Flag} VALUE'.";

@@ -32,15 +32,22 @@ internal sealed class RetentionSweeper(
         }
     }
 
-    /// <summary>Returns when a job's retention ends, in Unix ms, or null if it has not begun.</summary>
+    /// <summary>Returns when a job's retention ends, in Unix ms, or null if it has not begun or never ends.</summary>
     public static long? FindExpiryMs(JobTables tables, in JobRecord job, NodeOptions options) => job.State switch
     {
-        JobState.Pulled => tables.Deliveries.FindPull(job)?.TimeMs + (long)options.Retention.TotalMilliseconds,
-        JobState.Cancelled => job.FinishedMs + (long)options.Retention.TotalMilliseconds,
-        JobState.Completed when options.RetentionUnpulled != TimeSpan.Zero =>
-            job.FinishedMs + (long)options.RetentionUnpulled.TotalMilliseconds,
+        JobState.Pulled => tables.Deliveries.FindPull(job)?.TimeMs + Retention.History.ToMs(options),
+        JobState.Cancelled => job.FinishedMs + Retention.History.ToMs(options),
+        JobState.Completed => job.FinishedMs + Retention.Unpulled.ToMs(options),
         _ => null,
     };
+
+    /// <summary>Counts the jobs for which a retention would have ended, if these options were in effect.</summary>
+    public int CountExpired(Retention retention, NodeOptions options) => jobs.Read(tables =>
+    {
+        long nowMs = clock.NowMs(tables);
+        bool HasExpired(int slot) => FindExpiryMs(tables, tables.Jobs[slot], options) <= nowMs;
+        return retention.States.Sum(state => tables.Queues.QueueOf(state).CountWhile(HasExpired));
+    });
 
     /// <summary>Returns the next command that evicts jobs whose retention has ended, or null if there are none.</summary>
     internal static Command? FindExpiry(JobTables tables, NodeOptions options, EntryClock clock)

@@ -27,22 +27,21 @@ internal sealed record ClusterSetting(
         new(
             "retention",
             options => FormatDuration(options.Retention),
-            (options, text) => ParseDuration(text) is { } time ? options with { Retention = time } : null,
-            Time)
+            (options, text) => Retention.History.Parse(text, out _) is { } time ? options with { Retention = time } : null,
+            $"{Time}, or never")
         {
             IsForLeader = true,
-            Extend = (options, other) => other > options.Retention ? options with { Retention = other } : options,
+            Retention = Retention.History,
         },
         new(
             "retention-unpulled",
             options => FormatDuration(options.RetentionUnpulled),
-            (options, text) => ParseDuration(text) is { } time ? options with { RetentionUnpulled = time } : null,
-            $"{Time}, or 0 for never")
+            (options, text) =>
+                Retention.Unpulled.Parse(text, out _) is { } time ? options with { RetentionUnpulled = time } : null,
+            $"{Time}, or never")
         {
             IsForLeader = true,
-            Extend = (options, other) => ZeroAsForever(other) > ZeroAsForever(options.RetentionUnpulled)
-                ? options with { RetentionUnpulled = other }
-                : options,
+            Retention = Retention.Unpulled,
         },
         new(
             "replace-after",
@@ -93,8 +92,8 @@ internal sealed record ClusterSetting(
     /// <summary>Whether only the leader uses it, so that it has no effect on a node with <c>--compute-only</c>.</summary>
     public bool IsForLeader { get; private init; }
 
-    /// <summary>For a retention: returns the options with another voter's value, if that is longer. Otherwise null.</summary>
-    public Func<NodeOptions, TimeSpan, NodeOptions>? Extend { get; private init; }
+    /// <summary>Null unless it is a retention.</summary>
+    public Retention? Retention { get; private init; }
 
     /// <returns>Null for a flag that is not in this version's table.</returns>
     public static ClusterSetting? Find(string flag) => All.FirstOrDefault(setting => setting.Flag == flag);
@@ -115,8 +114,6 @@ internal sealed record ClusterSetting(
 
     private static ulong? ParseCount(string text, ulong max) =>
         InputParser.TryParseCount(text, out ulong count, out _) && count >= 1 && count <= max ? count : null;
-
-    private static TimeSpan ZeroAsForever(TimeSpan retention) => retention == TimeSpan.Zero ? TimeSpan.MaxValue : retention;
 
     /// <summary>The default follows <c>--max-jobs</c>, and must not repeat a difference in that.</summary>
     private static string FormatClientQuota(NodeOptions options) =>

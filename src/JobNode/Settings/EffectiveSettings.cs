@@ -27,6 +27,13 @@ internal sealed class EffectiveSettings(NodeOptions flags)
     public IEnumerable<ClusterSetting> Overruled => flags.GivenSettings.Select(ClusterSetting.Find).OfType<ClusterSetting>()
         .Where(setting => Stored.Any(value => value.Flag == setting.Flag) && setting.Format(flags) != setting.Format(Current));
 
+    /// <summary>Returns the options that would be in effect with this value stored, or with none if it is null.</summary>
+    public NodeOptions Preview(ClusterSetting setting, string? text)
+    {
+        NodeOptions unset = Combine(_state?.Extended, [.. Stored.Where(value => value.Flag != setting.Flag)]).Options;
+        return text is null ? unset : setting.Apply(unset, text) ?? unset;
+    }
+
     public void Store(IReadOnlyList<SettingValue> stored)
     {
         using Lock.Scope scope = _lock.EnterScope();
@@ -40,10 +47,11 @@ internal sealed class EffectiveSettings(NodeOptions flags)
         NodeOptions options = flags;
         foreach (SettingValue reported in voters.SelectMany(voter => voter.Values))
         {
-            if (ClusterSetting.Find(reported.Flag)?.Extend is { } extend
-                && InputParser.TryParseDuration(reported.Text, needsUnit: true, out TimeSpan retention, out _))
+            if (ClusterSetting.Find(reported.Flag) is { Retention: { } retention } setting
+                && setting.Apply(options, reported.Text) is { } other
+                && retention.IsShorter(options, than: other))
             {
-                options = extend(options, retention);
+                options = other;
             }
         }
 

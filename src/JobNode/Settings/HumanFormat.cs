@@ -33,6 +33,17 @@ internal static class HumanFormat
         _ => $"{Compact(seconds / 86_400)} days",
     };
 
+    /// <summary>Spells a duration out exactly, such as "1 hour and 30 minutes".</summary>
+    public static string InWords(TimeSpan time)
+    {
+        (int Amount, string Unit)[] parts =
+        [
+            (time.Days, "day"), (time.Hours, "hour"), (time.Minutes, "minute"), (time.Seconds, "second"),
+            (time.Milliseconds, "millisecond"),
+        ];
+        return List([.. parts.Where(part => part.Amount > 0).Select(part => Count(part.Amount, part.Unit))]);
+    }
+
     /// <summary>
     /// Formats an estimated duration, such as "about 20 s", "about 3 h" or "about 1.5 days". The steps are coarse, so the text
     /// stays the same while the estimate jitters by a few percent.

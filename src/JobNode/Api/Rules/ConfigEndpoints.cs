@@ -4,6 +4,7 @@ using JobNode.Api.Status;
 using JobNode.Membership;
 using JobNode.Membership.Rules;
 using JobNode.Protocol;
+using JobNode.Scheduler;
 using JobNode.Settings;
 
 namespace JobNode.Api.Rules;
@@ -17,6 +18,10 @@ internal static class ConfigEndpoints
             .WithName("ListSettings")
             .WithSummary("List the settings that concern the whole cluster")
             .Produces<List<SettingView>>();
+        routes.MapGet("/config/{name}/preview", GetPreview).RequireScope("admin")
+            .WithName("PreviewSetting")
+            .WithSummary("Count the jobs that storing a value, or else removing the stored one, would delete")
+            .Produces<SettingPreview>();
         routes.MapPut("/config/{name}", SetAsync).RequireScope("admin")
             .WithName("SetSetting")
             .WithSummary("Store a setting for all nodes, in place of their flags")
@@ -43,14 +48,20 @@ internal static class ConfigEndpoints
         }
     }
 
+    private static JsonResponse GetPreview(HttpContext http, string name, string? value)
+    {
+        ClusterSetting setting = Find(name);
+        return new(Preview(http, setting, value is null ? null : Normalize(setting, value)));
+    }
+
     private static Task<IResult> SetAsync(
         HttpContext http, string name, string? value, ChangeSequencer sequencer, LeaderRules rules, EventLog log)
     {
         ClusterSetting setting = Find(name);
-        string text = setting.Normalize(value ?? "") ?? throw new ProblemException(
-            Problems.RuleInvalid($"'{Query.Excerpt(value ?? "")}' is no value for {setting.Flag}: use {setting.Expected}."));
+        string text = Normalize(setting, value ?? "");
         return sequencer.RunAsync(http, async (propose, isReplay) =>
         {
+            SettingPreview? effect = isReplay ? null : Preview(http, setting, text);
             await propose(new Command { ChangeRules = new() { Setting = new() { Flag = setting.Flag, Text = text } } });
             rules.AdoptIfCaughtUp();
             if (!isReplay)
@@ -58,17 +69,19 @@ internal static class ConfigEndpoints
                 log.Add(http, $"set {setting.Flag} to {text}");
             }
 
-            return new JsonResponse(new Done($"{setting.Flag} is now {text} on all nodes."));
+            return Answer($"{setting.Flag} is now {text} on all nodes.", effect);
         });
     }
 
     private static Task<IResult> UnsetAsync(
         HttpContext http, string name, ChangeSequencer sequencer, LeaderRules rules, EventLog log)
     {
-        string flag = Find(name).Flag;
+        ClusterSetting setting = Find(name);
+        string flag = setting.Flag;
         return sequencer.RunAsync(http, async (propose, isReplay) =>
         {
             bool isStored = (await rules.ReadAsync(http.RequestAborted)).Settings.Any(value => value.Flag == flag);
+            SettingPreview? effect = isReplay ? null : Preview(http, setting, text: null);
             if (isStored && !isReplay)
             {
                 await propose(new Command { ChangeRules = new() { Setting = new() { Flag = flag } } });
@@ -76,9 +89,36 @@ internal static class ConfigEndpoints
                 log.Add(http, $"unset {flag}");
             }
 
-            return new JsonResponse(new Done($"No value is stored for {flag}, so each node goes by its own --{flag}."));
+            return Answer($"No value is stored for {flag}, so each node goes by its own --{flag}.", effect);
         });
     }
+
+    private static SettingPreview Preview(HttpContext http, ClusterSetting setting, string? text)
+    {
+        if (setting.Retention is not { } retention)
+        {
+            return new SettingPreview(Detail: null, ExpiredJobs: null);
+        }
+
+        http.RequestServices.GetRequiredService<LeaderRules>().AdoptIfCaughtUp();
+        var settings = http.RequestServices.GetRequiredService<EffectiveSettings>();
+        NodeOptions changed = settings.Preview(setting, text);
+        string words = retention.Describe(retention.Read(changed));
+        int jobs = http.RequestServices.GetRequiredService<RetentionSweeper>().CountExpired(retention, changed);
+
+        // A new leader expires nothing until it knows the voters' retentions, so any value may be a shorter one.
+        bool isShorter = retention.IsShorter(changed, than: settings.Current) || (settings.Resolved is null && jobs > 0);
+        return isShorter
+            ? new SettingPreview($"{words} That deletes {HumanFormat.Count(jobs, "job")} now.", jobs)
+            : new SettingPreview(words, ExpiredJobs: null);
+    }
+
+    private static JsonResponse Answer(string change, SettingPreview? effect) =>
+        new(new Done(effect?.Detail is null ? change : $"{change} {effect.Detail}"));
+
+    private static string Normalize(ClusterSetting setting, string value) =>
+        setting.Normalize(value) ?? throw new ProblemException(
+            Problems.RuleInvalid($"'{Query.Excerpt(value)}' is no value for {setting.Flag}: use {setting.Expected}."));
 
     private static ClusterSetting Find(string name) =>
         ClusterSetting.Find(name) ?? throw new ProblemException(Problems.RuleUnknown(ClusterSetting.DescribeUnknown(name)));

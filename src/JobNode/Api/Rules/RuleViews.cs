@@ -67,6 +67,11 @@ internal sealed record CertificateView(string Node, string ApiAddress, bool Memb
 /// <param name="Overruled">The API addresses of the nodes whose flag says otherwise than the stored value.</param>
 internal sealed record SettingView(string Name, string Value, bool Stored, IReadOnlyList<string> Overruled);
 
+/// <summary>What a change of a setting would do to the jobs.</summary>
+/// <param name="Detail">The effect in words; null unless the setting is a retention.</param>
+/// <param name="ExpiredJobs">How many jobs would be deleted now; null unless a retention would become shorter.</param>
+internal sealed record SettingPreview(string? Detail, int? ExpiredJobs);
+
 /// <summary>What a new node needs.</summary>
 /// <param name="Certificate">Its certificate in PEM format; null if it has only asked about its identity.</param>
 /// <param name="ClusterId">The cluster.</param>

@@ -4,6 +4,7 @@ using JobNode.Api;
 using JobNode.Api.Rules;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Operations;
@@ -42,12 +43,12 @@ internal static class ConfigVerb
                     "/config",
                     ApiJson.Default.ListSettingView,
                     ["NAME", "VALUE", "FROM"],
-                    setting => [setting.Name, setting.Value, DescribeSource(setting)],
+                    setting => [setting.Name, DescribeValue(setting), DescribeSource(setting)],
                     cancellation);
                 return;
             }
 
-            string flag = Find(text);
+            string flag = Find(text).Flag;
             List<SettingView> all =
                 await parsed.RetryAsync(
                     () => api.GetAsync("/config", ApiJson.Default.ListSettingView, cancellation), cancellation);
@@ -63,13 +64,7 @@ internal static class ConfigVerb
         Argument<string> name = verb.Define(new Argument<string>("NAME") { Description = $"One of {Names}." });
         Argument<string> value =
             verb.Define(new Argument<string>("VALUE") { Description = "As for the flag of 'jobnode serve'." });
-        verb.DefineJson();
-        return verb.WithApiAction((parsed, api, cancellation) =>
-        {
-            string path =
-                $"/config/{Find(parsed.GetRequiredValue(name))}?value={Uri.EscapeDataString(parsed.GetRequiredValue(value))}";
-            return api.ChangeAsync(parsed, HttpMethod.Put, path, cancellation, ApiClient.NewKey());
-        });
+        return WithChange(verb, name, value);
     }
 
     private static Verb CreateUnset()
@@ -77,13 +72,75 @@ internal static class ConfigVerb
         var verb =
             new Verb("unset", "Remove a stored value, so that the flags apply again.", "jobnode config unset retention");
         Argument<string> name = verb.Define(new Argument<string>("NAME") { Description = $"One of {Names}." });
-        verb.DefineJson();
-        return verb.WithApiAction((parsed, api, cancellation) => api.ChangeAsync(
-            parsed, HttpMethod.Delete, $"/config/{Find(parsed.GetRequiredValue(name))}", cancellation, ApiClient.NewKey()));
+        return WithChange(verb, name, value: null);
     }
 
-    private static string Find(string name) =>
-        ClusterSetting.Find(name)?.Flag ?? throw new CliException(ExitCode.Usage, ClusterSetting.DescribeUnknown(name));
+    /// <summary>Lets a command store its value or, if it takes none, remove the stored one.</summary>
+    private static Verb WithChange(Verb verb, Argument<string> name, Argument<string>? value)
+    {
+        Option<bool> yes = verb.DefineYes();
+        verb.DefineJson();
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
+        {
+            ClusterSetting setting = Find(parsed.GetRequiredValue(name));
+            string? text = value is null ? null : parsed.GetRequiredValue(value);
+            if (setting.Retention is not null && text is not null)
+            {
+                // A node before 0.28 does not know the word "never".
+                text = setting.Normalize(text) ?? text;
+            }
+
+            if (!parsed.GetValue(yes)
+                && parsed.Answers is { } answers
+                && await parsed.RetryAsync(() => FindLossAsync(api, setting, text, cancellation), cancellation) is { } loss
+                && !await parsed.ConfirmAsync(answers, loss, cancellation))
+            {
+                return;
+            }
+
+            HttpMethod method = text is null ? HttpMethod.Delete : HttpMethod.Put;
+            await api.ChangeAsync(parsed, method, $"/config/{setting.Flag}{ToQuery(text)}", cancellation, ApiClient.NewKey());
+        });
+    }
+
+    /// <summary>Says what a change would delete. Returns null unless it may shorten a retention.</summary>
+    private static async Task<string?> FindLossAsync(
+        ApiClient api, ClusterSetting setting, string? text, CancellationToken cancellation)
+    {
+        if (setting.Retention is not { } retention)
+        {
+            return null;
+        }
+
+        try
+        {
+            string path = $"/config/{setting.Flag}/preview{ToQuery(text)}";
+            SettingPreview preview = await api.GetAsync(path, ApiJson.Default.SettingPreview, cancellation);
+            return preview.ExpiredJobs is null ? null : preview.Detail;
+        }
+        catch (JobNodeException failure) when (failure.Problem?.Type == "/problems/path-unknown")
+        {
+            const string Uncounted = "A node before 0.28 cannot count the jobs that this deletes now.";
+            if (text is null)
+            {
+                return Uncounted;
+            }
+
+            return retention.Parse(text, out _) is { } time && time != retention.Never
+                ? $"{retention.Describe(time)} {Uncounted}"
+                : null;
+        }
+    }
+
+    private static string ToQuery(string? value) => value is null ? "" : $"?value={Uri.EscapeDataString(value)}";
+
+    private static ClusterSetting Find(string name) =>
+        ClusterSetting.Find(name) ?? throw new CliException(ExitCode.Usage, ClusterSetting.DescribeUnknown(name));
+
+    private static string DescribeValue(SettingView setting) =>
+        ClusterSetting.Find(setting.Name)?.Retention is { } retention && retention.Parse(setting.Value, out _) == retention.Never
+            ? $"{setting.Value} (never)"
+            : setting.Value;
 
     private static string DescribeSource(SettingView setting) => setting switch
     {

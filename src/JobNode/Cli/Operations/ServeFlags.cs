@@ -114,11 +114,11 @@ internal sealed class ServeFlags(Verb verb)
     private readonly Option<long?> _minFreeDisk = verb.Define(
         Flags.Size("--min-free-disk", "Reject new jobs while a majority of voters have less free space (default 256MiB)."));
 
-    private readonly Option<TimeSpan?> _retention = verb.Define(
-        Flags.Duration("--retention", "Keep pulled and cancelled jobs readable this long (default 1d).", needsUnit: true));
+    private readonly Option<TimeSpan?> _retention = verb.Define(Flags.Retention(
+        "--retention", "Expire pulled and cancelled jobs after this long, or 'never' (default 1d).", Retention.History));
 
-    private readonly Option<TimeSpan?> _retentionUnpulled = verb.Define(Flags.Duration(
-        "--retention-unpulled", "Expire unpulled results after this long (default 0: never).", needsUnit: true));
+    private readonly Option<TimeSpan?> _retentionUnpulled = verb.Define(Flags.Retention(
+        "--retention-unpulled", "Expire unpulled results after this long, or 'never' (default 0: never).", Retention.Unpulled));
 
     private readonly Option<TimeSpan?> _drainTarget = verb.Define(Flags.Duration(
         "--drain-target", "Target time to empty the queue; 'jobnode status --verbose' shows the nodes needed "

@@ -49,7 +49,7 @@ internal static class BulkVerbs
             .WithSearch("Select jobs whose name contains this text.")
             .WithState(
                 "Select jobs in this state; pending means all unfinished ones.", [.. JobStates.Unfinished, JobStates.Superseded]);
-        Option<bool> yes = verb.Define(Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."));
+        Option<bool> yes = verb.DefineYes();
         verb.DefineJson("Print the node's responses, a line of JSON each.");
         Option<int?>? priority = null;
         if (name == "prioritize")
@@ -161,18 +161,10 @@ internal static class BulkVerbs
             ChangedJobs dryRun = Responses.Parse(json, ApiJson.Default.ChangedJobs);
 
             // A pause also holds future jobs, so it is worth a question even if it matches none now.
-            if (dryRun.Jobs > 0 || verb == "pause")
+            bool needsAnswer = dryRun.Jobs > 0 || verb == "pause";
+            if (needsAnswer && !await parsed.ConfirmAsync(answers, dryRun.Detail, cancellation))
             {
-                await parsed.Error.WriteAsync(Terminal.Format(parsed.Error, $"{dryRun.Detail} Continue? (y/n)") + " ");
-
-                // Reading from a terminal is not cancellable.
-                string? answer = await Task.Run(answers.ReadLine, cancellation).WaitAsync(cancellation);
-                bool isYes = answer?.Trim() is ['y' or 'Y', ..];
-                if (!isYes)
-                {
-                    parsed.WriteNotice("nothing was changed.");
-                    return;
-                }
+                return;
             }
 
             try

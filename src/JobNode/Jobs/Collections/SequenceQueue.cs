@@ -177,6 +177,27 @@ internal sealed class SequenceQueue
         return isFound;
     }
 
+    /// <summary>Counts the leading items whose slots meet a condition, which no later item may meet.</summary>
+    public int CountWhile(Predicate<int> condition)
+    {
+        ulong low = First;
+        ulong high = End;
+        while (low < high)
+        {
+            ulong middle = low + ((high - low) / 2);
+            if (TryNext(middle, out ulong sequence, out int slot) && condition(slot))
+            {
+                low = sequence + 1;
+            }
+            else
+            {
+                high = middle;
+            }
+        }
+
+        return CountBefore(low);
+    }
+
     /// <summary>
     /// Exclusive upper bound of the sequence numbers covered by the directory. It bounds scans when a corrupt snapshot claims a
     /// far larger <see cref="Next"/>.
@@ -210,6 +231,27 @@ internal sealed class SequenceQueue
     private static ulong CountUnit(JobState state) => 1UL << (CountBits * (int)state);
 
     private static ulong CountMask(JobState state) => CountUnit(state) * ((1 << CountBits) - 1);
+
+    /// <summary>Visits the items of only one chunk.</summary>
+    private int CountBefore(ulong end)
+    {
+        int count = 0;
+        ulong lastChunk = end >> ChunkShift;
+        for (ulong chunk = First >> ChunkShift; chunk < lastChunk; chunk++)
+        {
+            for (ulong packed = _counts[(int)(chunk - _directoryBase)]; packed != 0; packed >>= CountBits)
+            {
+                count += (int)(packed & CountMask(JobState.None));
+            }
+        }
+
+        for (ulong sequence = lastChunk << ChunkShift; sequence < end; sequence++)
+        {
+            count += SlotAt(sequence) >= 0 ? 1 : 0;
+        }
+
+        return count;
+    }
 
     private bool TryFind(bool isBackward, ulong from, out ulong sequence, out int slot, JobState state, bool skipHidden)
     {
