@@ -128,7 +128,7 @@ internal sealed record RunView(
 /// <param name="Mixed">True on the last page if a client has several runs in the list. Otherwise left out.</param>
 /// <param name="LastRun">Present if the list has more of a client's jobs than that client's last finished run sent.</param>
 /// <param name="Collected">Present if results have expired that the list does not need, because their client has collected them
-/// in earlier complete lists: how many.</param>
+/// in earlier complete lists, and has sent their source again: how many.</param>
 internal sealed record ResultPage(
     IReadOnlyList<ListedResult> Jobs,
     string? NextCursor,

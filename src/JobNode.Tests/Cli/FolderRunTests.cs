@@ -212,17 +212,24 @@ public sealed class FolderRunTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_list_that_was_pulled_and_has_expired_leaves_the_next_one_complete()
+    public async Task A_list_that_was_pulled_and_has_expired_is_missed_until_its_source_is_sent_again()
     {
-        Write("a", "deep/b");
-        await RunAsync($"enqueue {Folder}/a -i 1 -b b");
+        Write("1.tgz", "2.tgz", "deep/b");
+        await RunAsync($"enqueue {Folder}/1.tgz {Folder}/2.tgz -i 1 -b b");
         await RunAsync("results -b b --pull");
         await RunAsync($"enqueue {Folder}/deep -i 1 -b b");
         var expire = new Expire { FinishedBeforeMs = Limits.MaxTimeMs, Max = 99 };
         await _cluster.Get<CommandRouter>(0).SendAsync(new Command { Expire = expire }, default);
+        CliRun partial = await CliRun.OfAsync($"results -b b --pull --node {_cluster.OptionsOf(0).Listen}");
+        Assert.Equal(1, partial.Code);
+        Assert.Contains("2 jobs have expired", partial.Errors, StringComparison.Ordinal);
+
+        File.Move($"{Folder}/1.tgz", $"{Folder}/3.tgz");
+        File.Move($"{Folder}/2.tgz", $"{Folder}/4.tgz");
+        await RunAsync($"enqueue {Folder}/3.tgz {Folder}/4.tgz -i 1 -b b");
         CliRun next = await RunAsync("results -b b --pull");
-        Assert.Contains("no longer has 1 expired result", next.Errors, StringComparison.Ordinal);
-        Assert.Equal("b", await ListAsync());
+        Assert.Equal(0, next.Code);
+        Assert.Contains("no longer has 2 expired results", next.Errors, StringComparison.Ordinal);
     }
 
     [Fact]

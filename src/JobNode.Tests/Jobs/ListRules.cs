@@ -36,6 +36,7 @@ internal sealed class ListRules(ReferenceRuns model)
         }
 
         plain.Report?.Run.Surplus = 0;
+        plain.Report?.Run.IsRepeated = false;
         plain.Report?.Run.Evicted.Collected = 0;
         return plain;
     }

@@ -51,44 +51,93 @@ public sealed class ListsTests
         Assert.Equal(new ListCounts(2, 3, 0, 0), Count());
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void Collected_results_are_not_missed_by_later_lists_however_many_follow(bool hasRuns)
+    [Fact]
+    public void Collected_results_of_sources_that_are_sent_again_are_not_missed_however_many_lists_follow()
     {
-        const int Nights = 300;
+        const int Nights = 150;
         for (int night = 0; night < Nights; night++)
         {
-            char file = (char)(0x4e00 + night);
-            if (hasRuns)
-            {
-                Send($"{file}", source: (ulong)night + 1);
-            }
-            else
-            {
-                Apply(LogProtocol.ToEnqueue(JobOf(file)));
-            }
-
+            Send($"{(char)(0x4e00 + night)}", source: 1);
+            Send($"{(char)(0x5e00 + night)}", source: 2);
             ExpirePulled();
             Collect();
             Assert.Equal(0, Tables.Lists.Count(1, "ana").Missing);
         }
 
-        Assert.Equal((0, Nights - 1), (Count().Missing, Count().Collected));
+        Assert.Equal((0, 2 * (Nights - 1)), (Count().Missing, Count().Collected));
+    }
+
+    [Fact]
+    public void Collected_results_of_another_source_are_missed_until_a_run_of_it_has_sent_a_file()
+    {
+        Send("ab", source: 1);
+        Collect();
+        Send("c", source: 2);
+        ExpirePulled();
+        Send("d", source: 2);
+        Send("", source: 1);
+        Apply(new Command { BeginSending = SenderOf(++_last, source: 1) });
+        Assert.Equal((2, 0), (Count().Missing, Count().Collected));
+        Assert.Equal(Count(), Tables.Lists.Count(1, client: null));
+
+        Send("e", source: 1);
+        Assert.Equal(0, Tables.Lists.Count(1, "ana").Missing);
+        Assert.Equal((0, 2), (Count().Missing, Count().Collected));
+    }
+
+    [Fact]
+    public void Collected_results_are_missed_even_if_their_runs_are_too_many_to_keep()
+    {
+        const int Sources = 300;
+        for (int source = 1; source <= Sources; source++)
+        {
+            Send($"{(char)(0x4e00 + source)}", (ulong)source);
+        }
+
+        Collect();
+        Send("a", Sources + 1);
+        ExpirePulled();
+        Assert.Equal((Sources, 0), (Count().Missing, Count().Collected));
+    }
+
+    [Fact]
+    public void Collected_results_without_a_run_are_missed()
+    {
+        Apply(LogProtocol.ToEnqueue(JobOf('a')));
+        Collect();
+        Apply(LogProtocol.ToEnqueue(JobOf('b')));
+        ExpirePulled();
+        Assert.Equal((1, 0), (Count().Missing, Count().Collected));
+    }
+
+    [Fact]
+    public void A_snapshot_up_to_0_27_excuses_only_the_runs_whose_source_it_has_again()
+    {
+        Send("ab", source: 1);
+        Send("c", source: 2);
+        Collect();
+        Send("d", source: 1);
+        ExpirePulled();
+        Tables.Runs.Records.Replace(0, Tables.Runs.Records[0] with { IsRepeated = false });
+        Assert.Equal((1, 2), (Count().Missing, Count().Collected));
+
+        var withoutRuns = new Batch();
+        withoutRuns.Restore(new SnapshotBatch { Evicted = { new EvictedJobs { Pulled = 1, Collected = 1 } } });
+        Assert.Equal(0, withoutRuns.Totals.Evicted.Collected);
     }
 
     [Fact]
     public void A_list_that_loses_a_result_after_it_was_collected_is_incomplete_until_the_next_one_begins()
     {
-        Send("ab", source: 1);
+        Send("a", source: 1);
+        Apply(new Command { Pull = new Pull { Key = Number(++_last), Top = 1 } });
+        Send("b", source: 1);
+        long beforeCollection = _nowMs;
         Collect();
-        Send("ac", source: 2);
-        long beforeSecond = _nowMs;
-        Collect();
-        ExpirePulled(beforeSecond);
-        Assert.Equal((1, 1), (Count().Missing, Count().Collected));
-        Send("d", source: 3);
-        Assert.Equal((0, 2), (Count().Missing, Count().Collected));
+        ExpirePulled(beforeCollection);
+        Assert.Equal((1, 0), (Count().Missing, Count().Collected));
+        Send("c", source: 1);
+        Assert.Equal((0, 1), (Count().Missing, Count().Collected));
     }
 
     [Theory]
@@ -98,7 +147,7 @@ public sealed class ListsTests
     {
         Send("a", source: 1, hasOwnKeys);
         Collect();
-        Send("ba", source: 2, hasOwnKeys);
+        Send("ba", source: 1, hasOwnKeys);
         ExpirePulled();
         Assert.Equal((1, 0), (Count().Missing, Count().Collected));
     }
@@ -126,7 +175,7 @@ public sealed class ListsTests
         }
 
         Collect(top: way == "some" ? 1 : 2);
-        Send("c", source: 2);
+        Send("c", source: 1);
         ExpirePulled();
         Assert.Equal((way == "some" ? 1 : 2, 0), (Count().Missing, Count().Collected));
     }
@@ -143,7 +192,9 @@ public sealed class ListsTests
             Apply(LogProtocol.ToEnqueue(new Job(JobOf(file)) { Run = sender.Run, SourceKey = hasOwnKeys ? 0 : source }));
         }
 
-        Assert.True(Apply(new Command { FinishSending = new RunEnd { Sender = sender } }).Report.Run.IsFinished);
+        // As with a wildcard, only a file in common supersedes an earlier run.
+        var end = new RunEnd { Sender = sender, Unrelated = { Tables.Runs.OfSource(1, source).Select(run => run.Number) } };
+        Assert.True(Apply(new Command { FinishSending = end }).Report.Run.IsFinished);
     }
 
     private Job JobOf(char file) => new()
@@ -167,7 +218,7 @@ public sealed class ListsTests
     }
 
     private void ExpirePulled(long? beforeMs = null) =>
-        Apply(new Command { Expire = new Expire { FinishedBeforeMs = beforeMs ?? _nowMs, Max = 99 } });
+        Apply(new Command { Expire = new Expire { FinishedBeforeMs = beforeMs ?? _nowMs, Max = 999 } });
 
     private ListCounts Count()
     {

@@ -68,13 +68,13 @@ internal sealed class Batch
         }
     }
 
-    /// <summary>Returns how to count a job that is about to expire, and notes the loss to a list that was collected.</summary>
-    public Evictions OnExpiring(in JobRecord job, ulong sequence, bool isListed)
+    /// <summary>Returns how a run counts a job that expires, and notes the loss to a list that was collected.</summary>
+    public Evictions OnExpiring(in JobRecord job, ulong sequence, in Run run)
     {
         BatchTotals part = Parts[job.ClientNumber];
         bool isOfEarlierList = sequence < part.Marks.CollectedBefore;
-        bool isCollected = isListed && job.State == JobState.Pulled && (isOfEarlierList || part.Marks.IsCollected);
-        if (isCollected && !isOfEarlierList)
+        bool isCollected = !run.IsSuperseded && job.State == JobState.Pulled && (isOfEarlierList || part.Marks.IsCollected);
+        if (isCollected && run.IsRepeated && !isOfEarlierList)
         {
             part.Marks = part.Marks with { ExpiredSinceCollection = part.Marks.ExpiredSinceCollection + 1 };
         }
@@ -87,7 +87,7 @@ internal sealed class Batch
         foreach (EvictedJobs evicted in snapshot.Evicted)
         {
             BatchTotals totals = evicted.HasClient ? PartOf((int)evicted.Client) : Totals;
-            totals.Evicted = Evictions.From(evicted);
+            totals.Evicted = Evictions.From(evicted).ForList(evicted.IsRepeated);
         }
 
         foreach (BatchTimes times in snapshot.Times)

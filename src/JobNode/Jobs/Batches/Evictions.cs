@@ -7,7 +7,8 @@ namespace JobNode.Jobs.Batches;
 /// <param name="Cancelled">Cancelled jobs.</param>
 /// <param name="Unpulled">Results that nobody pulled.</param>
 /// <param name="Iterations">The iterations of all these jobs but the cancelled ones.</param>
-/// <param name="Collected">The pulled results that their client has collected in a complete list.</param>
+/// <param name="Collected">The pulled results that their client has collected in a complete list. The totals of a
+/// list count only those that it does not need (<see cref="ForList"/>).</param>
 internal readonly record struct Evictions(long Pulled, long Cancelled, long Unpulled, double Iterations, long Collected = 0)
 {
     public long Count => Pulled + Cancelled + Unpulled;
@@ -31,6 +32,9 @@ internal readonly record struct Evictions(long Pulled, long Cancelled, long Unpu
 
     public static Evictions operator *(Evictions jobs, int factor) => new(
         jobs.Pulled * factor, jobs.Cancelled * factor, jobs.Unpulled * factor, jobs.Iterations * factor, jobs.Collected * factor);
+
+    /// <summary>A list can do without collected results only if their source has been sent again.</summary>
+    public Evictions ForList(bool isRepeated) => isRepeated ? this : this with { Collected = 0 };
 
     public EvictedJobs ToMessage() =>
         new() { Pulled = Pulled, Cancelled = Cancelled, Unpulled = Unpulled, Iterations = Iterations, Collected = Collected };

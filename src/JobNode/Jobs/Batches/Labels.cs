@@ -99,7 +99,9 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
         Evictions counted = default;
         if (!isReplaced)
         {
-            counted = batches.ByKey[label.Batch].OnExpiring(job, label.Sequence, isListed: !runs.IsSuperseded(label.Run));
+            counted = label.Run.Exists
+                ? batches.ByKey[label.Batch].OnExpiring(job, label.Sequence, runs[label.Run])
+                : Evictions.Of(job);
         }
 
         bool wasLastOfClient = batches.Remove(jobSlot, job, label, label.Run.Exists ? default : counted);

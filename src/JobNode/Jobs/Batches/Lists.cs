@@ -7,7 +7,8 @@ namespace JobNode.Jobs.Batches;
 /// <param name="LastRun">The jobs that the last finished runs sent.</param>
 /// <param name="Others">How many more jobs their clients have in the list.</param>
 /// <param name="Missing">The expired jobs that make it incomplete.</param>
-/// <param name="Collected">The expired results that do not, because they were collected in earlier lists.</param>
+/// <param name="Collected">The expired results that do not: they were collected in earlier lists, and their source has been
+/// sent again.</param>
 internal readonly record struct ListCounts(long LastRun, long Others, long Missing, long Collected)
 {
     public static ListCounts operator +(ListCounts a, ListCounts b) =>

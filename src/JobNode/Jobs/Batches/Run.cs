@@ -55,6 +55,8 @@ internal readonly record struct Run : ITableItem
 
     public bool IsReplaced { get; init; }
 
+    public bool IsRepeated { get; init; }
+
     public Evictions Evicted { get; init; }
 
     /// <summary>The totals of its retained jobs. They are rebuilt rather than stored.</summary>
@@ -70,6 +72,9 @@ internal readonly record struct Run : ITableItem
 
     /// <summary>A superseded run that is still sending may return to the list when it finishes.</summary>
     public bool IsSupersededForGood => IsSuperseded && HasEnded;
+
+    /// <summary>Whether it counts as sending its source again. One without files says nothing about that source.</summary>
+    public bool HasSentSource => IsFinished && !IsSuperseded && SettingsHash != 0;
 
     public bool IsIdle => !HasSender && Jobs.Retained == 0;
 
@@ -106,6 +111,7 @@ internal readonly record struct Run : ITableItem
         IsSuperseded = state.IsSuperseded,
         IsPinned = state.IsPinned,
         IsReplaced = state.IsReplaced,
+        IsRepeated = state.IsRepeated,
         Evicted = Evictions.From(state.Evicted),
         Jobs = new BatchTotals(),
     };
@@ -133,6 +139,7 @@ internal readonly record struct Run : ITableItem
         IsSuperseded = IsSuperseded,
         IsPinned = IsPinned,
         IsReplaced = IsReplaced,
+        IsRepeated = IsRepeated,
         Evicted = Evicted.ToMessage(),
     };
 

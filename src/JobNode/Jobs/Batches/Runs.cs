@@ -70,8 +70,8 @@ internal sealed class Runs(BatchStore batches)
     public List<Run> EarlierThan(in Run run) => Read(_current.OfSource(run.ClientRuns, run.SourceKey, last: run.Number - 1));
 
     /// <summary>Whether a later run of the source has finished with the same settings.</summary>
-    public bool HasNewerEquivalent(Run run) => Read(_current.OfSource(run.ClientRuns, run.SourceKey, first: run.Number + 1))
-        .Exists(newer => newer.IsFinished && newer.SettingsHash == run.SettingsHash);
+    public bool HasNewerEquivalent(Run run) =>
+        LaterThan(run).Exists(newer => newer.IsFinished && newer.SettingsHash == run.SettingsHash);
 
     /// <summary>Whether a job must stay with its holder, because that is a newer run of the sender's source.</summary>
     public bool IsOvertaken(RunSlot sender, RunSlot holder) => sender.Exists && holder.Exists
@@ -134,7 +134,7 @@ internal sealed class Runs(BatchStore batches)
         return slot;
     }
 
-    /// <summary>Finds the idle runs once all jobs have been restored.</summary>
+    /// <summary>Finds the idle runs once all jobs have been restored, and the repeated ones of a snapshot up to 0.27.</summary>
     public void IndexRestored()
     {
         for (int index = 0; index < Records.SlotCount; index++)
@@ -143,6 +143,22 @@ internal sealed class Runs(BatchStore batches)
             if (run.IsIdle)
             {
                 run.ClientRuns.Idle.Add(run.Number, new RunSlot(index));
+            }
+        }
+
+        foreach (ClientRuns clientRuns in _byClient.Values.Where(clientRuns => clientRuns.Count > 1))
+        {
+            HashSet<ulong> sentLater = [];
+            foreach (RunSlot slot in clientRuns.Standing.Values.Where(slot => !this[slot].IsSuperseded))
+            {
+                if (sentLater.Contains(this[slot].SourceKey))
+                {
+                    MarkRepeated(slot);
+                }
+                else if (this[slot].HasSentSource)
+                {
+                    sentLater.Add(this[slot].SourceKey);
+                }
             }
         }
     }
@@ -227,7 +243,7 @@ internal sealed class Runs(BatchStore batches)
     public void OnEvicted(RunSlot slot, Evictions counted)
     {
         Run run = this[slot];
-        run.ClientRuns.AddEvicted(run.IsSuperseded ? default : counted);
+        run.ClientRuns.AddEvicted(run.IsSuperseded ? default : counted.ForList(run.IsRepeated));
         Records.Replace(slot.Index, run with { Evicted = run.Evicted + counted });
         RemoveIfUnused(run.Key);
     }
@@ -259,11 +275,16 @@ internal sealed class Runs(BatchStore batches)
             {
                 IsFinished = true,
                 IsSuperseded = staysSuperseded,
+                IsRepeated = run.IsRepeated || LaterThan(run).Exists(newer => newer.HasSentSource),
                 Files = Math.Max(run.Files, run.Jobs.Retained),
                 SupersededJobs = run.SupersededJobs + outdated.Sum(older => (long)older.Jobs.Retained),
             };
             Update(slot, run);
             UpdateAll(outdated.ConvertAll(older => older with { IsSuperseded = true }));
+            if (run.HasSentSource)
+            {
+                _current.OfSource(run.ClientRuns, run.SourceKey, last: run.Number - 1).ForEach(MarkRepeated);
+            }
         }
 
         var report = new RunReport
@@ -334,6 +355,18 @@ internal sealed class Runs(BatchStore batches)
         RemoveIfUnused(run.Batch, run.Client);
     }
 
+    private void MarkRepeated(RunSlot slot)
+    {
+        if (!this[slot].IsRepeated)
+        {
+            AddToTotals(this[slot], -1);
+            Records.Replace(slot.Index, this[slot] with { IsRepeated = true });
+            AddToTotals(this[slot], 1);
+        }
+    }
+
+    private List<Run> LaterThan(in Run run) => Read(_current.OfSource(run.ClientRuns, run.SourceKey, first: run.Number + 1));
+
     private List<Run> Read(List<RunSlot> slots) => slots.ConvertAll(slot => this[slot]);
 
     /// <summary>Stores all runs before it removes any, because one removal may take the client's other idle runs along.</summary>
@@ -382,7 +415,7 @@ internal sealed class Runs(BatchStore batches)
         }
         else
         {
-            run.ClientRuns.AddEvicted(run.Evicted * delta);
+            run.ClientRuns.AddEvicted(run.Evicted.ForList(run.IsRepeated) * delta);
         }
     }
 
@@ -395,7 +428,7 @@ internal sealed class Runs(BatchStore batches)
         run.ClientRuns.Idle.Remove(run.Number);
         if (!run.IsSuperseded && run.Evicted.Count > 0)
         {
-            batches.AddEvicted(run.Batch, run.Client, run.Evicted);
+            batches.AddEvicted(run.Batch, run.Client, run.Evicted.ForList(run.IsRepeated));
         }
 
         run.ClientRuns.Count--;

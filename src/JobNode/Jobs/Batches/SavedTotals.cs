@@ -46,6 +46,7 @@ internal readonly struct SavedTotals : ITableItem
     public void AddTo(SnapshotBatch snapshot)
     {
         EvictedJobs evicted = _evicted.ToMessage();
+        evicted.IsRepeated = _evicted.Collected > 0;
         var times = new BatchTimes
         {
             LastEnqueuedMs = _lastMs.Enqueued,
