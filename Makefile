@@ -87,9 +87,10 @@ interruptions: ## inject faults at every step of every membership change; 'make 
 mistakes: ## play an operator's mistakes on real nodes, as 'make chaos' does last (SEEDS=200, SEED=, JOBNODE_BINARY=)
 	@HANG_AFTER=1h SEEDS="$(or $(SEEDS),200)" SKIP_PUBLISH="$(JOBNODE_BINARY)" bash scripts/test.sh MistakeTests
 
-upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
+upgrade: linux ## test a rolling upgrade under load (FROM=COMMIT, or FROM_BINARY=; SEED=, NODES=3, VOTERS=, FULL_DISKS=1)
 	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
-	@FROM_BINARY="$(FROM_BINARY)" SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" bash scripts/upgrade.sh "$(FROM)"
+	@FROM_BINARY="$(FROM_BINARY)" SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" FULL_DISKS="$(FULL_DISKS)" \
+		bash scripts/upgrade.sh "$(FROM)"
 
 siege: linux ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
 	@HANG_AFTER=2h SIEGE_SECONDS="$(or $(TIME),600)" bash scripts/test.sh SiegeTests all

@@ -47,7 +47,7 @@ gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o $program/shim.so src/Job
 setpriv --pdeathsig KILL unshare --net --mount --pid --mount-proc --fork --kill-child \
     dotnet "${HARNESS:-$program/jobnode-chaos.dll}" "${JOBNODE_BINARY:-artifacts/jobnode}" $program/shim.so artifacts/chaos \
     "$seconds" "${SEED:-$RANDOM}" "$nodes" "${VOTERS:-$((nodes < 5 ? 3 : 5))}" "${FAULTS:-all}" \
-    ${EARLIER_BINARY:+"$EARLIER_BINARY"} &
+    ${EARLIER_BINARY:+"$EARLIER_BINARY" ${FULL_DISKS:+full-disks}} &
 harness=$!
 
 # unshare ignores signals, so forward them to its child, which stops gracefully on the first and immediately on the second.

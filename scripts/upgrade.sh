@@ -4,7 +4,8 @@
 # restores the snapshots and backups that the nodes wrote on the way.
 # Caches the earlier binary in artifacts/earlier. Needs root.
 # Usage: scripts/upgrade.sh COMMIT
-# Environment: FROM_BINARY (a prebuilt binary instead of COMMIT), JOBNODE_BINARY, SEED, NODES, VOTERS.
+# Environment: FROM_BINARY (a prebuilt binary instead of COMMIT), JOBNODE_BINARY, SEED, NODES, VOTERS, FULL_DISKS (if set,
+# another program keeps every disk nearly full).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

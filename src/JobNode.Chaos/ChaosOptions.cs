@@ -14,13 +14,17 @@ internal sealed record ChaosOptions(
     string Binary, string Shim, string ResultsDir, TimeSpan Duration, int Seed, int Nodes, int Voters,
     IReadOnlyList<string> Faults, string? UpgradeFrom)
 {
+    /// <summary>Whether another program keeps the disks nearly full during an upgrade.</summary>
+    public bool HasFullDisks { get; init; }
+
     /// <exception cref="FormatException">The arguments are invalid; the message says why.</exception>
     public static ChaosOptions Parse(string[] args)
     {
         if (args is not [var binary, var shim, var results, var seconds, var seed, var nodes, var voters, var faults, ..])
         {
             throw new FormatException(
-                "usage: jobnode-chaos BINARY SHIM RESULTS SECONDS SEED NODES VOTERS FAULTS [EARLIER] (see scripts/chaos.sh)");
+                "usage: jobnode-chaos BINARY SHIM RESULTS SECONDS SEED NODES VOTERS FAULTS [EARLIER [full-disks]] "
+                + "(see scripts/chaos.sh)");
         }
 
         string[] names = faults == "all" ? [] : faults.Split(',', StringSplitOptions.RemoveEmptyEntries);
@@ -50,6 +54,9 @@ internal sealed record ChaosOptions(
             count,
             int.Parse(voters),
             names,
-            args[8..] is [var upgradeFrom] ? Path.GetFullPath(upgradeFrom) : null);
+            args[8..] is [var upgradeFrom, ..] ? Path.GetFullPath(upgradeFrom) : null)
+        {
+            HasFullDisks = args[8..] is [_, "full-disks"],
+        };
     }
 }

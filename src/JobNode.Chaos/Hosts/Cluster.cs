@@ -11,6 +11,7 @@ internal sealed class Cluster
 
     private readonly Report _report;
     private readonly int _voters;
+    private readonly bool _hasFullDisks;
 
     /// <summary>The names of the voters in each configuration that a voter has had, by version.</summary>
     private readonly Dictionary<long, string> _configurations = [];
@@ -19,6 +20,7 @@ internal sealed class Cluster
     {
         _report = report;
         _voters = options.Voters;
+        _hasFullDisks = options.HasFullDisks;
         Hosts = [.. Enumerable.Range(1, options.Nodes).Select(
             number => new Host(number, options.UpgradeFrom ?? options.Binary, options.Shim, FormatPeers, report.OutputDir))];
         foreach (Host host in Hosts)
@@ -79,7 +81,15 @@ internal sealed class Cluster
         Network.Heal();
         foreach (Host host in Hosts)
         {
-            host.Disk.Heal();
+            if (_hasFullDisks)
+            {
+                host.Disk.FillNearly();
+            }
+            else
+            {
+                host.Disk.Heal();
+            }
+
             host.Revive();
         }
     }

@@ -19,6 +19,9 @@ internal enum HangMode
 /// </summary>
 internal sealed class Disk
 {
+    /// <summary>The nodes' <c>--min-free-disk</c>.</summary>
+    public const long MinFreeBytes = 64 << 20;
+
     private const int PageBytes = 4096;
     private const int FailingSyncsOffset = 2 * sizeof(long);
 
@@ -98,7 +101,10 @@ internal sealed class Disk
     /// <summary>Leaves at most this many bytes free.</summary>
     public void Fill(long free)
     {
-        using var ballast = new FileStream(BallastPath, FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
+        using var ballast = new FileStream(BallastPath, FileMode.OpenOrCreate, FileAccess.Write, FileShare.None, bufferSize: 0);
+        long lacking = Math.Clamp(free - new DriveInfo(_root).AvailableFreeSpace, 0, ballast.Length);
+        ballast.SetLength(ballast.Length - lacking);
+        ballast.Position = ballast.Length;
         byte[] block = new byte[1 << 16];
         try
         {
@@ -112,6 +118,10 @@ internal sealed class Disk
             // The disk is full.
         }
     }
+
+    /// <summary>Leaves enough to accept jobs for a round, but less than the journal takes between two ordinary snapshots.
+    /// </summary>
+    public void FillNearly() => Fill(MinFreeBytes + (24 << 20) + (2 * SizeOf("snapshots")));
 
     public void Heal()
     {

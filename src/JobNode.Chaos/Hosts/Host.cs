@@ -117,7 +117,7 @@ internal sealed class Host
     {
         string command = $"{CommandPrefix} '{binary}' serve "
             + $"--data-dir {Disk.DataDir} --listen '*:5000' --cluster-listen {ClusterAddress} --peers {_peers()} "
-            + $"--replace-after {ReplaceAfter.TotalSeconds}s --min-free-disk 64MiB --threads 1 --insecure "
+            + $"--replace-after {ReplaceAfter.TotalSeconds}s --min-free-disk {Disk.MinFreeBytes >> 20}MiB --threads 1 --insecure "
             + $">>'{LogPath}' 2>&1";
         return Process.Start("/bin/sh", ["-c", command]);
     }
