@@ -23,10 +23,14 @@ fi
 seed=${SEED:-$RANDOM}
 mkdir -p artifacts/soak
 run=$(mktemp -d "artifacts/soak/$seed-XXXX")
+gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o "$run/slow-disk.so" bench/Soak/slow-disk.c
 for node in "$run"/node{0,1,2}; do
     mkdir -p "$node/data"
     mount -t tmpfs -o "size=${DISK:-288}m,mode=700" none "$node/data"
 done
+
+# The commands must not see the record of this user's own node.
+export XDG_STATE_HOME=$PWD/$run/state
 
 # The harness stops its nodes when it is terminated, also by the end of this script.
 status=0

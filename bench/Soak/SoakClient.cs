@@ -71,6 +71,17 @@ internal sealed class SoakClient(Voters voters) : IDisposable
         return receipt;
     }
 
+    /// <summary>Sends one job to the folder's paused batch, and returns on any answer.</summary>
+    public Task EnqueueEndlessAsync() =>
+        PostAsync("/jobs", $$"""{"text":"","iterations":{{Folder.Iterations}},"batch":"{{Folder.Batch}}"}""");
+
+    /// <summary>Returns once each voter has answered, or has refused the connection.</summary>
+    public async Task PingAllAsync()
+    {
+        Task pings = Task.WhenAll(voters.Urls.Select(url => _http.GetStringAsync(new Uri(url, "/livez"))));
+        await pings.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
     public async Task<List<PulledJob>> PullAsync(int top) => JsonSerializer.Deserialize(
         await RequireAsync("a pull", $"/pullCompleted?top={top}", $"once:{Guid.NewGuid()}"), ApiJson.Default.ListPulledJob)!;
 

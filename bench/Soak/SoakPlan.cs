@@ -8,6 +8,7 @@ internal enum Trouble
     ConsumerStops,
     JobsArePaused,
     DisksFill,
+    DisksAreSlow,
 }
 
 /// <summary>The load for a few minutes.</summary>
@@ -61,6 +62,10 @@ internal sealed class SoakPlan(int seed, int minutes)
         var random = new Random(seed);
         JobKind[] kinds = Deal(JobKind.Plain, JobKind.Mixed, JobKind.Named, JobKind.Proved, JobKind.Batched);
         Trouble[] troubles = Deal(Enum.GetValues<Trouble>());
+
+        // A full queue refuses the folder, and only the first phase is sure to have room.
+        int slow = Array.IndexOf(troubles, Trouble.DisksAreSlow);
+        (troubles[0], troubles[slow]) = (troubles[slow], troubles[0]);
         double[] shares = Deal(0, 0.1, 0.5);
         bool[] longRequests = Deal(false, true);
         return Enumerable.Range(0, PhaseCount).Select(at => new Phase(kinds[at], troubles[at], shares[at], longRequests[at]));

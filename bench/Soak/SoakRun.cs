@@ -13,6 +13,10 @@ internal sealed class SoakRun : IDisposable
     private const string OwnJobs = "client=127.0.0.1";
     private const int JobsPerPull = 4096;
     private const int JobsAfterDrain = 1000;
+    private const int JobsPerFill = 10_000;
+
+    /// <summary>This many megabytes of ballast fill a disk well before the phase ends.</summary>
+    private const int BallastStepsPerPhase = 480;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan DrainInterval = TimeSpan.FromSeconds(2);
@@ -26,6 +30,8 @@ internal sealed class SoakRun : IDisposable
     private readonly SoakClient _client;
     private readonly Cancellations _cancellations;
     private readonly Producer _producer;
+    private readonly Folder _folder;
+    private readonly WaitProbe _probe;
     private volatile Trouble _trouble;
 
     private SoakRun(SoakPlan plan, Voters voters)
@@ -35,6 +41,8 @@ internal sealed class SoakRun : IDisposable
         _client = new SoakClient(voters);
         _cancellations = new Cancellations(_client, _ledger, plan.History);
         _producer = new Producer(plan, voters, _client, _ledger, _cancellations);
+        _folder = new Folder(voters, _client);
+        _probe = new WaitProbe(voters, _client);
     }
 
     /// <returns>The exit code.</returns>
@@ -76,14 +84,18 @@ internal sealed class SoakRun : IDisposable
 
     private async Task RunAsync()
     {
-        var watcher = new Operator(_voters, _client, _ledger, _plan.Minutes);
+        // Even the first backup of a short run must take a while.
+        await _folder.CreateAsync();
+        for (int jobs = 0; jobs < SoakPlan.CapacityFor(JobKind.Plain) / 3; jobs += JobsPerFill)
+        {
+            await _producer.SendAsync(JobKind.Plain, JobsPerFill);
+        }
+
+        var watcher = new Operator(_voters, _client, _ledger, _folder, _plan.Minutes);
         try
         {
             Task load = LoadAsync();
-            await foreach (Task finished in Task.WhenEach(load, ConsumeAsync(load), watcher.RunAsync(load)))
-            {
-                await finished;
-            }
+            await AllOrFirstFailureAsync(load, ConsumeAsync(load), watcher.RunAsync(load));
         }
         finally
         {
@@ -91,7 +103,15 @@ internal sealed class SoakRun : IDisposable
         }
 
         await _voters.CheckAsync();
-        watcher.Judge();
+        await watcher.JudgeAsync();
+    }
+
+    private static async Task AllOrFirstFailureAsync(params Task[] tasks)
+    {
+        await foreach (Task finished in Task.WhenEach(tasks))
+        {
+            await finished;
+        }
     }
 
     private async Task LoadAsync()
@@ -99,19 +119,35 @@ internal sealed class SoakRun : IDisposable
         foreach (Phase phase in _plan.DrawPhases())
         {
             Console.WriteLine($"         {phase}");
-            await PlayAsync(phase);
+            Task playing = PlayAsync(phase);
+            await AllOrFirstFailureAsync(playing, _probe.RunAsync(playing));
         }
 
+        await ReachMemoryLimitAsync();
         Console.WriteLine("         draining");
+        await _folder.CancelAsync();
         await DrainAsync();
         await RequireRoomAsync();
         await DrainAsync();
+    }
+
+    /// <summary>A short run may not have filled the queue. These jobs give way again as soon as they are cancelled.</summary>
+    private async Task ReachMemoryLimitAsync()
+    {
+        await _cancellations.PauseAsync();
+        var watch = Stopwatch.StartNew();
+        while (_client.Refusals[SoakClient.MemoryLow] == 0 && watch.Elapsed < Timeout)
+        {
+            await _producer.SendAsync(JobKind.ToCancel, JobsPerFill);
+            await Task.Delay(PollInterval);
+        }
     }
 
     private async Task PlayAsync(Phase phase)
     {
         Task end = Task.Delay(_plan.PhaseTime);
         _trouble = phase.Trouble;
+        _voters.AreDisksSlow = phase.Trouble == Trouble.DisksAreSlow;
         if (phase.Trouble == Trouble.JobsArePaused)
         {
             await _client.ChangeAsync("pause", OwnJobs);
@@ -123,8 +159,10 @@ internal sealed class SoakRun : IDisposable
         if (phase.Trouble == Trouble.JobsArePaused)
         {
             await _client.ChangeAsync("resume", OwnJobs);
+            await _folder.PauseAsync();
         }
 
+        _voters.AreDisksSlow = false;
         _trouble = Trouble.None;
     }
 
@@ -134,7 +172,7 @@ internal sealed class SoakRun : IDisposable
         List<Ballast> ballasts = [.. _voters.Disks.Select(disk => new Ballast(disk))];
         while (!end.IsCompleted)
         {
-            await Task.Delay(PollInterval);
+            await Task.Delay(_plan.PhaseTime / BallastStepsPerPhase);
             if (_client.Refusal?.Type != SoakClient.DiskLow)
             {
                 ballasts.ForEach(ballast => ballast.Grow());
@@ -202,6 +240,7 @@ internal sealed class SoakRun : IDisposable
         Console.WriteLine(
             $"soak: {_producer.Accepted:N0} jobs accepted, {_ledger.Delivered:N0} pulled, {_cancellations.Count:N0} cancelled; "
             + $"{_cancellations.Retries:N0} retries of cancelled jobs, {_producer.LongRequests} long requests");
+        Console.WriteLine($"soak: the folder was repeated {_folder.Repeats} times on slow disks; {_probe}");
         IEnumerable<string> refusals = _client.Refusals.Select(refusal => $"{refusal.Value:N0} {refusal.Key}");
         Console.WriteLine($"soak: refused requests: {string.Join(", ", refusals)}");
         Console.WriteLine($"soak: pulls and changes were retried {_client.RetriesForElections} times for a lost leader");

@@ -13,6 +13,12 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
     public const int Count = 3;
     public const long MinFreeDiskBytes = 32 << 20;
 
+    private const string SlowDiskTrigger = "slow";
+
+    /// <summary>Compaction keeps two segments of 64 MiB, and the next snapshot is due after about one more.</summary>
+    private const long MaxJournalBytes = 200 << 20;
+    private const long MaxSmallFileBytes = 1 << 20;
+
     /// <summary>What a log may not contain, and what it means.</summary>
     private static readonly (string Text, string Meaning)[] Symptoms =
     [
@@ -38,17 +44,39 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
     /// <summary>Where scripts/soak.sh mounts the disks.</summary>
     public IEnumerable<string> Disks => Enumerable.Range(0, Count).Select(node => Path.Combine(directory, $"node{node}", "data"));
 
+    /// <summary>Switches slow-disk.c.</summary>
+    public bool AreDisksSlow
+    {
+        get => File.Exists(PathOf(SlowDiskTrigger));
+        set
+        {
+            File.Delete(PathOf(SlowDiskTrigger));
+            if (value)
+            {
+                File.WriteAllText(PathOf(SlowDiskTrigger), "");
+            }
+        }
+    }
+
     public static async Task<Voters> StartAsync(string binary, string directory, Sizing size, TimeSpan retention)
     {
         var variables = new Dictionary<string, string>
         {
             ["DOTNET_GCHeapHardLimit"] = $"{size.HeapBytes:x}",
+            ["LD_PRELOAD"] = Path.Combine(directory, "slow-disk.so"),
+            ["SOAK_SLOW_DISK"] = Path.Combine(directory, SlowDiskTrigger),
             ["JOBNODE_THREADS"] = "1",
             ["JOBNODE_MIN_FREE_DISK"] = $"{MinFreeDiskBytes >> 20}MiB",
             ["JOBNODE_RETENTION"] = $"{retention.TotalMinutes}m",
         };
         return new Voters(binary, directory, size, await PublishedCluster.StartAsync(binary, directory, Count, variables));
     }
+
+    public string PathOf(string name) => Path.Combine(directory, name);
+
+    /// <summary>Runs the CLI against any voter, and returns its output.</summary>
+    public Task<string> RunCommandAsync(params string[] arguments) =>
+        Machine.RunAsync(binary, [.. arguments, "--node", $"{cluster.Api(Random.Shared.Next(Count))}"]);
 
     public bool WereRestartedSince(long timestamp) => Volatile.Read(ref _restartedAt) > timestamp;
 
@@ -67,24 +95,50 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
         Volatile.Write(ref _restartedAt, Stopwatch.GetTimestamp());
     }
 
-    /// <summary>Only an election excuses a failure.</summary>
-    public async Task BackUpAsync(int node)
+    /// <summary>Takes a backup and restores it, which verifies its checksum. Only an election excuses a failure.</summary>
+    public async Task BackUpAsync()
     {
-        string[] arguments = ["backup", directory, "--keep", "1", "--node", $"{cluster.Api(node)}"];
-        long term = (await cluster.ReadStatusAsync(node)).Term;
+        long term = (await cluster.ReadStatusAsync(0)).Term;
         try
         {
-            await Machine.RunAsync(binary, arguments);
+            await RunCommandAsync("backup", directory, "--keep", "1");
         }
         catch (InvalidOperationException)
         {
-            if ((await cluster.ReadStatusAsync(node)).Term == term)
+            if ((await cluster.ReadStatusAsync(0)).Term == term)
             {
                 throw;
             }
 
             Console.WriteLine("         an election has interrupted the backup");
+            return;
         }
+
+        await Machine.RunAsync(binary, "restore", directory, "--data-dir", PathOf("restored"));
+        Directory.Delete(PathOf("restored"), recursive: true);
+    }
+
+    /// <summary>Describes a disk that holds more than a compacted journal and one snapshot, or returns null.</summary>
+    /// <param name="maxQueueBytes">No snapshot is larger than its queue.</param>
+    public string? FindOvergrownDisk(long maxQueueBytes)
+    {
+        foreach (string disk in Disks)
+        {
+            long journal = SizesIn(Path.Combine(disk, "journal")).Sum();
+            long snapshot = SizesIn(Path.Combine(disk, "snapshots")).DefaultIfEmpty().Max();
+
+            // This includes files that are deleted, but still open.
+            long other = UsedBytesOf(disk) - journal - snapshot;
+            if (journal > MaxJournalBytes || snapshot > maxQueueBytes || other > MaxSmallFileBytes)
+            {
+                return $"{disk} has {journal >> 20} MiB of journal, a snapshot of {snapshot >> 20} MiB, and {other >> 20} more";
+            }
+        }
+
+        return null;
+
+        static IEnumerable<long> SizesIn(string path) =>
+            new DirectoryInfo(path).EnumerateFiles().Where(file => file.Exists).Select(file => file.Length);
     }
 
     /// <summary>Throws if a node has failed. Do not call this during a planned restart.</summary>
@@ -111,7 +165,7 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
         // The limit of the heap does not cover native memory, but a container's does.
         var usage = new Usage(
             cluster.Servers.Max(ReadAnonymousBytes),
-            Disks.Select(path => new DriveInfo(path)).Max(disk => disk.TotalSize - disk.AvailableFreeSpace),
+            Disks.Max(UsedBytesOf),
             cluster.Servers.Max(server => Directory.GetFileSystemEntries($"/proc/{server.Id}/fd").Length));
         SoakException.ThrowIf(
             usage.MemoryBytes > size.ContainerBytes,
@@ -131,6 +185,12 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
         }
 
         return null;
+    }
+
+    private static long UsedBytesOf(string path)
+    {
+        var disk = new DriveInfo(path);
+        return disk.TotalSize - disk.AvailableFreeSpace;
     }
 
     /// <summary>A process that has just exited has none.</summary>
