@@ -31,7 +31,7 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
             .Distinct()];
         Make(paths);
 
-        var inputs = new JobNode.Cli.Files.InputFiles([_directory], [], CancellationToken.None);
+        var inputs = new JobNode.Cli.Files.InputFiles([_directory], [], null, CancellationToken.None);
 
         Assert.Equal(paths.Order(StringComparer.Ordinal).Select(PathOf), inputs.Files.Select(file => file.Name));
 

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
@@ -17,6 +18,9 @@ public sealed class SavedProofTests : IAsyncLifetime
 
     /// <summary>What the proxy answers in place of a proof, if anything.</summary>
     private string? _forgedProof;
+
+    /// <summary>The job whose proof the proxy reports as expired, if any.</summary>
+    private string? _expiredJob;
 
     private string[] Proofs => Directory.GetFiles($"{_root}/proofs");
 
@@ -85,6 +89,102 @@ public sealed class SavedProofTests : IAsyncLifetime
         _forgedProof = "<html>Please sign in</html>";
         CliRun forged = await RunAsync($"{command} --proofs ~/proofs");
         Assert.Equal((1, 1, 3, 0), (unwritable.Code, forged.Code, Unpulled, Proofs.Length));
+        Assert.Equal("", forged.Output);
+    }
+
+    [Fact]
+    public async Task A_waiting_command_saves_each_proof_at_once_even_behind_an_unfinished_line()
+    {
+        await RunAsync("pause -b b");
+        await RunAsync("enqueue ~/in -i 1000 --proof -b b");
+        Directory.CreateDirectory($"{_root}/proofs");
+        Task<CliRun> waiting = RunAsync("enqueue ~/in -i 1000 -b b --wait --proofs ~/proofs");
+        await RunAsync("resume -b b --search in/bb --yes");
+        await ClusterUnderTest.UntilAsync(
+            () => Directory.GetFiles($"{_root}/proofs", "*.proof").Length == 1, "the last file's proof is saved");
+
+        await RunAsync("resume -b b");
+        Assert.Equal((0, 2), ((await waiting).Code, Proofs.Length));
+    }
+
+    [Fact]
+    public async Task An_expired_proof_costs_only_its_own_line_and_none_if_it_was_saved_before()
+    {
+        await SendAsync();
+        await RunAsync("results -b b --proofs ~/earlier");
+        _expiredJob = SharedNode.LinesOf(await RunAsync("enqueue ~/in -i 1000 --proof -b b"))[0];
+        foreach (string command in (string[])["results -b b", "enqueue ~/in -i 1000 -b b --wait"])
+        {
+            CliRun run = await RunAsync($"{command} --pull --proofs ~/proofs");
+            Assert.Equal((1, "b, bb", 1, 3), (run.Code, Verdicts(run), Proofs.Length, Unpulled));
+            Assert.Contains($"in/a: job {_expiredJob} expired", run.Errors, StringComparison.Ordinal);
+            Assert.Equal(0, (await RunAsync($"{command} --proofs ~/earlier")).Code);
+        }
+    }
+
+    [Fact]
+    public async Task A_repeat_replaces_only_a_damaged_proof()
+    {
+        const string Repeat = "results -b b --proofs ~/proofs";
+        string proof = await SaveProofsAsync();
+        string good = await File.ReadAllTextAsync(proof);
+        string wrong = good.Replace(good.Split('\n')[1], $"1 {new string('0', 128)}", StringComparison.Ordinal);
+        foreach (string damaged in (string[])["", good[..^9], wrong, good.Replace("\n1000 ", "\n999 ", StringComparison.Ordinal)])
+        {
+            await File.WriteAllTextAsync(proof, damaged);
+            CliRun[] runs = await Task.WhenAll(RunAsync(Repeat), RunAsync(Repeat), RunAsync(Repeat));
+            Assert.Equal((0, 2, good), (runs.Max(run => run.Code), Proofs.Length, await File.ReadAllTextAsync(proof)));
+        }
+
+        File.SetLastWriteTimeUtc(proof, DateTime.UnixEpoch);
+        await RunAsync(Repeat);
+        _forgedProof = wrong;
+        Assert.Equal(0, (await RunAsync("enqueue ~/in/a -i 1000 --wait --proofs ~/proofs")).Code);
+        Assert.Equal(DateTime.UnixEpoch, File.GetLastWriteTimeUtc(proof));
+    }
+
+    [Fact]
+    public async Task Two_chains_with_one_result_both_keep_their_proofs()
+    {
+        await SaveProofsAsync();
+        await File.WriteAllBytesAsync($"{_root}/digest", SHA512.HashData("a"u8));
+        CliRun run = await RunAsync("enqueue ~/digest -i 999 --wait --proofs ~/proofs");
+        Assert.Contains("give --iterations 999", run.Errors, StringComparison.Ordinal);
+        await File.WriteAllTextAsync($"{_root}/more", run.Output);
+
+        Assert.Equal(0, (await RunAsync("verify --check ~/sums --proofs ~/proofs")).Code);
+        CliRun check = await RunAsync("verify --check ~/more --proofs ~/proofs -i 999");
+        Assert.Equal((0, ""), (check.Code, check.Errors));
+    }
+
+    [Fact]
+    public async Task Proofs_inside_the_folder_do_not_become_jobs_unnoticed()
+    {
+        Directory.CreateSymbolicLink($"{_root}/link", $"{_root}/in");
+        foreach (string directory in (string[])["in/proofs", "link/proofs/", "in", "in/."])
+        {
+            Assert.Equal("a, b, bb", Verdicts(await RunAsync($"enqueue ~/in -i 3 --wait --proofs ~/{directory}")));
+        }
+
+        Assert.Contains("--exclude '*.proof'", (await RunAsync("enqueue ~/in -i 3")).Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Proofs_follow_the_umask_and_one_that_cannot_be_read_is_not_missing()
+    {
+        string proof = await SaveProofsAsync();
+        Assert.Equal(new FileInfo($"{_root}/sums").UnixFileMode, new FileInfo(proof).UnixFileMode);
+        Assert.Equal(new DirectoryInfo($"{_root}/in").UnixFileMode, new DirectoryInfo($"{_root}/proofs").UnixFileMode);
+
+        // Permissions would not stop root.
+        foreach (string target in (string[])[proof, _root, $"{_root}/nowhere"])
+        {
+            File.Delete(proof);
+            File.CreateSymbolicLink(proof, target);
+            CliRun check = await RunAsync("verify --check ~/sums --proofs ~/proofs -i 1000");
+            Assert.Equal((1, 1), (check.Code, (await RunAsync("results -b b --proofs ~/proofs")).Code));
+            Assert.DoesNotContain("has no proof", check.Errors, StringComparison.Ordinal);
+        }
     }
 
     [Fact]
@@ -168,6 +268,12 @@ public sealed class SavedProofTests : IAsyncLifetime
         if (_forgedProof is not null && http.Request.Path.Value!.EndsWith("/proof", StringComparison.Ordinal))
         {
             return http.Response.WriteAsync(_forgedProof);
+        }
+
+        if (http.Request.Path == $"/jobs/{_expiredJob}/proof")
+        {
+            http.Response.StatusCode = 404;
+            return http.Response.WriteAsync(FakeNode.ProblemOf("job-unknown", 404));
         }
 
         return Relay.ForwardAsync(http, _cluster.Api(0, "/"), 1);

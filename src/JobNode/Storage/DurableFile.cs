@@ -14,12 +14,15 @@ internal static class DurableFile
     public static Func<SyncRequest, bool>? Simulator { get; set; }
 
     /// <summary>Replaces a file atomically: writes a temporary file, syncs it, renames it and syncs the directory.</summary>
-    public static void Write(string path, Action<Stream> write)
+    /// <param name="path">The file.</param>
+    /// <param name="write">Writes its content.</param>
+    /// <param name="isShared">Whether it follows the umask instead of being private, and may have several writers.</param>
+    public static void Write(string path, Action<FileStream> write, bool isShared = false)
     {
-        string tempPath = path + TempSuffix;
+        string tempPath = isShared ? $"{path}.{Guid.NewGuid():N}{TempSuffix}" : path + TempSuffix;
         try
         {
-            using (FileStream stream = Create(tempPath))
+            using (FileStream stream = isShared ? File.Create(tempPath) : Create(tempPath))
             {
                 write(stream);
                 Sync(stream);
@@ -48,9 +51,9 @@ internal static class DurableFile
     public static FileStream Create(string path) => FileSystem.Current.CreatePrivate(path, FileMode.Create);
 
     /// <summary>
-    /// Creates a private directory, along with any missing parents, and syncs the new directory entries.
+    /// Creates a directory, along with any missing parents, and syncs the new directory entries. It is private unless shared.
     /// </summary>
-    public static void CreateDirectory(string path)
+    public static void CreateDirectory(string path, bool isShared = false)
     {
         path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
         string existing = path;
@@ -59,7 +62,15 @@ internal static class DurableFile
             existing = Path.GetDirectoryName(existing) ?? throw new DirectoryNotFoundException($"{existing} does not exist");
         }
 
-        FileSystem.Current.CreatePrivateDirectory(path);
+        if (isShared)
+        {
+            Directory.CreateDirectory(path);
+        }
+        else
+        {
+            FileSystem.Current.CreatePrivateDirectory(path);
+        }
+
         while (path != existing)
         {
             path = Path.GetDirectoryName(path)!;

@@ -1,4 +1,9 @@
+using System.Buffers;
+using System.Text;
+using JobNode.Hashing;
 using JobNode.Hashing.Chains;
+using JobNode.Jobs;
+using JobNode.Platform;
 using JobNode.Settings;
 using JobNode.Storage;
 
@@ -6,52 +11,162 @@ namespace JobNode.Cli.Chains;
 
 /// <summary>
 /// The directory of <c>--proofs</c>. Each proof is named after its result, so a line of sums leads to it whatever the file's
-/// name, and many lists can share the directory.
+/// name, and many lists can share the directory. If a chain starts within another and has the same result, the later proof has
+/// its count in its name too.
 /// </summary>
 internal sealed class ProofDirectory(string path)
 {
+    public const string Extension = ".proof";
+
+    private static readonly SearchValues<byte> HexDigits = SearchValues.Create("0123456789abcdef"u8);
+    private static readonly byte[] ExtensionBytes = Encoding.UTF8.GetBytes(Extension);
+
     public string Path => path;
 
-    public string PathOf(string result) => System.IO.Path.Join(path, $"{result}.proof");
+    /// <summary>Whether a file is named as this class names a proof, or one that is being written.</summary>
+    public static bool IsProofName(ReadOnlySpan<byte> name) =>
+        name.IndexOfAnyExcept(HexDigits) >= 2 * HashFunction.Sha256.DigestBytes && name.IndexOf(ExtensionBytes) >= 0;
 
     /// <summary>Creates the directory and tries a write, so that a command fails before it does any work.</summary>
     /// <exception cref="CliException">The directory cannot be written.</exception>
     public void Create() => WriteOrThrow(() =>
     {
-        DurableFile.CreateDirectory(path);
-        string probe = PathOf($"{Guid.NewGuid():N}") + DurableFile.TempSuffix;
+        DurableFile.CreateDirectory(path, isShared: true);
+        string probe = PathOf($"{Guid.NewGuid():N}{Guid.NewGuid():N}") + DurableFile.TempSuffix;
         DurableFile.Create(probe).Dispose();
         File.Delete(probe);
     });
 
-    /// <summary>Returns once the proof is on disk.</summary>
-    /// <exception cref="CliException">It cannot be written.</exception>
-    public void Write(string result, string proof) => WriteOrThrow(() => DurableFile.WriteText(PathOf(result), proof));
+    /// <exception cref="CliException">The directory does not exist, or is out of reach.</exception>
+    public void RequireExists()
+    {
+        if (Directory.Exists(path))
+        {
+            return;
+        }
+
+        try
+        {
+            UserFile.OpenRead(path).Dispose();
+        }
+        catch (IOException error) when (error.InnerException is not FileNotFoundException)
+        {
+            throw new CliException($"{error.Message}.");
+        }
+        catch (IOException)
+        {
+            // It is missing, which has the same remedy as a file in its place.
+        }
+
+        throw new CliException(ExitCode.Usage, $"{path} is not a directory. Give the one that --proofs has saved to.");
+    }
+
+    /// <exception cref="CliException">The proof cannot be read.</exception>
+    public bool Has(string result, ulong iterations) =>
+        ReadSaved(FindPath(result, iterations), result)?.Iterations == iterations;
+
+    /// <summary>Returns once a proof of this chain is on disk. One that is there already stays, unless it is damaged.</summary>
+    /// <returns>Whether it has its count in its name.</returns>
+    /// <exception cref="CliException">It cannot be written, or the one that is there cannot be read.</exception>
+    public async Task<bool> SaveAsync(ChainProof proof, string text, TimeProvider time, CancellationToken cancellation)
+    {
+        string result = proof.Function.Format(proof.Result);
+        string file = FindPath(result, proof.Iterations);
+        if (ReadSaved(file, result) is { } saved && !await IsRefutedAsync(saved, proof, time, cancellation))
+        {
+            if (saved.Iterations == proof.Iterations)
+            {
+                return file != PathOf(result);
+            }
+
+            file = PathOf(result, proof.Iterations);
+        }
+
+        WriteOrThrow(() => DurableFile.Write(file, stream => stream.Write(Encoding.UTF8.GetBytes(text)), isShared: true));
+        return file != PathOf(result);
+    }
 
     /// <summary>Reads the proof of a line's digest. That it starts with the file, and is right, remains to be checked.</summary>
     /// <param name="line">The line.</param>
     /// <param name="iterations">The count that it must prove, or null for any.</param>
     public SumClaim ReadClaim(SumLine line, ulong? iterations)
     {
-        string file = PathOf(line.Function.Format(line.Digest));
+        string file = FindPath(line.Function.Format(line.Digest), iterations);
         var claim = new SumClaim(line, iterations ?? 0);
-        if (!File.Exists(file))
-        {
-            return iterations is null ? claim with { Error = $"it has no proof in {path}, so it needs --iterations" } : claim;
-        }
-
         try
         {
-            var proof = ChainProof.Parse(TextFile.Read(file, FileLimit.Proof), line.Function);
-            ulong count = iterations ?? proof.Points[^1].Position;
+            if (ReadText(file) is not { } text)
+            {
+                return claim with { Error = iterations is null ? $"it has no proof in {path}, so it needs --iterations" : null };
+            }
+
+            var proof = ChainProof.Parse(text, line.Function);
+            ulong count = iterations ?? proof.Iterations;
             proof.RequireEnd(count, line.Digest);
             return new SumClaim(line, count, proof);
         }
-        catch (Exception error) when (error is ProofException or IOException)
+        catch (ProofException error)
         {
-            return claim with { Error = $"{error.Message.TrimEnd('.')} ({file})" };
+            return claim with { Error = $"{error.Message} ({file})" };
+        }
+        catch (IOException error)
+        {
+            return claim with { Error = error.Message.TrimEnd('.') };
         }
     }
+
+    /// <summary>Checking a whole proof takes as long as its job did. So this computes only a piece where two disagree.</summary>
+    private static async Task<bool> IsRefutedAsync(
+        ChainProof saved, ChainProof other, TimeProvider time, CancellationToken cancellation)
+    {
+        if (saved.FindDisputedPiece(other) is not { } piece)
+        {
+            return false;
+        }
+
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), time, saved.Function);
+        Digest512[] ends = await hasher.ComputeAsync([saved.GetPiece(piece)], report: () => { }, cancellation);
+        return ends[0] != saved.Points[piece + 1].Digest;
+    }
+
+    /// <returns>Null only if the directory is known to have no such entry, not even a broken link.</returns>
+    private static string? ReadText(string file)
+    {
+        try
+        {
+            return TextFile.Read(file, FileLimit.Proof);
+        }
+        catch (IOException error) when (error.InnerException is FileNotFoundException)
+        {
+            bool isLink = FileSystem.Current.Stat(Encoding.UTF8.GetBytes(file), followsLinks: false).Type == FileType.Link;
+            return isLink ? throw new IOException($"{file} is a broken link: restore its target, or delete it", error) : null;
+        }
+    }
+
+    /// <returns>Null if the file is missing, malformed, or ends in another result.</returns>
+    private ChainProof? ReadSaved(string file, string result)
+    {
+        try
+        {
+            ChainProof? saved = ReadText(file) is { } text ? ChainProof.Parse(text) : null;
+            return saved?.Function.Format(saved.Result) == result ? saved : null;
+        }
+        catch (ProofException)
+        {
+            return null;
+        }
+        catch (IOException error)
+        {
+            throw new CliException($"cannot check a proof that is already in {path}: {error.Message.TrimEnd('.')}.");
+        }
+    }
+
+    private string PathOf(string result) => System.IO.Path.Join(path, result + Extension);
+
+    private string PathOf(string result, ulong iterations) => PathOf($"{result}.{iterations}");
+
+    private string FindPath(string result, ulong? iterations) =>
+        iterations is { } count && File.Exists(PathOf(result, count)) ? PathOf(result, count) : PathOf(result);
 
     private void WriteOrThrow(Action write)
     {

@@ -41,10 +41,7 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient api, VerifyOptions 
 
     public async Task<int> RunAsync(CancellationToken cancellation)
     {
-        if (proofs is not null && !Directory.Exists(proofs.Path))
-        {
-            throw new CliException(ExitCode.Usage, $"{proofs.Path} is not a directory. Give the one that --proofs has saved to.");
-        }
+        proofs?.RequireExists();
 
         // Pipe reads ignore cancellation.
         SumList list = await Task.Run(ReadList, cancellation).WaitAsync(cancellation);

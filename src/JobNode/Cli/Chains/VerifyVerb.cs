@@ -446,7 +446,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
     /// <exception cref="ProofException">The proof is for a different claim.</exception>
     private static VerifiedFile Complete(VerifiedFile claim, ChainProof proof)
     {
-        ulong iterations = claim.Iterations > 0 ? claim.Iterations : proof.Points[^1].Position;
+        ulong iterations = claim.Iterations > 0 ? claim.Iterations : proof.Iterations;
         proof.RequireEnd(iterations, proof.Function.TryParse(claim.Result, out Digest512 expected) ? expected : null);
         return claim with { Hash = proof.Function.Name, Iterations = iterations };
     }

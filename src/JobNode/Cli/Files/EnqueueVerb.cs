@@ -29,8 +29,8 @@ internal sealed class EnqueueVerb(
     /// <summary>A message for each job without a result, or for a run that has left its batch incomplete.</summary>
     private readonly List<string> _failures = [];
 
-    /// <summary>The results that did not come with their jobs. They are kept only if they have proofs.</summary>
-    private readonly List<ProvedResult> _awaited = [];
+    /// <summary>The results whose proofs are on disk.</summary>
+    private readonly HashSet<string> _proved = [];
 
     /// <summary>The failure or interruption that ended the command early.</summary>
     private Exception? _fatal;
@@ -49,10 +49,10 @@ internal sealed class EnqueueVerb(
     /// <summary>The files that are in the cluster.</summary>
     private IEnumerable<(InputFile File, SentJob Job)> Sent => inputs.Files.Zip(_run.Jobs).Where(file => file.Second.Exists);
 
-    private IEnumerable<ProvedResult> ProvedResults => _run.Jobs
-        .Where(job => options.HasProof && job.Result is not null)
-        .Select(job => new ProvedResult($"{job.Id}", options.Function.Format(job.Result!.Value), HasProof: true))
-        .Concat(_awaited);
+    /// <summary>The results that came with their jobs.</summary>
+    private IEnumerable<ProvedResult> KnownResults => _run.Jobs
+        .Where(job => job.Result is not null)
+        .Select(job => ToProved($"{job.Id}", options.Function.Format(job.Result!.Value)));
 
     private JobSelection Batch =>
         new() { Batch = options.Batch, Client = _finished?.Client, Connection = ConnectionFlags.Repeat(parsed) };
@@ -122,11 +122,14 @@ internal sealed class EnqueueVerb(
                 throw new CliException(ExitCode.Usage, "--replace needs --batch: name the batch whose list it replaces.");
             }
 
-            var proofs = new ProofSaver(parsed, api, waits && options.HasProof ? parsed.GetValue(directory) : null);
+            var proofs = new ProofSaver(parsed, api, waits && options.HasProof ? parsed.GetValue(directory) : null)
+            {
+                Retry = Retries.ForWait(parsed),
+            };
 
             // The listing has a thread of its own, since a slow disk must not hold up Ctrl-C.
-            Task<InputFiles> listing = DedicatedThread.RunAsync(
-                () => new InputFiles(parsed.GetRequiredValue(files), parsed.GetValue(exclude) ?? [], cancellation));
+            Task<InputFiles> listing = DedicatedThread.RunAsync(() => new InputFiles(
+                parsed.GetRequiredValue(files), parsed.GetValue(exclude) ?? [], parsed.GetValue(directory), cancellation));
             InputFiles inputs = await parsed.WithProgressAsync(
                 "Listing the files",
                 1,
@@ -166,11 +169,6 @@ internal sealed class EnqueueVerb(
             parsed.WriteNotice(sent == 1
                 ? PausedJobs.Describe(last, parsed)
                 : $"the jobs are paused. To resume them, run: {PausedJobs.ResumeCommand(last.Batch, parsed)}");
-        }
-
-        if (_fatal is null)
-        {
-            await proofs.SaveAsync(ProvedResults, cancellation);
         }
 
         bool isWhole = inputs.Errors.Count + _failures.Count == 0;
@@ -216,7 +214,7 @@ internal sealed class EnqueueVerb(
     private async Task PullAsync(CancellationToken cancellation)
     {
         await ResultsVerb.PullAsync(parsed, api, Sent.Select(file => file.Job.Id.ToString()), cancellation);
-        proofs.WarnOfExpiry(ProvedResults, Batch);
+        proofs.WarnOfExpiry(Sent.Take(1).Select(file => ToProved($"{file.Job.Id}", result: "")), Batch);
 
         // Only a run reports this count, and a cluster without runs has no superseded jobs.
         if (_finished?.Superseded is not null)
@@ -271,6 +269,7 @@ internal sealed class EnqueueVerb(
         try
         {
             await SendAsync(bar, cancellation);
+            await TrySaveProofsAsync(KnownResults, cancellation);
         }
         catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
         {
@@ -335,10 +334,11 @@ internal sealed class EnqueueVerb(
     }
 
     /// <summary>Prints the sums of a range of files, up to the first whose result did not come with its job.</summary>
+    /// <remarks>It prints none if their proofs must be saved first.</remarks>
     /// <returns>The index of that file, or the end of the range.</returns>
     private int PrintKnownResults(int next, int end)
     {
-        if (parsed.AsJson)
+        if (parsed.AsJson || proofs.IsEnabled)
         {
             return next;
         }
@@ -368,16 +368,7 @@ internal sealed class EnqueueVerb(
             return;
         }
 
-        string[] unfinished = [];
-        if (waits)
-        {
-            unfinished = [.. _run.Jobs.Where(job => job is { Exists: true, Result: null }).Select(job => job.Id.ToString())];
-        }
-
-        var waiter = new JobPoller(parsed, api, unfinished, bar, timeout: null)
-        {
-            OthersCompleted = _run.Jobs.Count(job => job.Result is not null),
-        };
+        JobPoller waiter = CreatePoller(bar, cancellation);
         var output = new Sums(parsed);
         bool asJson = parsed.AsJson;
         bool isTerminal = Terminal.IsTerminal(parsed.Out);
@@ -409,19 +400,19 @@ internal sealed class EnqueueVerb(
                     result = (await waiter.WaitAsync(index, cancellation)).Result;
                 }
             }
-            catch (Exception failure) when (failure.IsCommandFailure)
+            catch (Exception failure) when (failure.IsCommandFailure && failure != _fatal)
             {
                 _failures.Add($"{file.Name}: {failure.Explanation}");
                 continue;
             }
-            catch (OperationCanceledException interrupted)
+            catch (Exception error) when (error is OperationCanceledException || error == _fatal)
             {
-                _fatal = interrupted;
+                _fatal = error;
             }
 
-            if (isPolled && options.HasProof && result is not null)
+            if (proofs.IsEnabled && result is not null && !await HasProofAsync(file, ToProved($"{job.Id}", result), cancellation))
             {
-                _awaited.Add(new ProvedResult($"{job.Id}", result, HasProof: true));
+                continue;
             }
 
             if (asJson)
@@ -440,6 +431,59 @@ internal sealed class EnqueueVerb(
         }
 
         output.Flush();
+    }
+
+    private JobPoller CreatePoller(ProgressTask bar, CancellationToken cancellation)
+    {
+        IEnumerable<SentJob> unfinished = waits ? _run.Jobs.Where(job => job is { Exists: true, Result: null }) : [];
+        return new JobPoller(parsed, api, [.. unfinished.Select(job => job.Id.ToString())], bar, timeout: null)
+        {
+            OthersCompleted = _run.Jobs.Count(job => job.Result is not null),
+
+            // A job may expire while an earlier line is still waiting.
+            OnResults = async results =>
+            {
+                if (!await TrySaveProofsAsync(results.Select(job => ToProved(job.Id, job.Result!)), cancellation))
+                {
+                    throw _fatal!;
+                }
+            },
+        };
+    }
+
+    private ProvedResult ToProved(string id, string result) => new(id, result, options.Iterations, options.HasProof);
+
+    /// <returns>False after a failure that ends the command. An expired proof is none.</returns>
+    private async Task<bool> TrySaveProofsAsync(IEnumerable<ProvedResult> results, CancellationToken cancellation)
+    {
+        if (!proofs.IsEnabled)
+        {
+            return true;
+        }
+
+        try
+        {
+            ProvedResult[] unsaved = [.. results.Where(job => !_proved.Contains(job.Result))];
+            HashSet<ProvedResult> expired = await proofs.SaveUnexpiredAsync(unsaved, cancellation);
+            _proved.UnionWith(unsaved.Except(expired).Select(job => job.Result));
+            return true;
+        }
+        catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
+        {
+            _fatal ??= error;
+            return false;
+        }
+    }
+
+    /// <summary>Whether a result's line may be printed. One that was read in a round that failed gets its proof now.</summary>
+    private async Task<bool> HasProofAsync(InputFile file, ProvedResult job, CancellationToken cancellation)
+    {
+        if (_fatal is null && await TrySaveProofsAsync([job], cancellation) && !_proved.Contains(job.Result))
+        {
+            _failures.Add($"{file.Name}: {job.ExpiryMessage} Repeat the command to compute it again.");
+        }
+
+        return _proved.Contains(job.Result);
     }
 
     private static string ToJson(InputFile file, SentJob job, string? result)

@@ -1,4 +1,6 @@
 using System.IO.Enumeration;
+using System.Text;
+using JobNode.Cli.Chains;
 using JobNode.Hashing;
 using JobNode.Platform;
 using JobNode.Settings;
@@ -57,19 +59,26 @@ internal sealed class InputFiles
     private readonly byte[][] _outputs =
         [.. new[] { StandardStream.Output, StandardStream.Error }.Select(FileSystem.Current.Resolve).OfType<byte[]>()];
 
+    /// <summary>The identity of <c>--proofs</c>, if that exists. The proofs in it are outputs too, but not other files.</summary>
+    private readonly string? _proofDirectory;
+
     private readonly HashSet<(ulong Device, ulong Inode)> _streams = [];
     private readonly string[] _excludes;
     private readonly HashSet<string> _usedExcludes = [];
     private readonly CancellationToken _cancellation;
     private int _links;
+    private int _ownProofs;
+    private string? _firstOtherProof;
 
     /// <exception cref="CliException">A path does not exist, or no files were found.</exception>
-    public InputFiles(string[] arguments, string[] excludes, CancellationToken cancellation)
+    public InputFiles(string[] arguments, string[] excludes, string? proofDirectory, CancellationToken cancellation)
     {
         _excludes = excludes;
+        _proofDirectory = proofDirectory is null ? null : IdentityOf(Encoding.UTF8.GetBytes(proofDirectory));
         _cancellation = cancellation;
         List<InputRoot> roots = ToPaths(arguments).ConvertAll(AddArgument);
-        Source = new InputSource(roots, IsOutput);
+        Source = new InputSource(roots, file => IsOutput(file) || IsOwnProof(file) || file.Identity == _proofDirectory);
+        DescribeProofs();
         if (_links > MaxNamedLinks)
         {
             Skipped.Add($"{HumanFormat.Count(_links - MaxNamedLinks, "more symbolic link was", "more symbolic links were")} "
@@ -103,7 +112,7 @@ internal sealed class InputFiles
     /// <summary>A message for each pipe, socket or device in a directory.</summary>
     public List<string> Special { get; } = [];
 
-    /// <summary>Messages about the entries that were left out on purpose.</summary>
+    /// <summary>Messages about the entries that were left out on purpose, or perhaps should be.</summary>
     public List<string> Skipped { get; } = [];
 
     /// <summary>Returns the escaped absolute path without symbolic links, or null if the path leads to no file.</summary>
@@ -234,10 +243,14 @@ internal sealed class InputFiles
             case FileType.Regular when IsOutput(entry):
                 Skipped.Add($"{entry.Name} was skipped, because this command writes to it.");
                 break;
+            case FileType.Regular or FileType.Unknown when IsOwnProof(entry):
+                _ownProofs++;
+                break;
 
             // If the type is unknown, opening the file will say why.
             case FileType.Regular or FileType.Unknown:
                 Files.Add(entry);
+                _firstOtherProof ??= HasProofName(entry) ? entry.Name : null;
                 break;
 
             // Links can form cycles, or lead out of the directory.
@@ -287,6 +300,25 @@ internal sealed class InputFiles
         ReadOnlySpan<char> subject = expression.Contains('/') ? path : path.AsSpan(path.LastIndexOf('/') + 1);
         return FileSystemName.MatchesSimpleExpression(expression, subject, ignoreCase: false);
     }
+
+    private void DescribeProofs()
+    {
+        if (_ownProofs > 0)
+        {
+            Skipped.Add($"{HumanFormat.Count(_ownProofs, "saved proof was", "saved proofs were")} skipped (--proofs).");
+        }
+
+        if (_firstOtherProof is not null)
+        {
+            Skipped.Add($"saved proofs are sent as files, such as {_firstOtherProof}. To leave them out, add "
+                + $"--exclude {Shell.Quote("*" + ProofDirectory.Extension)}.");
+        }
+    }
+
+    private static bool HasProofName(InputFile file) => ProofDirectory.IsProofName(file.Path.AsSpan(NameStart(file.Path)));
+
+    private bool IsOwnProof(InputFile file) => _proofDirectory is not null && HasProofName(file)
+        && file.Identity?.StartsWith($"{_proofDirectory.TrimEnd('/')}/", StringComparison.Ordinal) == true;
 
     private bool IsOutput(InputFile file)
     {

@@ -38,6 +38,9 @@ internal sealed class JobPoller(
     /// <summary>The number of other jobs that the progress includes, all of them completed.</summary>
     public int OthersCompleted { get; init; }
 
+    /// <summary>Receives the new results after each round, including those of jobs that nobody waits for yet.</summary>
+    public Func<IEnumerable<ListedResult>, Task>? OnResults { get; init; }
+
     /// <summary>The result of the job at this index, if it has been read, and not yet returned by a wait.</summary>
     public string? ResultOf(int index) => _jobs[index].Done?.Result;
 
@@ -53,8 +56,13 @@ internal sealed class JobPoller(
         Entry job = _jobs[index];
         while (!job.IsSettled && !_hasGivenUp)
         {
+            Entry[] unsettled = Array.FindAll(_jobs, each => !each.IsSettled);
             _hasGivenUp = await _retries.RunAsync(() => ReadRoundAsync(cancellation), cancellation);
             Report();
+            if (OnResults is not null)
+            {
+                await OnResults(unsettled.Select(each => each.Done).OfType<ListedResult>());
+            }
         }
 
         if (job.TakeResult() is { } done)

@@ -11,15 +11,20 @@ using JobNode.Hashing.Chains;
 namespace JobNode.Cli.Queues;
 
 /// <summary>A result, and whether the node has said that its job has a proof. Nodes up to 0.25 may not say.</summary>
-internal readonly record struct ProvedResult(string Id, string Result, bool HasProof)
+internal readonly record struct ProvedResult(string Id, string Result, ulong Iterations, bool HasProof)
 {
-    public static ProvedResult Of(PulledJob job) => new(job.Id, job.Result, job.Proof);
+    /// <summary>Has the result, which is nowhere else any more.</summary>
+    public string ExpiryMessage => $"job {Id} expired before its proof was saved. Its result was {Result}.";
+
+    public static ProvedResult Of(PulledJob job) => new(job.Id, job.Result, job.Iterations, job.Proof);
+
+    public static ProvedResult Of(ListedResult job) => new(job.Id, job.Result!, job.Iterations, job.Proof);
 }
 
 /// <summary>The flag <c>--proofs</c>: saves the proofs of a command's results, or says once that they will expire.</summary>
 internal sealed class ProofSaver
 {
-    /// <summary>Each proof takes a request and two syncs, so several are saved at a time.</summary>
+    /// <summary>A new proof takes a request and two syncs, so several are saved at a time.</summary>
     private const int Parallelism = 8;
 
     private readonly ParseResult _parsed;
@@ -39,40 +44,55 @@ internal sealed class ProofSaver
         _directory?.Create();
     }
 
-    /// <summary>Whether to keep trying while the cluster is down, as a consumer does.</summary>
-    public bool IsConsumer { get; init; }
+    /// <summary>For a command that outlasts outages. With null, a request soon gives up.</summary>
+    public RetryPolicy? Retry { get; init; }
 
     public bool IsEnabled => _directory is not null;
 
     public static Option<string?> Flag(string remark = "") => Flags.Path(
         "--proofs",
         "DIR",
-        $"Save each result's proof in this directory, for 'verify --check --proofs', before the result is pulled.{remark}");
+        $"Save each result's proof in this directory, for 'verify --check --proofs', before the result is printed.{remark}");
 
     /// <summary>Returns once the proofs are on disk. It asks for each, since an older node may not announce it.</summary>
-    /// <exception cref="CliException">A proof is unusable, or could not be written.</exception>
+    /// <exception cref="CliException">A proof has expired, is unusable, or could not be written.</exception>
     public async Task SaveAsync(IEnumerable<ProvedResult> results, CancellationToken cancellation)
+    {
+        HashSet<ProvedResult> expired = await SaveUnexpiredAsync(results, cancellation);
+        if (expired.Count > 0)
+        {
+            throw new CliException($"{expired.First().ExpiryMessage} For a proof, send it again.");
+        }
+    }
+
+    /// <summary>Like <see cref="SaveAsync"/>, but returns the results whose proofs have expired.</summary>
+    public async Task<HashSet<ProvedResult>> SaveUnexpiredAsync(IEnumerable<ProvedResult> results, CancellationToken cancellation)
     {
         if (_directory is null)
         {
-            return;
+            return [];
         }
 
         // Files with the same content have the same result, and so one file for their proofs.
-        var unproved = new ConcurrentQueue<string>();
+        var unsaved = new ConcurrentQueue<ProvedResult>();
         var options = new ParallelOptions { MaxDegreeOfParallelism = Parallelism, CancellationToken = cancellation };
         await Parallel.ForEachAsync(results.GroupBy(job => job.Result), options, async (jobs, token) =>
         {
-            if (!await TrySaveAnyAsync(_directory, jobs, token))
+            foreach (IGrouping<ulong, ProvedResult> chain in jobs.GroupBy(job => job.Iterations))
             {
-                unproved.Enqueue(jobs.First().Id);
+                if (!await TrySaveAnyAsync(_directory, chain, token) && !_directory.Has(jobs.Key, chain.Key))
+                {
+                    chain.ToList().ForEach(unsaved.Enqueue);
+                }
             }
         });
-        if (!_hasWarned && unproved.TryPeek(out string? id))
+        if (!_hasWarned && unsaved.FirstOrDefault(job => !job.HasProof).Id is { } id)
         {
             _hasWarned = true;
             _parsed.WriteNotice($"some results have no proof to save, such as that of job {id}: they were sent without --proof.");
         }
+
+        return [.. unsaved.Where(job => job.HasProof)];
     }
 
     /// <summary>Says once that proofs are about to expire, unless they were saved.</summary>
@@ -97,34 +117,41 @@ internal sealed class ProofSaver
     {
         foreach (ProvedResult job in jobs)
         {
-            if (await FetchAsync(job.Id, cancellation) is { } text)
+            if (await FetchAsync(job, cancellation) is not { } text)
             {
-                RequireProofOf(job, text);
-                directory.Write(job.Result, text + "\n");
-                return true;
+                continue;
             }
+
+            bool needsCount = await directory.SaveAsync(ParseProofOf(job, text), text + "\n", _api.Time, cancellation);
+            if (needsCount)
+            {
+                _parsed.WriteNotice($"another chain in {directory.Path} has the result of job {job.Id}. Both proofs are kept: "
+                    + $"to check this one, give --iterations {job.Iterations}.");
+            }
+
+            return true;
         }
 
         return false;
     }
 
-    /// <returns>Null if the job has no proof.</returns>
-    private async Task<string?> FetchAsync(string id, CancellationToken cancellation)
+    /// <returns>Null if the job has no proof, or if the one that was announced has expired.</returns>
+    private async Task<string?> FetchAsync(ProvedResult job, CancellationToken cancellation)
     {
         try
         {
-            string path = $"/jobs/{Uri.EscapeDataString(id)}/proof";
-            RetryPolicy retries = IsConsumer ? Retries.ForConsumer(_parsed, _api) : Retries.ForRequest(_parsed);
+            string path = $"/jobs/{Uri.EscapeDataString(job.Id)}/proof";
+            RetryPolicy retries = Retry ?? Retries.ForRequest(_parsed);
             return await retries.RunAsync(() => _api.SendAsync(HttpMethod.Get, path, cancellation), cancellation);
         }
-        catch (JobNodeException failure) when (failure.Kind == "proof-unknown")
+        catch (JobNodeException failure) when (failure.Kind == (job.HasProof ? "job-unknown" : "proof-unknown"))
         {
             return null;
         }
     }
 
     /// <summary>A proxy's page must not pass for a proof. A result that passes is hex, and so a safe file name.</summary>
-    private static void RequireProofOf(ProvedResult job, string text)
+    private static ChainProof ParseProofOf(ProvedResult job, string text)
     {
         string fault;
         try
@@ -132,7 +159,7 @@ internal sealed class ProofSaver
             var proof = ChainProof.Parse(text);
             if (proof.Function.Format(proof.Result) == job.Result)
             {
-                return;
+                return proof;
             }
 
             fault = "it ends in another result";

@@ -31,7 +31,8 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
 
     private readonly JobScope _scope = new(parsed, api, options.Selection);
 
-    private readonly ProofSaver _proofs = new(parsed, api, options.ProofDirectory) { IsConsumer = options.IsFollowing };
+    private readonly ProofSaver _proofs =
+        new(parsed, api, options.ProofDirectory) { Retry = options.IsFollowing ? Retries.ForConsumer(parsed, api) : null };
 
     /// <summary>The key of the last pull whose output may not have been read.</summary>
     private string? _doubtedKey;

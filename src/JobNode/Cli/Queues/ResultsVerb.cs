@@ -37,6 +37,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
     private long _listed;
     private long _pending;
     private bool _hasCancelled;
+    private bool _hasLostProof;
 
     /// <summary>Any unpulled result with a proof, and any pulled one.</summary>
     private ProvedResult _unpulledProof;
@@ -99,13 +100,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
             string cursor = page is null ? "" : $"&cursor={page.NextCursor}";
             page = await parsed.RetryAsync(() => ReadPageAsync(cursor, cancellation), cancellation);
             scope.WarnOfOtherClients();
-            foreach (ListedResult job in page.Jobs)
-            {
-                Add(job);
-            }
-
-            _output.Flush();
-            await proofs.SaveAsync(page.Jobs.Where(job => job.Result is not null).Select(ToProved), cancellation);
+            await PrintAsync(page, cancellation);
         }
         while (page.NextCursor is not null);
 
@@ -143,7 +138,27 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
         return 0;
     }
 
-    private static ProvedResult ToProved(ListedResult job) => new(job.Id, job.Result!, job.Proof);
+    /// <summary>Saves the proofs first, so that no line lacks its own.</summary>
+    private async Task PrintAsync(ResultPage page, CancellationToken cancellation)
+    {
+        HashSet<ProvedResult> expired =
+            await proofs.SaveUnexpiredAsync(page.Jobs.Where(job => job.Result is not null).Select(ProvedResult.Of), cancellation);
+        foreach (ListedResult job in page.Jobs)
+        {
+            _listed++;
+            if (expired.Contains(ProvedResult.Of(job)))
+            {
+                _hasLostProof = true;
+                _missing.Add($"{job.Name}{(job.Name is null ? "" : ": ")}{ProvedResult.Of(job).ExpiryMessage}");
+            }
+            else
+            {
+                Add(job);
+            }
+        }
+
+        _output.Flush();
+    }
 
     /// <summary>Says what the list has besides its last run, and what it has dropped.</summary>
     private void DescribeContent(ResultPage last)
@@ -188,6 +203,11 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
             gaps.Add($"To replace the cancelled jobs, {Resend}");
         }
 
+        if (_hasLostProof)
+        {
+            gaps.Add($"To replace the expired proofs, {Resend}");
+        }
+
         if (last.Expired > 0)
         {
             gaps.Add($"{HumanFormat.Count(last.Expired, "job has", "jobs have")} expired (--retention): {Resend}");
@@ -222,7 +242,6 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
 
     private void Add(ListedResult job)
     {
-        _listed++;
         if (job.Result is null)
         {
             AddMissing(job);
@@ -236,11 +255,11 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
 
         if (job is { Proof: true, State: JobStates.Pulled })
         {
-            _pulledProof = ToProved(job);
+            _pulledProof = ProvedResult.Of(job);
         }
         else if (job.Proof)
         {
-            _unpulledProof = ToProved(job);
+            _unpulledProof = ProvedResult.Of(job);
         }
 
         if (parsed.AsJson)

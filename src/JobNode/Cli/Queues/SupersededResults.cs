@@ -28,7 +28,7 @@ internal static class SupersededResults
             ProvedResult[] results =
             [
                 .. page.Jobs.Where(job => job.State == JobStates.Completed)
-                    .Select(job => new ProvedResult(job.Id, job.Result!, job.Proof)),
+                    .Select(job => new ProvedResult(job.Id, job.Result!, job.Iterations, job.Proof)),
             ];
             await proofs.SaveAsync(results.Where(job => job.HasProof), cancellation);
             await ResultsVerb.PullAsync(parsed, api, results.Select(job => job.Id), cancellation);

@@ -36,6 +36,8 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
 
     public Digest512 Result => points[^1].Digest;
 
+    public ulong Iterations => points[^1].Position;
+
     /// <summary>The first line of a proof.</summary>
     public static string HeaderOf(HashFunction function) => $"{Signature} 1 {function.Name}";
 
@@ -121,6 +123,19 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
     /// <summary>Returns the piece from the point at this index to the next.</summary>
     public ChainPiece GetPiece(int index) =>
         new(points[index].Digest, points[index].Position, points[index + 1].Position, function.Kind);
+
+    /// <summary>Returns the index of the first piece with an end that another proof contradicts, if there is one.</summary>
+    public int? FindDisputedPiece(ChainProof other)
+    {
+        Dictionary<ulong, Digest512> digests = other.Points.ToDictionary(point => point.Position, point => point.Digest);
+        return Enumerable.Range(0, points.Count - 1)
+            .Where(piece => IsDisputed(points[piece]) || IsDisputed(points[piece + 1]))
+            .Select(piece => (int?)piece)
+            .FirstOrDefault();
+
+        bool IsDisputed(ProofLine point) => digests.GetValueOrDefault(point.Position, point.Digest) != point.Digest
+            || (point.Digest == other.Result && point.Position != other.Iterations);
+    }
 
     /// <summary>Names the point at this index, whose digest was computed and differs.</summary>
     public string DescribeMismatch(int index) => $"line {points[index].Number} of the {noun}: "
