@@ -48,6 +48,21 @@ public sealed class BackupDirectoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_backup_that_breaks_off_starts_over()
+    {
+        int attempts = 0;
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            attempts++;
+            http.Response.ContentLength = "whole".Length;
+            return attempts == 1 ? "half" : "whole";
+        });
+
+        Assert.Equal(0, (await node.RunAsync($"backup {PathOf("jobs")}")).Code);
+        Assert.Equal("whole", await File.ReadAllTextAsync(PathOf("jobs")));
+    }
+
+    [Fact]
     public async Task A_failed_backup_deletes_nothing()
     {
         await File.WriteAllTextAsync(PathOf(Old), "old");

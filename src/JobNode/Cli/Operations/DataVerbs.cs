@@ -3,6 +3,7 @@ using System.Net.Http.Headers;
 using JobNode.Api.Endpoints;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client.Http;
 using JobNode.Platform;
 using JobNode.Raft;
 using JobNode.Storage;
@@ -181,7 +182,7 @@ internal static class DataVerbs
             HttpResponseHeaders headers;
             await using (FileStream file = DurableFile.Create(tempPath))
             {
-                headers = await api.DownloadAsync("/backup", file, token);
+                headers = await DownloadAsync(parsed, file, api, token);
                 DurableFile.Sync(file);
             }
 
@@ -207,6 +208,25 @@ internal static class DataVerbs
                 File.Delete(tempPath);
             }
         }
+    }
+
+    /// <summary>Starts over if the download breaks off, since a leader would rather abandon it than delay its clients.</summary>
+    private static Task<HttpResponseHeaders> DownloadAsync(
+        ParseResult parsed, FileStream file, ApiClient api, CancellationToken token)
+    {
+        var retries = new RetryPolicy(parsed.Time)
+        {
+            Attempts = Retries.DefaultAttempts,
+            IsFinal = (_, _) => file.Length == 0,
+            OnOutage = _ => parsed.WriteNotice("the backup broke off, and starts over. 'jobnode events' may say why."),
+        };
+        return retries.RunAsync(
+            () =>
+            {
+                file.SetLength(0);
+                return api.DownloadAsync("/backup", file, token);
+            },
+            token);
     }
 
     /// <summary>
