@@ -6,6 +6,7 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Jobs;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;
@@ -26,7 +27,8 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
         var downgrades = node.Cluster.Get<DowngradeGuard>(0);
         var snapshots = new SnapshotSchedule(node.Cluster.Get<RaftLog>(0), int.MaxValue, _time);
         var stateLock = new StateLock(_time);
-        _jobs = new("", downgrades, snapshots, new FrozenStates(stateLock, long.MaxValue, _time), stateLock, long.MaxValue);
+        var frozen = new FrozenStates(stateLock, long.MaxValue, _time, NullLogger<FrozenStates>.Instance);
+        _jobs = new("", downgrades, snapshots, frozen, stateLock, long.MaxValue);
         _discovery = node.Cluster.Get<LeaderDiscovery>(0);
         var clock = new EntryClock(new DebouncedClock(_time));
         _waiters = new ResultWaiters(_jobs, node.Cluster.Get<LeaderClient>(0), clock, _time);

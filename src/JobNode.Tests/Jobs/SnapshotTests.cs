@@ -60,12 +60,13 @@ public sealed class SnapshotTests
             UInt128 expected = machine.Tables.Checksum;
             using var frozen = new JobSnapshot(machine.Tables);
             using var written = new MemoryStream();
-            frozen.Write(written, read =>
+            frozen.ReadExclusively = read =>
             {
                 ApplyBurst();
                 machine.Tables.Footprint.PackTo(0);
                 read();
-            });
+            };
+            frozen.Write(written);
 
             Assert.Equal(expected, JobSnapshot.Read(new MemoryStream(written.ToArray())).Checksum);
             Assert.Equal(0, frozen.SavedBytes);
@@ -95,11 +96,12 @@ public sealed class SnapshotTests
 
         int pagesWithOldValues = 0;
         using var written = new MemoryStream();
-        frozen.Write(written, read =>
+        frozen.ReadExclusively = read =>
         {
             pagesWithOldValues += frozen.SavedBytes > 0 ? 1 : 0;
             read();
-        });
+        };
+        frozen.Write(written);
 
         Assert.Equal(2, pagesWithOldValues);
         Assert.Equal(Jobs, JobSnapshot.Read(new MemoryStream(written.ToArray())).Queues.Pending.Count);
@@ -240,7 +242,7 @@ public sealed class SnapshotTests
     }
 
     /// <summary>Generates a burst of enqueues, or of commands that finish or evict a range of old, middle or new jobs.</summary>
-    private static IEnumerable<Command> NextBurst(Random random, int step, ref int jobs)
+    internal static IEnumerable<Command> NextBurst(Random random, int step, ref int jobs)
     {
         int known = jobs;
         int count = random.Next(1, 3_000);

@@ -8,6 +8,7 @@ using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Transport;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace JobNode.Tests.Raft;
 
@@ -26,7 +27,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
         Log = new RaftLog(Folder, Voters, new ClusterIdentity(), bytesPerFile, time);
         Snapshots = new SnapshotSchedule(Log, entriesPerSnapshot, time);
         var stateLock = new StateLock(time);
-        var frozen = new FrozenStates(stateLock, allowanceBytes: 1 << 20, time);
+        var frozen = new FrozenStates(stateLock, allowanceBytes: 1 << 20, time, NullLogger<FrozenStates>.Instance);
         Jobs = new ReplicatedJobs(Folder.Snapshots, downgrades, Snapshots, frozen, stateLock, room: long.MaxValue);
         _applier = new LogApplier(Log, Jobs, frozen, Snapshots, downgrades, new EntryClock(new DebouncedClock(time)), time);
         _raft = new LogAdapter(Folder, Jobs, Log, _applier, Voters);

@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Storage;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Raft;
@@ -76,17 +77,56 @@ public sealed class SnapshotScheduleTests : IDisposable
     }
 
     [Fact]
+    public async Task An_abandoned_snapshot_is_retried_for_minutes_before_jobs_are_refused()
+    {
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(_directory);
+        var time = new FakeTimeProvider();
+        var schedule = new SnapshotSchedule(log.Log, entriesPerSnapshot: 0, time);
+        for (int round = 0; round < 2; round++)
+        {
+            int seconds = 0;
+            for (; schedule.Failure is null && seconds < 3_600; seconds++)
+            {
+                time.Advance(TimeSpan.FromSeconds(1));
+                if (schedule.TryBegin(last: null, index: 1, queueBytes: 0))
+                {
+                    schedule.OnFailed(new SnapshotAbandonedException());
+                }
+            }
+
+            Assert.InRange(seconds, 8 * 60, 10 * 60);
+            schedule.OnSaved(queueBytes: 0);
+        }
+    }
+
+    [Fact]
+    public void A_large_snapshot_is_synced_a_few_megabytes_at_a_time()
+    {
+        List<long> lengths = [];
+        using var disk = new SimulatedDisk(_directory) { OnSync = sync => lengths.Add(RandomAccess.GetLength(sync.File) >> 20) };
+        using FileStream file = DurableFile.Create(Path.Combine(_directory, "snapshot"));
+        Action step = SnapshotFile.SyncInSteps(file);
+        for (int page = 0; page < 9; page++)
+        {
+            file.Write(new byte[1 << 20]);
+            step();
+        }
+
+        Assert.Equal([4, 8], lengths);
+    }
+
+    [Fact]
     public async Task What_a_crash_left_of_a_snapshot_is_deleted()
     {
-        string unfinished;
         await using (LogUnderTest log = await LogUnderTest.OpenAsync(_directory))
         {
-            unfinished = Path.Combine(log.Folder.Snapshots, "snapshot-7-1.new");
+            string unfinished = Path.Combine(log.Folder.Snapshots, "snapshot-7-1.new");
             await File.WriteAllTextAsync(unfinished, "half");
+            await File.WriteAllTextAsync(SnapshotFile.NewTempPath(log.Folder.Snapshots), "spilled");
         }
 
         await using LogUnderTest reopened = await LogUnderTest.OpenAsync(_directory);
-        Assert.False(File.Exists(unfinished));
+        Assert.Empty(Directory.GetFiles(reopened.Folder.Snapshots));
     }
 
     [Theory]

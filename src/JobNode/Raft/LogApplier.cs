@@ -29,6 +29,9 @@ internal sealed class LogApplier(
     private readonly Lock _lock = new();
     private readonly LogWaiters _waiters = new();
 
+    /// <summary>Deletes the files that a snapshot has replaced, which may take seconds. It never fails.</summary>
+    private Task _compacting = Task.CompletedTask;
+
     public async Task ApplyAsync()
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(CancellationToken.None);
@@ -45,7 +48,7 @@ internal sealed class LogApplier(
                         await voters.SaveAsync(VoterConfiguration.FromEntry(entry.Index, entry.Content));
                     }
 
-                    await frozen.WaitForWritersAsync();
+                    await frozen.KeepAllowanceAsync();
                     jobs.Apply(entry);
                 }
 
@@ -59,13 +62,10 @@ internal sealed class LogApplier(
                 await DedicatedThread.RunAsync(downgrades.WriteMarker);
             }
 
-            if (jobs.TakeNewSnapshot() is { } snapshot)
+            if (_compacting.IsCompleted && jobs.TakeNewSnapshot() is { } snapshot)
             {
-                await DedicatedThread.RunAsync(() =>
-                {
-                    snapshot.DeleteOlder();
-                    log.DeleteBefore(snapshot.Index + 1, keepsPrevious: !snapshots.FreesAllSegments);
-                });
+                bool keepsPrevious = !snapshots.FreesAllSegments;
+                _compacting = DedicatedThread.RunAsync(() => Compact(snapshot, keepsPrevious));
             }
         }
         catch (Exception error)
@@ -100,6 +100,7 @@ internal sealed class LogApplier(
     public async Task InstallAsync(IDataTransferObject snapshot, long index, long term, CancellationToken token)
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(token);
+        await _compacting;
         await log.InstallAsync(index, term, () => jobs.InstallAsync(snapshot, index, term, log, token));
         OnApplied(index);
     }
@@ -107,7 +108,21 @@ internal sealed class LogApplier(
     public async ValueTask DisposeAsync()
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(CancellationToken.None);
+        await _compacting;
         Fail(new ObjectDisposedException(nameof(LogApplier)));
+    }
+
+    private void Compact(SnapshotFile snapshot, bool keepsPrevious)
+    {
+        try
+        {
+            snapshot.DeleteOlder();
+            log.DeleteBefore(snapshot.Index + 1, keepsPrevious);
+        }
+        catch (Exception error)
+        {
+            Fail(error);
+        }
     }
 
     private void OnApplied(long index)

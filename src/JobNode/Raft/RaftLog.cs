@@ -454,7 +454,7 @@ internal sealed class RaftLog : IDisposable
     }
 
     /// <summary>Compacts the log. A snapshot must cover all entries before this index.</summary>
-    /// <inheritdoc cref="JournalSegments.DeleteBefore" path="/param"/>
+    /// <inheritdoc cref="JournalSegments.RemoveBefore" path="/param"/>
     public void DeleteBefore(long index, bool keepsPrevious = true)
     {
         Assert(index <= AppliedIndex + 1, "only applied entries are compacted");

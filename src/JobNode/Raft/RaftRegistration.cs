@@ -25,7 +25,10 @@ internal static class RaftRegistration
             .AddSingleton<DowngradeGuard>()
             .AddSingleton<StateLock>()
             .AddSingleton(provider => new FrozenStates(
-                provider.GetRequiredService<StateLock>(), memory.SnapshotAllowance, provider.GetRequiredService<TimeProvider>()))
+                provider.GetRequiredService<StateLock>(),
+                memory.SnapshotAllowance,
+                provider.GetRequiredService<TimeProvider>(),
+                provider.GetRequiredService<ILogger<FrozenStates>>()))
             .AddSingleton(provider => new SnapshotSchedule(
                 provider.GetRequiredService<RaftLog>(), options.EntriesPerSnapshot, provider.GetRequiredService<TimeProvider>()))
             .AddSingleton(provider => new ReplicatedJobs(

@@ -159,8 +159,10 @@ internal sealed class ReplicatedJobs(
         using (stateLock.Enter())
         {
             SnapshotHeader? origin = clusterId is null ? null : new() { ClusterId = clusterId, LogIndex = AppliedIndex };
-            return (frozen.Add(LogProtocol.ToSnapshot(_machine.Tables, origin)), AppliedIndex);
+            return (frozen.Add(LogProtocol.ToSnapshot(_machine.Tables, origin), CreateSpill), AppliedIndex);
         }
+
+        SpillFile CreateSpill() => new(directory, schedule.Disk?.GuardJournal(directory));
     }
 
     public void Apply(JournalEntry entry)
@@ -225,7 +227,8 @@ internal sealed class ReplicatedJobs(
             {
                 downgrades.WriteMarker();
                 Action? guard = schedule.Disk?.GuardJournal(directory);
-                _snapshot = SnapshotFile.Write(directory, index, term, file => state.Write(file, guard));
+                _snapshot = SnapshotFile.Write(
+                    directory, index, term, file => state.Write(file, guard + SnapshotFile.SyncInSteps(file)));
                 _isSnapshotNew = true;
                 schedule.OnSaved(queueBytes);
             }

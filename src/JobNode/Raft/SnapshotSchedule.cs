@@ -18,6 +18,12 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
     /// <summary>Even a tight disk gets no snapshot that would free less than this.</summary>
     private const long MinFreedBytes = 1 << 20;
 
+    /// <summary>
+    /// A burst of changes may outrun a sound disk, so this many attempts in a row may be abandoned, which takes over eight
+    /// minutes. After that, only refusing jobs keeps the journal bounded.
+    /// </summary>
+    private const int MaxAbandoned = 20;
+
     private static readonly TimeSpan FirstRetryDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan MaxRetryDelay = TimeSpan.FromSeconds(30);
 
@@ -40,6 +46,7 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
     /// <summary>Whether the current snapshot is written only to free space on a tight disk.</summary>
     private bool _isOptional;
     private long _failedAt;
+    private int _abandoned;
 
     /// <summary>Zero unless the last snapshot failed.</summary>
     private TimeSpan _retryDelay;
@@ -107,6 +114,7 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
         _segmentStart = 0;
         _queueBytes = queueBytes;
         _retryDelay = TimeSpan.Zero;
+        _abandoned = 0;
         _failure = null;
     }
 
@@ -121,7 +129,16 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
         FreesAllSegments = false;
         _failedAt = time.GetTimestamp();
         _retryDelay = new TimeSpan(Math.Clamp(2 * _retryDelay.Ticks, FirstRetryDelay.Ticks, MaxRetryDelay.Ticks));
-        if (!_isOptional)
+        if (_isOptional)
+        {
+            return;
+        }
+
+        if (error is SnapshotAbandonedException && _abandoned < MaxAbandoned)
+        {
+            _abandoned++;
+        }
+        else
         {
             _failure ??= new SnapshotFailure(error.Message, _failedAt);
         }

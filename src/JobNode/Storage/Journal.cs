@@ -250,13 +250,22 @@ internal sealed class Journal : IDisposable
 
     public void RollAtNextWrite() => _isRollDue = true;
 
-    /// <inheritdoc cref="JournalSegments.DeleteBefore"/>
+    /// <summary>Deletes old segments, without holding up writes. It must not overlap with <see cref="Clear"/>.</summary>
+    /// <inheritdoc cref="JournalSegments.RemoveBefore" path="/param"/>
+    /// <returns>The first remaining index.</returns>
     public long DeleteBefore(long index, bool keepsPrevious = true)
     {
+        List<JournalSegment> removed;
+        long firstIndex;
         lock (_diskLock)
         {
-            return _segments.DeleteBefore(index, keepsPrevious);
+            (removed, firstIndex) = _segments.RemoveBefore(index, keepsPrevious);
         }
+
+        // If one cannot be deleted, the others must not stay open.
+        removed.ForEach(segment => segment.Dispose());
+        removed.ForEach(segment => segment.Delete());
+        return firstIndex;
     }
 
     /// <summary>Deletes all entries, because a snapshot supersedes them.</summary>

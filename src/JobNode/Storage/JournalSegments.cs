@@ -57,20 +57,22 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
         previous?.Write(JournalBlock.Of(RecordKind.Continuation, new byte[sizeof(long)]));
     }
 
-    /// <summary>Deletes old segments whose entries all precede <paramref name="index"/>.</summary>
+    /// <summary>Removes old segments whose entries all precede <paramref name="index"/>. The caller deletes them.</summary>
     /// <param name="index">The first index to keep.</param>
     /// <param name="keepsPrevious">Whether to keep two segments, so that a slightly lagging follower needs no snapshot.</param>
-    /// <returns>The first remaining index.</returns>
-    public long DeleteBefore(long index, bool keepsPrevious)
+    /// <returns>Those segments, oldest first, and the first remaining index.</returns>
+    public (List<JournalSegment> Removed, long FirstIndex) RemoveBefore(long index, bool keepsPrevious)
     {
+        List<JournalSegment> removed = [];
+
         // A segment may hold only votes, and then says nothing about where its predecessor ends.
         while (_segments.Count > (keepsPrevious ? 2 : 1) && _segments.Skip(1).Any(later => later.FirstIndex <= index))
         {
-            _segments[0].Delete();
+            removed.Add(_segments[0]);
             _segments.RemoveAt(0);
         }
 
-        return _segments[0].FirstIndex;
+        return (removed, _segments[0].FirstIndex);
     }
 
     /// <summary>

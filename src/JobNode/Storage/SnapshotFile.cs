@@ -14,6 +14,7 @@ namespace JobNode.Storage;
 internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnapshot
 {
     private const int ChunkBytes = 1 << 20;
+    private const int MaxUnsyncedBytes = 4 << 20;
     private const string Prefix = "snapshot-";
 
     private ulong _checksum;
@@ -35,11 +36,28 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
 
     bool IDataTransferObject.IsReusable => true;
 
-    public static SnapshotFile Write(string directory, long index, long term, Action<Stream> write)
+    public static SnapshotFile Write(string directory, long index, long term, Action<FileStream> write)
     {
         string path = Path.Combine(directory, $"{Prefix}{index}-{term}");
         DurableFile.Write(path, write);
         return new SnapshotFile(new FileInfo(path), index, term).RecordChecksum();
+    }
+
+    /// <summary>
+    /// Returns a step for a long write to call as it goes. The journal's syncs queue behind a snapshot's, so a single one at its
+    /// end would delay them by seconds.
+    /// </summary>
+    public static Action SyncInSteps(FileStream stream)
+    {
+        long synced = 0;
+        return () =>
+        {
+            if (stream.Position - synced >= MaxUnsyncedBytes)
+            {
+                DurableFile.Sync(stream);
+                synced = stream.Position;
+            }
+        };
     }
 
     /// <summary>Renames a complete, synced file in the directory to a snapshot.</summary>
@@ -52,6 +70,10 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     }
 
     public static SnapshotFile? FindNewest(string directory) => Find(directory).MaxBy(snapshot => snapshot.Index);
+
+    /// <summary>Returns a unique path for a file that counts as an unfinished snapshot.</summary>
+    public static string NewTempPath(string directory) =>
+        Path.Combine(directory, $"{Prefix}{Guid.NewGuid():N}{DurableFile.TempSuffix}");
 
     /// <summary>Deletes what a crash has left of a snapshot.</summary>
     public static void DeleteUnfinished(string directory) =>

@@ -37,7 +37,7 @@ internal static class Spool
         try
         {
             long offset = 0;
-            while (!writing.IsCompleted || offset < RandomAccess.GetLength(handle))
+            while (!writing.IsCompleted || (writing.IsCompletedSuccessfully && offset < RandomAccess.GetLength(handle)))
             {
                 int read = await RandomAccess.ReadAsync(handle, destination.GetMemory(ChunkBytes), offset, token);
                 offset += read;

@@ -259,22 +259,21 @@ internal static class ClusterEndpoints
         async Task WriteAsync(Stream stream)
         {
             await using FileStream? spool = await TryCreateSpoolAsync();
-            if (spool is not null)
+            try
             {
+                if (spool is null)
+                {
+                    await DedicatedThread.RunAsync(() => WriteAndThaw(stream, guard: null));
+                    return;
+                }
+
                 Action guard = disk.Space!.GuardJournal(options.DataDirectory);
                 await Spool.CopyAsync(
                     file => WriteAndThaw(file, guard), spool, http.Response.BodyWriter, http.Time, http.RequestAborted);
-                return;
             }
-
-            try
+            catch (IOException error)
             {
-                state.IsDownload = true;
-                await DedicatedThread.RunAsync(() => WriteAndThaw(stream, guard: null));
-            }
-            catch (DownloadAbandonedException error)
-            {
-                log.Add(http, $"lost a backup, because {error.Message}. Free some disk space on the leader, or back up there");
+                log.Add(http, $"lost a backup. {error.Message.TrimEnd('.')}");
                 http.Abort();
             }
         }

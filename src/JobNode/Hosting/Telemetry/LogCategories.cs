@@ -37,6 +37,7 @@ internal static class LogCategories
         [typeof(EtaService)] = "JobNode.Work.Forecaster",
         [typeof(EventHistory)] = "JobNode.Cluster.Logbook",
         [typeof(EventLog)] = "JobNode.Api.EventLog",
+        [typeof(FrozenStates)] = "JobNode.Cluster.Snapshots",
         [typeof(HashPool)] = "JobNode.Work.HashPool",
         [typeof(JoinToken)] = "JobNode.Hosting.JoinToken",
         [typeof(NodeHealth)] = "JobNode.Cluster.NodeCondition",

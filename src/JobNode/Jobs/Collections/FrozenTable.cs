@@ -37,29 +37,20 @@ internal sealed class FrozenTable<T>(Table<T> table, ulong[] unchanged, List<Fro
     private Dictionary<int, T> Saved => _saved ?? throw new ObjectDisposedException(nameof(FrozenTable<>));
 
     /// <summary>Returns the default value if the slot was free, or its item has been taken.</summary>
-    public T Peek(int slot)
+    public T Take(int slot)
     {
-        if (Saved.Count > 0 && Saved.TryGetValue(slot, out T item))
+        if (Saved.Remove(slot, out T item))
         {
+            if (Saved.Count <= Saved.Capacity / 4)
+            {
+                Saved.TrimExcess();
+            }
+
             return item;
         }
 
-        return IsUnchanged(slot) ? table[slot] : default;
-    }
-
-    /// <summary>Like <see cref="Peek"/>, for the last use of an item.</summary>
-    public T Take(int slot)
-    {
-        T item = Peek(slot);
-        if (IsUnchanged(slot))
-        {
-            Clear(slot);
-        }
-        else if (Saved.Remove(slot) && Saved.Count == 0)
-        {
-            Saved.TrimExcess();
-        }
-
+        item = IsUnchanged(slot) ? table[slot] : default;
+        Clear(slot);
         return item;
     }
 

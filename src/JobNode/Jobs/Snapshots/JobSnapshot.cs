@@ -13,15 +13,11 @@ namespace JobNode.Jobs.Snapshots;
 /// </summary>
 internal sealed class JobSnapshot : IDisposable
 {
-    /// <summary>This many slots are read at a time, which holds up the state for a fraction of a millisecond.</summary>
-    private const int PageSlots = 2_048;
+    /// <summary>Fewer old values are not worth a read of their own.</summary>
+    private const int MinSavedSlots = SnapshotSection.PageSize / 8;
 
-    private readonly List<IFrozenTable> _views = [];
     private readonly SnapshotHeader _header;
-
-    /// <summary>The messages that follow the header, generated lazily during the write.</summary>
-    private readonly IEnumerable<IMessage>[] _sections;
-    private Action<Action> _readExclusively = read => read();
+    private readonly SnapshotSection[] _sections;
 
     /// <param name="tables">The state.</param>
     /// <param name="origin">The fields of the header that the state does not determine, such as the cluster.</param>
@@ -64,8 +60,9 @@ internal sealed class JobSnapshot : IDisposable
         int maxConsumers = tables.LegacyRules.MaxClients;
         _sections =
         [
-            ToMessages(Freeze(tables.Jobs.Records), Freeze(tables.Jobs.Keys)),
-            ToMessages(Freeze(tables.Deliveries.Pulls.Records), pull => new SnapshotPull
+            new SnapshotSection([_header]),
+            ToSection(tables.Jobs.Records.Freeze(), tables.Jobs.Keys.Freeze()),
+            ToSection(tables.Deliveries.Pulls.Records.Freeze(), pull => new SnapshotPull
             {
                 Key = pull.Key.ToBytes(),
                 TimeMs = pull.TimeMs,
@@ -75,16 +72,16 @@ internal sealed class JobSnapshot : IDisposable
                 Kind = pull.Kind,
                 Client = pull.Consumer <= maxConsumers ? pull.Consumer : 0U,
             }),
-            ToMessages(Freeze(tables.Batches.Records), Freeze(tables.Batches.Saved), Freeze(tables.Batches.Saved)),
-            ToMessages(Freeze(tables.Runs.Records), run => run.ToState()),
-            ToMessages(Freeze(tables.Labels.Records), Freeze(tables.Labels.LongNames), Freeze(tables.Runs.Records)),
-            ToMessages(Freeze(tables.Deliveries.Leases.Records), lease => new SnapshotLease
+            ToSection(tables.Batches.Records.Freeze(), tables.Batches.Saved.Freeze(), tables.Batches.Saved.Freeze()),
+            ToSection(tables.Runs.Records.Freeze(), run => run.ToState()),
+            ToSection(tables.Labels.Records.Freeze(), tables.Labels.LongNames.Freeze(), tables.Runs.Records.Freeze()),
+            ToSection(tables.Deliveries.Leases.Records.Freeze(), lease => new SnapshotLease
             {
                 Job = lease.Job.ToBytes(),
                 LeaseSequence = lease.Sequence,
                 Deliveries = lease.Deliveries,
             }),
-            ToMessages(Freeze(tables.Jobs.Proofs.Points), point => new SnapshotProofPoint
+            ToSection(tables.Jobs.Proofs.Points.Freeze(), point => new SnapshotProofPoint
             {
                 Job = point.Job.ToBytes(),
                 Position = point.Position,
@@ -92,7 +89,7 @@ internal sealed class JobSnapshot : IDisposable
                 Previous = point.Previous,
                 Count = (uint)point.Count,
             }),
-            ToMessages(Freeze(tables.Jobs.Tombstones.Records), tombstone => tombstone.ToMessage()),
+            ToSection(tables.Jobs.Tombstones.Records.Freeze(), tombstone => tombstone.ToMessage()),
         ];
     }
 
@@ -100,25 +97,27 @@ internal sealed class JobSnapshot : IDisposable
     public (int Jobs, UInt128 Checksum) Summary => ((int)_header.Jobs, _header.Digest.ToUInt128());
 
     /// <summary>The memory of the old values that it holds.</summary>
-    public long SavedBytes => _views.Sum(view => view.SavedBytes);
+    public long SavedBytes => _sections.Sum(section => section.SavedBytes);
 
-    /// <summary>Writes a snapshot whose state does not change meanwhile. A snapshot can be written only once.</summary>
-    public void Write(Stream destination) => Write(destination, _readExclusively);
+    /// <summary>In the order of the file. Each can be written only once.</summary>
+    public IReadOnlyList<SnapshotSection> Sections => _sections;
 
-    /// <summary>Writes a snapshot while another thread changes the state.</summary>
-    /// <param name="destination">It is never written during a read.</param>
-    /// <param name="readExclusively">Runs an action while the state does not change.</param>
-    public void Write(Stream destination, Action<Action> readExclusively)
+    /// <summary>Runs an action while the state does not change. Set it if another thread changes the state.</summary>
+    public Action<Action> ReadExclusively { get; set; } = read => read();
+
+    /// <summary>Writes one section after another, however many old values pile up meanwhile.</summary>
+    public void Write(Stream destination)
     {
-        _readExclusively = readExclusively;
-        using var output = new CodedOutputStream(destination, bufferSize: 1 << 16, leaveOpen: true);
-        foreach (IMessage message in _sections.SelectMany(section => section).Prepend(_header))
+        foreach (SnapshotSection section in _sections)
         {
-            output.WriteMessage(message);
+            while (!section.IsWritten)
+            {
+                section.WritePage(destination);
+            }
         }
     }
 
-    public void Dispose() => _views.ForEach(view => view.Dispose());
+    public void Dispose() => Array.ForEach(_sections, section => section.Dispose());
 
     /// <summary>Deserializes and validates a snapshot.</summary>
     /// <exception cref="InvalidDataException">The data is corrupt or is not a snapshot.</exception>
@@ -129,14 +128,6 @@ internal sealed class JobSnapshot : IDisposable
     /// <exception cref="InvalidDataException">The header is corrupt, or the data is not a snapshot.</exception>
     public static SnapshotHeader ReadHeader(Stream source) =>
         SnapshotReader.Parse(source, input => input.ReadMessage(SnapshotHeader.Parser));
-
-    private FrozenTable<T> Freeze<T>(Table<T> table)
-        where T : struct, ITableItem
-    {
-        FrozenTable<T> view = table.Freeze();
-        _views.Add(view);
-        return view;
-    }
 
     /// <summary>Lazily takes the items of a table, a page per exclusive read.</summary>
     /// <param name="items">The table.</param>
@@ -149,7 +140,7 @@ internal sealed class JobSnapshot : IDisposable
         while (next < items.SlotCount)
         {
             page.Clear();
-            _readExclusively(TakePage);
+            ReadExclusively(TakePage);
             foreach (TRow row in page)
             {
                 yield return row;
@@ -159,13 +150,13 @@ internal sealed class JobSnapshot : IDisposable
         // The order of the items does not matter, so old values go first, which frees their memory.
         void TakePage()
         {
-            if (items.SavedSlots.Count >= PageSlots)
+            if (items.SavedSlots.Count >= MinSavedSlots)
             {
-                Array.ForEach([.. items.SavedSlots.Take(PageSlots)], Take);
+                Array.ForEach([.. items.SavedSlots.Take(SnapshotSection.PageSize)], Take);
                 return;
             }
 
-            for (int end = Math.Min(next + PageSlots, items.SlotCount); next < end; next++)
+            for (int end = Math.Min(next + SnapshotSection.PageSize, items.SlotCount); next < end; next++)
             {
                 Take(next);
             }
@@ -181,8 +172,18 @@ internal sealed class JobSnapshot : IDisposable
         }
     }
 
-    private IEnumerable<IMessage> ToMessages<T>(FrozenTable<T> items, Func<T, IMessage> toMessage)
-        where T : struct, ITableItem => TakeAll(items, (_, item) => item).Select(toMessage);
+    private SnapshotSection ToSection<T>(FrozenTable<T> items, Func<T, IMessage> toMessage)
+        where T : struct, ITableItem => new(TakeAll(items, (_, item) => item).Select(toMessage), items);
+
+    private SnapshotSection ToSection(FrozenTable<JobRecord> jobs, FrozenTable<KeyRecord> keys) =>
+        new(ToMessages(jobs, keys), jobs, keys);
+
+    private SnapshotSection ToSection(FrozenTable<Label> labels, FrozenTable<LongName> longNames, FrozenTable<Run> runs) =>
+        new(ToMessages(labels, longNames, runs), labels, longNames, runs);
+
+    private SnapshotSection ToSection(
+        FrozenTable<BatchRecord> batches, FrozenTable<SavedTotals> saved, FrozenTable<SavedTotals> index) =>
+        new(ToMessages(batches, saved, index), batches, saved, index);
 
     private IEnumerable<IMessage> ToMessages(FrozenTable<JobRecord> jobs, FrozenTable<KeyRecord> keys)
     {
@@ -193,20 +194,27 @@ internal sealed class JobSnapshot : IDisposable
 
     private IEnumerable<IMessage> ToMessages(FrozenTable<Label> labels, FrozenTable<LongName> longNames, FrozenTable<Run> runs)
     {
-        return TakeAll(labels, (_, label) => (Label: label, Overflow: TakeOverflow(label), Run: NumberOf(label.Run)))
-            .Select(row => new SnapshotLabel
+        // Labels share their runs, whose old values could otherwise be released only after the last label.
+        ulong[] runNumbers = new ulong[runs.SlotCount];
+        foreach ((int slot, ulong number) in TakeAll(runs, (slot, run) => (slot, run.Number)))
+        {
+            runNumbers[slot] = number;
+        }
+
+        foreach ((Label label, TextOverflow overflow) in TakeAll(labels, (_, label) => (label, TakeOverflow(label))))
+        {
+            yield return new SnapshotLabel
             {
-                Job = row.Label.Job.ToBytes(),
-                Name = row.Label.Name.ToString(row.Overflow),
-                BatchKey = row.Label.Batch.ToBytes(),
-                Sequence = row.Label.Sequence,
-                Run = row.Run,
-            });
+                Job = label.Job.ToBytes(),
+                Name = label.Name.ToString(overflow),
+                BatchKey = label.Batch.ToBytes(),
+                Sequence = label.Sequence,
+                Run = label.Run.Exists ? runNumbers[label.Run.Index] : 0,
+            };
+        }
 
         TextOverflow TakeOverflow(in Label label) =>
             label.LongNameSlot == 0 ? default : longNames.Take(label.LongNameSlot - 1).Overflow;
-
-        ulong NumberOf(RunSlot run) => run.Exists ? runs.Peek(run.Index).Number : 0;
     }
 
     /// <param name="batches">The batches.</param>
