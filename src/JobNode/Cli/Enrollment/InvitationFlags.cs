@@ -37,19 +37,33 @@ internal sealed class InvitationFlags(Verb verb)
             ?? (file is null ? parsed.GetValue(_variable) : TextFile.Read(file, FileLimit.Invitation))
             ?? throw new CliException(
                 ExitCode.Usage, "the invitation is missing. Paste the line that 'jobnode init' or 'jobnode invite' has printed.");
-        Invitation invitation = Invitation.Parse(text) ?? throw new CliException(
-            ExitCode.Usage,
-            "the invitation is mistyped or incomplete. Copy it again: it is one word that begins with 'jobnode-'.");
-        if ((invitation.Kind == InvitationKind.Client) != isForClient)
+        Invitation invitation = Choose(text, isForClient);
+        return ReadVia(parsed) is [_, ..] via ? invitation with { Addresses = via } : invitation;
+    }
+
+    public string[] ReadVia(ParseResult parsed) => [.. (parsed.GetValue(_via) ?? []).Select(address => $"{address}")];
+
+    /// <summary>The text may be all that <c>jobnode init</c> has printed, with an invitation of each kind.</summary>
+    private static Invitation Choose(string text, bool isForClient)
+    {
+        InvitationKind[] kinds = isForClient ? [InvitationKind.Client] : [InvitationKind.Node, InvitationKind.ComputeOnly];
+        Invitation[] all = Invitation.FindAll(text);
+        Invitation[] fitting = Array.FindAll(all, invitation => kinds.Contains(invitation.Kind));
+        if (fitting is [var only])
         {
-            throw new CliException(
-                ExitCode.Usage,
-                isForClient
-                    ? "this invitation is for nodes: use it with 'jobnode join', or get one with 'jobnode invite client'."
-                    : "this invitation is for a client: use it with 'jobnode login', or get one with 'jobnode invite node'.");
+            return only;
         }
 
-        HostPort[] via = parsed.GetValue(_via) ?? [];
-        return via.Length > 0 ? invitation with { Addresses = [.. via.Select(address => $"{address}")] } : invitation;
+        bool hasPrefix = Array.Exists(kinds, kind => text.Contains(Invitation.PrefixOf(kind), StringComparison.Ordinal));
+        string problem = fitting.Length switch
+        {
+            > 1 => $"the text has {fitting.Length} invitations for this command. Keep only the one that you mean.",
+            _ when hasPrefix || all.Length == 0 =>
+                "the invitation is mistyped or incomplete. Copy it again: it is one word that begins with 'jobnode-'.",
+            _ when isForClient =>
+                "this invitation is for nodes: use it with 'jobnode join', or get one with 'jobnode invite client'.",
+            _ => "this invitation is for a client: use it with 'jobnode login', or get one with 'jobnode invite node'.",
+        };
+        throw new CliException(ExitCode.Usage, problem);
     }
 }

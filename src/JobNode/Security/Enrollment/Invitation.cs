@@ -3,7 +3,6 @@ using System.IO.Hashing;
 using System.Text;
 using Google.Protobuf;
 using JobNode.Protocol;
-using JobNode.Settings;
 
 namespace JobNode.Security.Enrollment;
 
@@ -26,6 +25,9 @@ internal sealed record Invitation(InvitationKind Kind, ByteString Fingerprint, s
     private const int FingerprintBytes = 32;
     private const int ChecksumBytes = 4;
 
+    /// <summary>Enough for the longest host names.</summary>
+    private const int MaxEncodedLength = 1200;
+
     /// <summary>The command that takes it.</summary>
     public string Command => $"jobnode {(Kind == InvitationKind.Client ? "login" : "join")} {Word}";
 
@@ -47,21 +49,22 @@ internal sealed record Invitation(InvitationKind Kind, ByteString Fingerprint, s
         InvitationKind.Client => "client",
     };
 
-    /// <summary>Reads the word, also with the command before it, or broken into lines by a mail program.</summary>
-    /// <returns>Null if it is mistyped or incomplete.</returns>
-    public static Invitation? Parse(string text)
-    {
-        string compact = string.Concat(PastedText.Unwrap(text).Where(c => !char.IsWhiteSpace(c)));
-        foreach (InvitationKind kind in Enum.GetValues<InvitationKind>())
-        {
-            int start = compact.IndexOf(PrefixOf(kind), StringComparison.Ordinal);
-            if (start >= 0)
-            {
-                return Decode(kind, compact[(start + PrefixOf(kind).Length)..]);
-            }
-        }
+    public static string PrefixOf(InvitationKind kind) => $"jobnode-{NameOf(kind)}-";
 
-        return null;
+    /// <returns>Null unless the text has exactly one intact invitation.</returns>
+    public static Invitation? Parse(string text) => FindAll(text) is [var only] ? only : null;
+
+    /// <summary>Finds the intact ones in any text, even if a mail program has broken them into lines and quoted those.</summary>
+    public static Invitation[] FindAll(string text)
+    {
+        string compact = string.Concat(text.Where(c => !char.IsWhiteSpace(c) && c != '>'));
+        return
+        [
+            .. Enum.GetValues<InvitationKind>()
+                .SelectMany(kind => compact.Split(PrefixOf(kind)).Skip(1), DecodeStart)
+                .OfType<Invitation>()
+                .DistinctBy(invitation => invitation.Secret),
+        ];
     }
 
     /// <summary>What the cluster stores of it.</summary>
@@ -76,12 +79,16 @@ internal sealed record Invitation(InvitationKind Kind, ByteString Fingerprint, s
     /// <summary>Keeps the secret out of logs and messages.</summary>
     public override string ToString() => $"an invitation for a {NameOf(Kind)}";
 
-    private static string PrefixOf(InvitationKind kind) => $"jobnode-{NameOf(kind)}-";
-
     private static byte[] ChecksumOf(InvitationKind kind, ReadOnlySpan<byte> content) =>
         Crc32.Hash([.. Encoding.ASCII.GetBytes(PrefixOf(kind)), .. content]);
 
-    private static Invitation? Decode(InvitationKind kind, string encoded)
+    /// <summary>Only the checksum shows where the word ends.</summary>
+    private static Invitation? DecodeStart(InvitationKind kind, string text) =>
+        Enumerable.Range(1, Math.Min(text.Length, MaxEncodedLength))
+            .Select(length => Decode(kind, text.AsSpan(0, length)))
+            .FirstOrDefault(invitation => invitation is not null);
+
+    private static Invitation? Decode(InvitationKind kind, ReadOnlySpan<char> encoded)
     {
         const int AddressesAt = FingerprintBytes + Secrets.Bytes;
         if (!Base64Url.IsValid(encoded, out int length) || length <= AddressesAt + ChecksumBytes)
