@@ -110,7 +110,9 @@ const SHORTENED = "␛…";
 
 /** What to do about a TLS error, by its code. @type {[RegExp, string][]} */
 const TLS_HINTS = [
-  [/UNABLE_TO_|SELF_SIGNED|CERT_SIGNATURE/, " If the cluster has a private CA, pass its ca.pem as caFile or set JOBNODE_CA."],
+  [/UNABLE_TO_|SELF_SIGNED|CERT_SIGNATURE/,
+    " If the cluster has a private CA, run 'jobnode login', or pass its ca.pem as caFile or set JOBNODE_CA."],
+  [/CERT_COMPUTE_ONLY/, " Use the address of a voter."],
   [/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID/, " Check this machine's clock, or replace the node's --api-cert."],
   [/CERT_ALTNAME/, " Use a name that is in the node's certificate, or issue one for this name."],
   [/^ERR_SSL_|^EPROTO$/, " If the node has no --api-cert, use http://."],
@@ -130,6 +132,14 @@ const RETURN_MS = 30000;
 const OLD_NODE_REPEATS = 20;
 
 const MAX_REDIRECTS = 20;
+
+const DEFAULT_NODE = "127.0.0.1:5000";
+
+/** A login's addresses are tried in turn, and may be private to the cluster's network. */
+const MAX_SAVED_NODES = 8;
+const SAVED_CONNECT_MS = 5000;
+
+const MACHINE_RECORDS = "/var/lib/jobnode-state";
 
 // The range of leases that a node accepts, in seconds.
 const MIN_LEASE = 1;
@@ -451,45 +461,357 @@ async function findToken(file) {
   return token;
 }
 
-/**
- * A cluster's addresses, CA and token, as `jobnode login` saves them for a user, and a node keeps them in its data. `origin` is a
- * sentence for errors, since the user may have forgotten where the address came from.
- * @typedef {{ nodes: string[], caFile: string, token?: string, origin: string }} Login
- */
+/** Ignores that a file is missing, or hidden from this user. @param {Error & { code?: string }} error @returns {undefined} */
+function ignoreAbsence(error) {
+  if (!["ENOENT", "ENOTDIR", "EACCES", "EPERM", "ERR_ACCESS_DENIED"].includes(error.code ?? "")) throw error;
+}
+
+/** @param {string} path @returns {Promise<string>} */
+const readIfPresent = async path => await readText(path).catch(ignoreAbsence) ?? "";
+
+/** @param {string} path @returns {Promise<string[]>} */
+const listIfPresent = async path => await (await load("fs/promises")).readdir(path).catch(ignoreAbsence) ?? [];
+
+/** @param {string} path @returns {Promise<string>} */
+const realPathOf = async path =>
+  await (await load("fs/promises")).realpath(path).catch(ignoreAbsence) ?? (await load("path")).resolve(path);
+
+/** @param {string | URL} path @returns {Promise<string>} */
+async function readCa(path) {
+  const text = await readText(path);
+  if (!text.includes("CERTIFICATE-----")) throw new TypeError(`${path} is not a certificate in PEM format.`);
+  return text;
+}
+
+/** Returns the SHA-256 of each certificate in a file. @param {string} path @returns {Promise<string[]>} */
+async function readFingerprints(path) {
+  const { createHash } = await load("crypto");
+  const certificates = [...(await readIfPresent(path)).matchAll(/BEGIN CERTIFICATE-----([^-]+)-/g)];
+  return certificates.map(([, text]) => createHash("sha256").update(text, "base64").digest("hex"));
+}
+
+/** @param {string} name @returns {string} */
+const httpsUrlOf = name => urlOf(name, "https:");
+
+/** @param {string[]} names @returns {boolean} */
+const areHttps = names => names.every(name => httpsUrlOf(name).startsWith("https:"));
+
+/** @param {string} name @returns {{ host: string, port: number }} */
+function endpointOf(name) {
+  const { hostname, port } = new URL(httpsUrlOf(name));
+  return { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || 443) };
+}
 
 /**
- * Returns the first readable login that lists all of these addresses. Its token must reach no other, and only over TLS.
- * @param {string[]} names @returns {Promise<Login | undefined>}
+ * Waits for an event of a socket or a request, and then closes that. Returns undefined if it fails or stays silent.
+ * @template T
+ * @param {{ on(event: string, listener: (value: any) => void): unknown, destroy(): void }} source
+ * @param {string} event @param {number} ms @param {(value: any) => T} read @returns {Promise<T | undefined>}
  */
-async function findLogin(names) {
-  const [{ existsSync }, { join, resolve }] = await Promise.all([load("fs"), load("path")]);
-  const home = variable("XDG_CONFIG_HOME") || variable("APPDATA") || (variable("HOME") && join(variable("HOME"), ".config"));
-  const ofUser = home ? [join(home, "jobnode", "login")] : [], data = variable("JOBNODE_DATA_DIR");
-  const folders = data ? [join(data, "credentials"), ...ofUser]
-    : [...ofUser, "/var/lib/jobnode/credentials", "jobnode-data/credentials"];
-  for (const folder of folders.filter(folder => existsSync(join(folder, "nodes")))) {
-    const nodes = (await readText(join(folder, "nodes"))).split(/\s+/).filter(node => node);
-    const saved = nodes.map(node => urlOf(node, "https:"));
-    if (saved.length === 0 || !saved.every(url => url.startsWith("https:"))) {
+async function probeFor(source, event, ms, read) {
+  /** @type {Promise<T | undefined>} */
+  const outcome = new Promise(resolve => {
+    source.on(event, value => resolve(read(value)));
+    source.on("error", () => resolve(undefined));
+  });
+  const isInTime = await within(outcome, ms);
+  source.destroy();
+  return isInTime ? outcome : undefined;
+}
+
+/** @returns {Promise<boolean>} */
+const isDefaultOpen = async () =>
+  await probeFor((await load("net")).connect(endpointOf(DEFAULT_NODE)), "connect", 250, () => true) ?? false;
+
+/** Sends no secret, and so accepts any certificate. @returns {Promise<boolean>} */
+async function isNodeAtDefault() {
+  for (const scheme of ["http", "https"]) {
+    const request = (await load(scheme)).get(`${scheme}://${DEFAULT_NODE}/livez`, { agent: false, rejectUnauthorized: false });
+    if (await probeFor(request, "response", PROBE_MS, response => response.statusCode === 200)) return true;
+  }
+  return false;
+}
+
+/**
+ * What a status says about the nodes.
+ * @typedef {{ id: string, apiAddress: string | null, role: string, computeOnly?: boolean }} Member
+ * @typedef {{ node?: { id: string }, nodes: Member[], leader: string | null }} Membership
+ */
+
+/** A cluster's addresses, CA and token, as `jobnode login` saves them for a user, and a node keeps them in its data. */
+class Login {
+  /** @type {string[]} */
+  nodes = [];
+  ca = "";
+  /** The addresses that the cluster does not know as its own, such as public ones. @type {string[]} */
+  #via = [];
+
+  /** @param {string} folder an absolute path @param {boolean} isOfUser */
+  constructor(folder, isOfUser) {
+    this.folder = folder;
+    this.isOfUser = isOfUser;
+  }
+
+  /** @param {string} folder @param {boolean} isOfUser @returns {Promise<Login>} */
+  static async read(folder, isOfUser) {
+    const login = new Login((await load("path")).resolve(folder), isOfUser);
+    login.nodes = (await readText(`${folder}/nodes`)).match(/\S+/g) ?? [];
+    if (login.nodes.length === 0 || !areHttps(login.nodes)) {
       throw new TypeError(`${folder} has no list of HTTPS addresses. Run 'jobnode login' again, or 'jobnode logout'.`);
     }
-    if (!names.every(name => saved.includes(urlOf(name, "https:")))) continue;
-    const origin = ofUser.includes(folder)
-      ? `This is the cluster at ${nodes[0]}, from 'jobnode login'; 'jobnode logout' forgets it.`
-      : `This is the node whose data is in ${resolve(folder, "..")}.`;
-    return { nodes, caFile: join(folder, "ca.pem"), token: await findToken(join(folder, "token")), origin };
+    login.ca = await readCa(`${folder}/ca.pem`);
+    login.#via = (await readIfPresent(`${folder}/via`)).match(/\S+/g) ?? [];
+    return login;
   }
-  return undefined;
+
+  /** A sentence for errors, since the user may have forgotten where the address came from. @returns {string} */
+  get origin() {
+    return this.isOfUser ? `This is the cluster at ${this.nodes[0]}, from 'jobnode login'; 'jobnode logout' forgets it.`
+      : `This is the node whose data is in ${this.folder.replace(/.credentials$/, "")}.`;
+  }
+
+  /**
+   * Whether these addresses are saved ones, or lead to its cluster. A node's own login is for that node alone.
+   * @param {string[]} names @returns {Promise<boolean>}
+   */
+  async isFor(names) {
+    const urls = [...new Set(names.map(httpsUrlOf))], saved = this.nodes.map(httpsUrlOf);
+    if (urls.every(url => saved.includes(url))) return true;
+    const found = await Promise.all(urls.map(url => this.fetchFingerprint(url)));
+    if (this.isOfUser) return found.some(Boolean);
+    return found.length === 1 && (await readFingerprints(`${this.folder}/node.pem`)).includes(found[0] ?? "");
+  }
+
+  /**
+   * Returns the SHA-256 of the certificate at an address, if this login's CA has signed it. No request is sent.
+   * @param {string} name @returns {Promise<string | undefined>}
+   */
+  async fetchFingerprint(name) {
+    const [{ connect }, { isIP }] = await Promise.all([load("tls"), load("net")]);
+    const { host, port } = endpointOf(name);
+    const socket = connect(
+      { host, port, servername: isIP(host) ? "" : host, ca: this.ca, autoSelectFamily: true, checkServerIdentity() {} });
+    return probeFor(
+      socket, "secureConnect", PROBE_MS, () => socket.getPeerCertificate().fingerprint256.replaceAll(":", "").toLowerCase());
+  }
+
+  /**
+   * Saves the current voters in place of the earlier ones. The address that has just answered comes first.
+   * @param {string} reporter @param {Membership} status @returns {Promise<void>}
+   */
+  async follow(reporter, status) {
+    const voters = status.nodes.filter(node => node.role !== "worker").map(node => node.apiAddress ?? "");
+    if (!status.leader || voters.length === 0) return;
+    const saved = this.nodes, reached = [...saved, ...voters].filter(node => node && httpsUrlOf(node) === reporter);
+    // A new leader may not know every address yet, and those that it knows may be out of reach.
+    const kept = reached.length > 0 && voters.every(Boolean) ? [] : saved;
+    const nodes = [...new Set([...reached, ...this.#via, ...voters, ...kept])].filter(Boolean).slice(0, MAX_SAVED_NODES);
+    if (nodes[0] === saved[0] && nodes.length === saved.length && nodes.every(node => saved.includes(node))) return;
+    this.nodes = nodes;
+    // The login may be read-only, or gone. The next client then learns the addresses again.
+    await this.#saveNodes().catch(() => {});
+  }
+
+  /** @returns {Promise<void>} */
+  async #saveNodes() {
+    const { chmod, rename, rm, writeFile } = await load("fs/promises");
+    const temporary = `${this.folder}/nodes.${await newKey()}`;
+    try {
+      await writeFile(temporary, `${this.nodes.join("\n")}\n`, { flag: "wx", flush: true });
+      // The folder is private. Its owner must be able to read what root has written.
+      await chmod(temporary, 0o644);
+      if (await readCa(`${this.folder}/ca.pem`) === this.ca) await rename(temporary, `${this.folder}/nodes`);
+    } finally {
+      await rm(temporary, { force: true });
+    }
+  }
+}
+
+/**
+ * What this machine remembers about an enrolled node. The texts are empty if the file is damaged. `isPresent` says that this user
+ * can read the node's credentials in `directory`.
+ * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean }} NodeRecord
+ */
+
+/** Finds the login for the addresses that the user has named, if any. All clients follow the same rules. */
+class LoginLookup {
+  /** For errors: why a login that exists is not used. */
+  hint = "";
+  #names;
+  #hasCa;
+  #data = variable("JOBNODE_DATA_DIR");
+  #ofUser;
+  #working = "jobnode-data/credentials";
+  /** @type {NodeRecord[]} */
+  #records = [];
+
+  /** @param {string[]} names @param {boolean} hasCa */
+  constructor(names, hasCa) {
+    this.#names = names;
+    this.#hasCa = hasCa;
+    const home = variable("XDG_CONFIG_HOME") || variable("APPDATA") || (variable("HOME") && `${variable("HOME")}/.config`);
+    this.#ofUser = home ? [`${home}/jobnode/login`] : [];
+  }
+
+  /** @returns {Promise<Login | undefined>} */
+  async find() {
+    const [{ existsSync }, { resolve }] = await Promise.all([load("fs"), load("path")]);
+    const named = this.#data && await realPathOf(this.#data);
+    const meant = (await readRecords()).filter(record => !named || record.directory === named);
+    this.#records = [...new Map(meant.map(record => [record.listen, record])).values()];
+    for await (const folder of this.#listFolders()) {
+      if (!existsSync(`${folder}/nodes`)) continue;
+      let reason = await this.#findObjection(folder);
+      if (!reason) {
+        const login = await Login.read(folder, this.#ofUser.includes(folder));
+        if (await login.isFor(this.#names)) {
+          await this.#warnOfOtherNode(login);
+          return login;
+        }
+        reason = "none of its nodes answers at that address";
+      }
+      this.hint ||= `The login in ${resolve(folder)} is not used, because ${reason}.`;
+    }
+    if (this.#names.length === 0 && !this.#hasCa) await this.#requireNoRecord();
+    return undefined;
+  }
+
+  /** @returns {AsyncGenerator<string>} */
+  async *#listFolders() {
+    if (this.#data) {
+      yield* [`${this.#data}/credentials`, ...this.#ofUser];
+      return;
+    }
+    yield* [...this.#ofUser, "/var/lib/jobnode/credentials", this.#working];
+    yield* (await this.#chooseRecords()).filter(record => record.isPresent).map(record => `${record.directory}/credentials`);
+  }
+
+  /**
+   * Without an address: the node on the default port, or else the only one. A script's own node comes before the latter.
+   * @returns {Promise<NodeRecord[]>}
+   */
+  async #chooseRecords() {
+    const { port } = endpointOf(this.#names[0] ?? DEFAULT_NODE), onPort = this.#records.filter(record => record.port === port);
+    if (this.#names.length > 0 || onPort.length === 1) return onPort;
+    if (this.#records.length !== 1) return [];
+    const hasOtherDefault = !this.#data && ((await listIfPresent("jobnode-data")).length > 0 || await isDefaultOpen());
+    return hasOtherDefault ? [] : this.#records;
+  }
+
+  /** @param {string} folder @returns {Promise<string | undefined>} */
+  async #findObjection(folder) {
+    if (this.#hasCa) return "a CA is given";
+    if (!areHttps(this.#names)) return "the address is not for HTTPS";
+    if (this.#ofUser.includes(folder)) {
+      // The container image sets the variable even if no node runs.
+      const namesNode = this.#data && (this.#data !== "/data" || (await listIfPresent("/data")).length > 0);
+      return namesNode && this.#names.length === 0 ? "JOBNODE_DATA_DIR is set" : undefined;
+    }
+    if (folder === this.#working && !this.#data) {
+      const { lstatSync } = await load("fs");
+      if (!["jobnode-data", folder].every(path => trustedUsers().has(lstatSync(path).uid))) {
+        return "it belongs to another user, and JOBNODE_DATA_DIR does not name it";
+      }
+    }
+    for (const other of this.#records.filter(record => record.isPresent).map(record => `${record.directory}/credentials`)) {
+      const isElsewhere = await realPathOf(other) !== await realPathOf(folder);
+      if (isElsewhere && await readIfPresent(`${other}/nodes`) === await readText(`${folder}/nodes`)) {
+        return "this machine has recorded another node at its address";
+      }
+    }
+    return undefined;
+  }
+
+  /** If a recorded node is meant, whatever answers at the default address without TLS is another. @returns {Promise<void>} */
+  async #requireNoRecord() {
+    const directories = this.#records.map(record => record.directory).filter(Boolean).join(" and ");
+    if (directories) this.hint = `This machine's records name ${directories}. To use such a node, set JOBNODE_DATA_DIR to it.`;
+    for (const { port } of await this.#chooseRecords()) {
+      this.hint = `This machine's node on port ${port} has no credentials that this user can read. `
+        + "'jobnode status' says what to do.";
+      if (this.#data || port === endpointOf(DEFAULT_NODE).port) throw new Error(this.hint);
+    }
+  }
+
+  /** @param {Login} login @returns {Promise<void>} */
+  async #warnOfOtherNode(login) {
+    if (this.#names.length > 0 || this.#data || login.nodes.join() === DEFAULT_NODE || !await isDefaultOpen()) return;
+    if (await isNodeAtDefault() && !await login.fetchFingerprint(DEFAULT_NODE)) {
+      warn(`the node at ${DEFAULT_NODE} is not used. ${login.origin}`);
+    }
+  }
+}
+
+/** Root, this user, and the one who ran sudo. On Windows, every file's owner is 0. @returns {Set<number>} */
+const trustedUsers = () => new Set([0, globalThis.process.geteuid?.() || Number(variable("SUDO_UID")) || 0]);
+
+/** The machine's folders, this user's, and under sudo those of both users. @returns {Promise<string[]>} */
+async function listRecordFolders() {
+  const state = variable("XDG_STATE_HOME"), user = globalThis.process.geteuid?.();
+  if (user === undefined) return [state || variable("LOCALAPPDATA")].filter(Boolean).map(each => `${each}/jobnode`);
+  const accounts = (await readIfPresent("/etc/passwd")).split("\n").map(line => line.split(":"));
+  /** @param {number} id */
+  const homeOf = id => accounts.find(account => account[2] === `${id}`)?.[5] ?? "";
+  const states = [state.startsWith("/") ? state : `${variable("HOME") || homeOf(user)}/.local/state`];
+  if (user === 0 && trustedUsers().size > 1) states.push(...[...trustedUsers()].map(id => `${homeOf(id)}/.local/state`));
+  return [MACHINE_RECORDS, `${MACHINE_RECORDS}/users`, ...states.map(each => `${each}/jobnode`)];
+}
+
+/** Returns this machine's records that no other user can have planted, the oldest first. @returns {Promise<NodeRecord[]>} */
+async function readRecords() {
+  const { lstat } = await load("fs/promises");
+  /** @type {{ writtenAt: number, record: NodeRecord }[]} */
+  const found = [];
+  for (const folder of await listRecordFolders()) {
+    for (const name of (await listIfPresent(folder)).filter(each => /^node-\d+-[^-]{8}$/.test(each))) {
+      const file = await lstat(`${folder}/${name}`).catch(ignoreAbsence);
+      if (!file?.isFile() || (folder !== MACHINE_RECORDS && !trustedUsers().has(file.uid))) continue;
+      const record = await readRecord(`${folder}/${name}`, Number(name.split("-")[1]));
+      if (record) found.push({ writtenAt: file.mtimeMs, record });
+    }
+  }
+  return found.sort((a, b) => a.writtenAt - b.writtenAt).map(each => each.record);
+}
+
+/**
+ * Returns undefined for the record of another machine that shares this home.
+ * @param {string} path @param {number} port @returns {Promise<NodeRecord | undefined>}
+ */
+async function readRecord(path, port) {
+  const [, head = "", directory = ""] = /^(.*?)\ndata-dir (.*)\n$/s.exec(await readIfPresent(path)) ?? [];
+  const isDamaged = !(await load("path")).isAbsolute(directory) || directory.includes("\0");
+  if (isDamaged) return { port, listen: "", directory: "", isPresent: false };
+  const { listen, cluster, machine } = Object.fromEntries(head.split("\n").map(line => line.split(" ")));
+  if (!path.startsWith(`${MACHINE_RECORDS}/`) && machine !== await readMachineId()) return undefined;
+  const isPresent = (await readFingerprints(`${directory}/credentials/ca.pem`)).join() === cluster;
+  return { port, listen, directory: await realPathOf(directory), isPresent };
+}
+
+/** The XXH32 of the system's ID, which has 32 digits; empty if there is none. @returns {Promise<string>} */
+async function readMachineId() {
+  const digits = utf8((await readIfPresent("/etc/machine-id")).trim());
+  if (digits.length !== 32) return "";
+  const prime1 = 2654435761, prime2 = 2246822519, prime3 = 3266489917;
+  /** @param {number} value @param {number} bits */
+  const rotate = (value, bits) => value << bits | value >>> (32 - bits);
+  const lanes = [prime1 + prime2, prime2, 0, -prime1], words = new DataView(digits.buffer, digits.byteOffset);
+  for (let i = 0; i < 8; i++) {
+    lanes[i % 4] = Math.imul(rotate(lanes[i % 4] + Math.imul(words.getUint32(4 * i, true), prime2), 13), prime1);
+  }
+  let mixed = [1, 7, 12, 18].reduce((sum, bits, i) => sum + rotate(lanes[i], bits), digits.length);
+  for (const [shift, factor] of [[15, prime2], [13, prime3], [16, 1]]) mixed = Math.imul(mixed ^ mixed >>> shift, factor);
+  return (mixed >>> 0).toString(16).padStart(8, "0");
 }
 
 /**
  * A `fetch` for what that of Node.js cannot do: trust only one CA without affecting the whole program, use a new connection, or
  * in version 18, try all addresses of a name. It follows no redirect.
  * @param {string} url @param {RequestInit} options
- * @param {{ agent: unknown, ca?: string }} connection An `agent` of false opens a new connection.
+ * @param {{ agent?: unknown }} connection Options of Node.js. An `agent` of false opens a new connection.
+ * @param {number} [connectMs] How long connecting may take.
  * @returns {Promise<Response>}
  */
-async function fetchOver(url, options, connection) {
+async function fetchOver(url, options, connection, connectMs) {
   const scheme = url.split(":")[0];
   const [http, { pipeline }, { buffer }] = await Promise.all([scheme, "stream/promises", "stream/consumers"].map(load));
   const { method, headers, body } = new Request(url, options);
@@ -497,6 +819,10 @@ async function fetchOver(url, options, connection) {
     const request = http.request(
       url, { ...connection, autoSelectFamily: true, method, headers: Object.fromEntries(headers), signal: options.signal });
     request.on("response", resolve).on("error", reject);
+    if (connectMs) {
+      const timer = setTimeout(() => request.socket?.connecting && request.destroy(new Error("timed out")), connectMs);
+      request.on("close", () => clearTimeout(timer));
+    }
     pipeline(body ?? [], request).catch(reject);
   });
   const content = await buffer(response);
@@ -564,16 +890,21 @@ const isUnknownToNode = ({ kind, message }) =>
   ["path-unknown", "method-not-allowed"].includes(kind) || /^Unknown (parameter|field)/.test(message);
 
 // A worker thread that renews leases while the program blocks the event loop. Each message resets the timer of the lease that it
-// names. Like the main thread, it uses a discovered address only if the status there has a known node ID.
+// names. Like the main thread, it uses a discovered address only if the status there has a known node ID, and it trusts
+// the same certificates.
 const RENEWER_SOURCE = `
   const read = (url, options) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
     .request(url, options, resolve).on("error", reject).end())
     .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
   const timers = new Map();
   require("node:worker_threads").parentPort.on("message", message => {
-    const { name, method, path, addresses, given, ids, headers, ca, everyMs } = message;
+    const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs } = message;
     const renew = async address => {
-      const options = { headers: Object.fromEntries(headers), ca, autoSelectFamily: true };
+      const checkServerIdentity = (host, certificate) => {
+        if (certificate.subject?.OU === "compute-only" && !named.includes(new URL(address).origin)) return new Error("untrusted");
+        return checksName ? require("node:tls").checkServerIdentity(host, certificate) : undefined;
+      };
+      const options = { headers: Object.fromEntries(headers), ca, checkServerIdentity, agent: false, autoSelectFamily: true };
       if (!given.includes(address)) {
         const probe = await read(address + "/status", { ...options, signal: AbortSignal.timeout(${PROBE_MS}) });
         const { node, nodes } = JSON.parse(probe.text);
@@ -671,8 +1002,17 @@ async function send(fetcher, url, timeoutMs, { blocks, isText, signal, ...option
   }
 }
 
-/** Sends single requests with the client's token and CA. */
+/**
+ * Sends single requests with the client's token and CA.
+ *
+ * A login's CA signs for one cluster only, so the names in a certificate do not matter then: NAT may hide a node's own.
+ * A compute-only node is trusted only at the addresses that the user has named.
+ */
 class Http {
+  /** @type {Login | undefined} */
+  login;
+  /** The origins of the addresses that the user has named. @type {string[]} */
+  #named;
   /** @type {string | undefined} */
   #token;
   #tokenFile = "";
@@ -680,38 +1020,48 @@ class Http {
   #caFile;
   /** @type {string | undefined} */
   #ca;
-  /** Keeps the connections that trust the CA. @type {unknown} */
-  #agent;
+  /** Keep the connections that trust the CA, by whether their address is named. @type {Map<boolean, unknown>} */
+  #agents = new Map();
   /** Whether `fetch` goes on to a name's next address if one is silent. */
   #triesAllAddresses = true;
 
-  /** @param {string | undefined} token @param {string | URL | undefined} caFile */
-  constructor(token, caFile) {
+  /** @param {string | undefined} token @param {string | URL | undefined} caFile @param {string[]} named */
+  constructor(token, caFile, named) {
+    this.#named = named.map(url => new URL(url).origin);
     this.#token = token;
     this.#caFile = caFile;
   }
 
-  /** @returns {{ headers: [string, string][], ca?: string }} */
+  /** @returns {{ headers: [string, string][], ca?: string, named: string[], checksName: boolean }} */
   get credentials() {
-    return { headers: this.#token ? [["Authorization", `Bearer ${this.#token}`]] : [], ca: this.#ca };
+    const trust = { ca: this.#ca, named: this.#named, checksName: !this.login };
+    return { headers: this.#token ? [["Authorization", `Bearer ${this.#token}`]] : [], ...trust };
   }
 
-  /** Reads the token and the CA, before the first request. @param {Login} [login] */
-  async configure(login) {
+  /** Reads the token and the CA, before the first request. */
+  async configure() {
     if (isNode) this.#triesAllAddresses = Boolean((await load("net")).getDefaultAutoSelectFamily?.());
     if (this.#token == null) {
       const file = variable("JOBNODE_TOKEN_FILE");
-      this.#token = await findToken(file) ?? login?.token;
+      this.#token = await findToken(file);
       this.#tokenFile = file && (await load("path")).resolve(file);
     }
     this.#token &&= this.#token.trim();
     // The error for an invalid header would quote it.
     if (/[^ -~]/.test(this.#token || "")) throw new TypeError("The token has a character that no token has: copy it again.");
-    const caFile = login?.caFile ?? this.#caFile;
-    if (!caFile) return;
-    this.#ca = await readText(caFile);
-    if (!this.#ca.includes("CERTIFICATE-----")) throw new TypeError(`${caFile} is not a certificate in PEM format.`);
-    this.#agent = new (await load("https")).Agent({ ca: this.#ca, keepAlive: true });
+    if (this.#caFile) this.#ca = await readCa(this.#caFile);
+  }
+
+  /**
+   * Returns a copy, so that no request that is under way without TLS gets the login's token.
+   * @param {Login} login @param {string[]} named @returns {Promise<Http>}
+   */
+  async withLogin(login, named) {
+    const other = new Http(this.#token ?? await findToken(`${login.folder}/token`), undefined, named);
+    other.login = login;
+    other.#ca = login.ca;
+    other.#tokenFile = this.#tokenFile;
+    return other;
   }
 
   /**
@@ -753,10 +1103,27 @@ class Http {
 
   /** @param {string} url @param {RequestInit} options @param {boolean} isFresh */
   #fetch(url, options, isFresh) {
-    if (isFresh && isNode) return fetchOver(url, options, { agent: false, ca: this.#ca });
-    if (this.#agent && url.startsWith("https:")) return fetchOver(url, options, { agent: this.#agent });
+    if (this.#ca && url.startsWith("https:")) return this.#fetchWithCa(url, options, isFresh);
+    if (isFresh && isNode) return fetchOver(url, options, { agent: false });
     if (!this.#triesAllAddresses && !/^[\d.]+$|^\[/.test(new URL(url).hostname)) return fetchOver(url, options, {});
     return fetch(url, options);
+  }
+
+  /** @param {string} url @param {RequestInit} options @param {boolean} isFresh @returns {Promise<Response>} */
+  async #fetchWithCa(url, options, isFresh) {
+    const [{ Agent }, tls] = await Promise.all([load("https"), load("tls")]);
+    const isNamed = this.#named.includes(new URL(url).origin);
+    /** @param {string} host @param {{ subject?: { OU?: unknown } }} certificate @returns {Error | undefined} */
+    const checkServerIdentity = (host, certificate) => {
+      if (certificate.subject?.OU === "compute-only" && !isNamed) {
+        return Object.assign(new Error("it is a compute-only node"), { code: "CERT_COMPUTE_ONLY" });
+      }
+      return this.login ? undefined : tls.checkServerIdentity(host, certificate);
+    };
+    const trust = { ca: this.#ca, checkServerIdentity };
+    if (!this.#agents.has(isNamed)) this.#agents.set(isNamed, new Agent({ ...trust, keepAlive: true }));
+    const agent = isFresh ? new Agent(trust) : this.#agents.get(isNamed);
+    return fetchOver(url, options, { agent }, this.login && SAVED_CONNECT_MS);
   }
 
   async #reloadToken() {
@@ -776,10 +1143,10 @@ class Http {
  * probe has found a node ID that it knows.
  */
 class Nodes {
-  #given;
+  given;
   /** @type {string[]} */
   #discovered = [];
-  #http;
+  http;
   #current;
   /** @type {Set<string>} */
   #ids = new Set();
@@ -796,8 +1163,8 @@ class Nodes {
 
   /** @param {string[]} given @param {Http} http */
   constructor(given, http) {
-    this.#given = given;
-    this.#http = http;
+    this.given = given;
+    this.http = http;
     this.#current = given[0];
   }
 
@@ -805,9 +1172,14 @@ class Nodes {
     return this.#ids.size > 0;
   }
 
+  /** @returns {boolean} */
+  get knowsOthers() {
+    return this.known.addresses.length > 1 || this.#ids.size > 1;
+  }
+
   /** `addresses` begins with the current one. */
   get known() {
-    return { addresses: [...new Set([this.#current, ...this.#given, ...this.#discovered])], given: this.#given, ids: this.#ids };
+    return { addresses: [...new Set([this.#current, ...this.given, ...this.#discovered])], given: this.given, ids: this.#ids };
   }
 
   /** @param {Deadline} limit */
@@ -815,35 +1187,35 @@ class Nodes {
     if (this.#search && this.#awaitsSearch) {
       await within(this.#search, Math.min(3 * PROBE_MS + 1000, limit.at - performance.now()), limit.signal);
     }
-    if (!this.#given.includes(this.#current) && performance.now() >= this.#returnAt) {
+    if (!this.given.includes(this.#current) && performance.now() >= this.#returnAt) {
       this.#returnAt = performance.now() + RETURN_MS;
-      this.#find(this.#given).then(found => { this.#current = found ?? this.#current; });
+      this.#find(this.given).then(found => { this.#current = found ?? this.#current; });
     }
     return this.#current;
   }
 
   /**
-   * Adopts the nodes in a status. Returns false instead if it comes from a discovered address in another cluster.
-   * @param {string} reporter
-   * @param {{ node?: { id: string }, nodes: { id: string, apiAddress: string | null }[], leader: string | null }} status
+   * Adopts the nodes that may vote. Returns false instead for a status from a discovered address in another cluster.
+   * @param {string} reporter @param {Membership} status
    */
   learn(reporter, { node, nodes, leader }) {
     const ids = [node, ...nodes].map(each => each?.id).filter(id => id);
     const isSameCluster = ids.some(id => this.#ids.has(id));
-    if (!isSameCluster && !this.#given.includes(reporter)) {
+    if (!isSameCluster && !this.given.includes(reporter)) {
       if (!this.#foreign.has(reporter)) warn(`${reporter} belongs to another cluster, so it is not used.`);
       this.#foreign.add(reporter);
       return false;
     }
-    const addresses = nodes.filter(each => each.apiAddress).map(each => urlOf(each.apiAddress, new URL(reporter).protocol));
+    const advertised = nodes.filter(each => !each.computeOnly).map(each => each.apiAddress ?? "");
+    const addresses = advertised.filter(Boolean).map(address => urlOf(address, new URL(reporter).protocol));
     // A node without a leader, or a new leader, may not know every node yet.
-    const isPartial = !leader || addresses.length < nodes.length;
+    const isPartial = !leader || nodes.length === 0 || !advertised.every(Boolean);
     if (isSameCluster && isPartial) {
       ids.push(...this.#ids);
       addresses.push(...this.#discovered);
     }
     this.#ids = new Set(ids);
-    this.#discovered = [...new Set(addresses)].filter(address => !this.#given.includes(address));
+    this.#discovered = [...new Set(addresses)].filter(address => !this.given.includes(address));
     return true;
   }
 
@@ -859,14 +1231,14 @@ class Nodes {
     if (failed !== this.#current) return;
     this.#isFailing = true;
     this.#failed.add(failed);
-    const wasGiven = this.#given.includes(failed);
-    const untried = this.#given.find(node => !this.#failed.has(node));
+    const wasGiven = this.given.includes(failed);
+    const untried = this.given.find(node => !this.#failed.has(node));
     if (wasGiven && untried) {
       this.#current = untried;
       return;
     }
-    for (const node of this.#given) this.#failed.delete(node);
-    if (wasGiven) this.#current = this.#given[0];
+    for (const node of this.given) this.#failed.delete(node);
+    if (wasGiven) this.#current = this.given[0];
     // What responds may be a load balancer, whose nodes are out of reach. It is retried while they are probed.
     this.#awaitsSearch = !(wasGiven && responded);
     this.#search ??= this.#move(wasGiven).finally(() => { this.#search = undefined; });
@@ -874,7 +1246,7 @@ class Nodes {
 
   /** @param {boolean} wasGiven */
   async #move(wasGiven) {
-    let found = await this.#find(wasGiven ? [] : this.#given);
+    let found = await this.#find(wasGiven ? [] : this.given);
     found ??= await this.#find(this.#discovered.filter(node => !this.#failed.has(node)));
     if (!found) {
       const tried = this.#discovered.filter(node => this.#failed.has(node));
@@ -883,7 +1255,7 @@ class Nodes {
     }
     if (this.#isFailing && (found || !wasGiven)) {
       this.#returnAt = performance.now() + RETURN_MS;
-      this.#current = found ?? this.#given[0];
+      this.#current = found ?? this.given[0];
     }
   }
 
@@ -901,7 +1273,7 @@ class Nodes {
   async #probe(node) {
     // After a timeout, the `fetch` of Node.js would keep connecting, and thus keep the process alive.
     const request = { method: "GET", headers: new Headers({ Accept: "application/json" }), isFresh: true };
-    const { response, json } = await this.#http.send(`${node}/status`, PROBE_MS, request);
+    const { response, json } = await this.http.send(`${node}/status`, PROBE_MS, request);
     if (!response.ok || !this.learn(node, json)) throw new Error(`${node} is not a node of this cluster.`);
     return node;
   }
@@ -918,16 +1290,23 @@ function splitAddresses(nodes) {
   return names;
 }
 
+/** @typedef {Error & { code?: string, cause?: any }} Failure */
+
+/** A response tells more than a rejected certificate, and that more than silence. @param {Failure} failure @returns {number} */
+function rankOf(failure) {
+  if (failure instanceof Refused) return 2;
+  return /CERT|UNABLE_TO_/.test((failure.cause ?? failure).code ?? "") ? 1 : 0;
+}
+
 /** The transport of a `Cluster`: it repeats each request, on one node or another, until there is a final answer. */
 class Connection {
   /** The addresses that the user gave, if any. */
   #names;
-  #mayUseLogin;
+  #hasCa;
   /** @type {Promise<void> | undefined} */
   #configured;
-  /** What errors say about a login. */
-  #origin = "";
-  #http;
+  /** Why a login is not used, until a request has succeeded without it. */
+  #hint = "";
   #nodes;
   #retryTimeoutMs;
   #discoverAt = 0;
@@ -947,33 +1326,53 @@ class Connection {
   constructor(nodes, token, caFile, retryTimeout) {
     if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
     this.#names = nodes === undefined ? [] : splitAddresses(nodes);
-    // With another CA, the saved token could reach another cluster.
-    this.#mayUseLogin = isNode && !caFile;
-    this.#http = new Http(token, caFile);
-    this.#nodes = this.#toNodes(["127.0.0.1:5000"], caFile ? "https:" : "http:");
+    this.#hasCa = Boolean(caFile);
+    const given = this.#listGiven([DEFAULT_NODE], caFile ? "https:" : "http:");
+    this.#nodes = new Nodes(given, new Http(token, caFile, given));
     this.#retryTimeoutMs = 1000 * retryTimeout;
   }
 
-  /** @param {string[]} defaults @param {string} scheme */
-  #toNodes(defaults, scheme) {
+  /** What errors say about a login. @returns {string} */
+  get #origin() {
+    return ` ${this.#nodes.http.login?.origin ?? this.#hint}`.trimEnd();
+  }
+
+  /** @param {string[]} defaults @param {string} scheme @returns {string[]} */
+  #listGiven(defaults, scheme) {
     const urls = (this.#names.length > 0 ? this.#names : defaults).map(node => urlOf(node, scheme));
     // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
-    return new Nodes([...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))], this.#http);
+    return [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
   }
 
   /** This must precede the first request, since a constructor cannot await files. */
   async #configure() {
-    const login = this.#mayUseLogin ? await findLogin(this.#names) : undefined;
-    if (login) {
-      this.#nodes = this.#toNodes(login.nodes, "https:");
-      this.#origin = ` ${login.origin}`;
+    await this.#nodes.http.configure();
+    if (isNode) await this.#findLogin();
+  }
+
+  /** @returns {Promise<void>} */
+  async #findLogin() {
+    const lookup = new LoginLookup(this.#names, this.#hasCa), { http } = this.#nodes;
+    const login = http.login ?? await lookup.find();
+    if (login && !http.login) {
+      const given = this.#listGiven(login.nodes, "https:");
+      this.#nodes = new Nodes(given, await http.withLogin(login, this.#names.length > 0 || !login.isOfUser ? given : []));
     }
-    await this.#http.configure(login);
+    this.#hint = login ? "" : lookup.hint;
+  }
+
+  /** @param {Nodes} nodes @param {string} reporter @param {Membership} status @returns {Promise<void>} */
+  async #learn(nodes, reporter, status) {
+    if (!nodes.learn(reporter, status)) throw new Error(`${reporter} belongs to another cluster.`);
+    const { login } = nodes.http;
+    if (!login?.isOfUser) return;
+    await login.follow(reporter, status);
+    nodes.given = this.#listGiven(login.nodes, "https:");
   }
 
   /** What a worker thread needs to send requests of its own. */
   getTarget() {
-    return { ...this.#nodes.known, ...this.#http.credentials };
+    return { ...this.#nodes.known, ...this.#nodes.http.credentials };
   }
 
   /** @param {string} message */
@@ -1008,20 +1407,25 @@ class Connection {
     if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
     const pollEnd = performance.now() + 1000 * wait;
     let node, repeats = 0, isFresh = false, waitMs = 1000 * wait, retryEnd = Infinity;
+    /** @type {Map<string, Failure>} */
+    const failures = new Map();
     const attempt = async () => {
-      node = await this.#nodes.choose(limit);
+      const nodes = this.#nodes;
+      node = await nodes.choose(limit);
       waitMs = Math.max(0, Math.min(waitMs, pollEnd - performance.now()));
       // Uploads get an extra second per 16 kB.
       const timeoutMs = Math.ceil(Math.min(30000 + waitMs + size / 16, Math.max(limit.allowanceMs, waitMs + limit.minAttemptMs)));
       const url = `${node}${path}?${new URLSearchParams({ ...query, ...waitMs > 0 && { wait: time(waitMs / 1000) } })}`;
-      const answer = await this.#http.send(url, timeoutMs, { method, headers, isFresh, signal, ...body });
-      if (isStatus && answer.response.ok && !this.#nodes.learn(node, answer.json)) {
-        throw new Error(`${node} belongs to another cluster.`);
-      }
+      const answer = await nodes.http.send(url, timeoutMs, { method, headers, isFresh, signal, ...body });
+      // That is a fault of the address, and another one may work.
+      if (answer.json?.type === "/problems/https-required") throw new Error(printable(answer.json.detail));
+      if (isStatus && answer.response.ok) await this.#learn(nodes, node, answer.json);
       return answer;
     };
     const shortSlots = isUpkeep ? upkeepSlots : requestSlots;
     for (;;) {
+      // A node that was down could not show that it belongs to a login.
+      if (this.#hint && this.#names.length > 0) await this.#findLogin();
       const slots = waitMs > 0 ? longPollSlots : shortSlots, queuedAt = performance.now();
       const { response, json, error } = await slots.run(() => {
         this.#throwIfOutageLasts(queuedAt);
@@ -1031,6 +1435,7 @@ class Connection {
       if (response) failure = response.ok ? findRejection?.(json) : toRefused(response.status, json);
       if (response && !failure) {
         this.#nodes.succeed(node);
+        this.#hint = "";
         this.#outage = undefined;
         onSuccess?.(response);
         return json;
@@ -1056,11 +1461,23 @@ class Connection {
       this.#outage = { since: this.#outage?.since ?? now, error: failure };
       waitMs = 0;
       retryEnd = Math.min(retryEnd, now + this.#retryTimeoutMs);
-      if (now >= retryEnd) throw failure;
+      failures.set(node, failure);
+      if (now >= retryEnd) throw this.#chooseFailure(failures, node);
       if (!isBackpressure) this.#nodes.failOver(node, Boolean(response));
       const delayMs = response ? retryDelayMs(response.headers.get("Retry-After")) : randomBetween(100, 200);
       await sleep(Math.min(delayMs, retryEnd - now, limit.at - now), signal);
     }
+  }
+
+  /**
+   * Returns the most telling failure of the given addresses and the last one, and of equal ones the first.
+   * @param {Map<string, Failure>} failures @param {string} last @returns {Failure}
+   */
+  #chooseFailure(failures, last) {
+    const current = [...failures].filter(([address]) => address === last || this.#nodes.given.includes(address));
+    const [[node, failure]] = current.sort(([, a], [, b]) => rankOf(b) - rankOf(a));
+    if (!this.#origin || failure instanceof Refused) return failure;
+    return Object.defineProperty(failure, "message", { value: this.#describeUnreachable(node, failure), writable: true });
   }
 
   /**
@@ -1096,7 +1513,7 @@ class Connection {
   /** Learns the nodes' addresses, and throws Refused if one of them is too old. @param {Deadline} limit */
   async #discover(limit) {
     // Membership changes, and a new cluster may not know all of its nodes yet.
-    this.#discoverAt = performance.now() + (this.#nodes.known.addresses.length > 1 ? 60000 : 1000);
+    this.#discoverAt = performance.now() + (this.#nodes.knowsOthers ? 60000 : 1000);
     const old = (await this.status(limit)).nodes.find(node => node.alive && OUTDATED.test(node.version));
     this.#isSupported = !old;
     if (!old) return;
@@ -1119,9 +1536,16 @@ class Connection {
   #warnIfNeverReached(node, error) {
     if (this.#nodes.hasAnswered || this.#hasWarned) return;
     this.#hasWarned = true;
+    warn(`${this.#describeUnreachable(node, error)} Retrying.`);
+  }
+
+  /** @param {string} node @param {Failure} error @returns {string} */
+  #describeUnreachable(node, error) {
     const cause = error.cause ?? error, { code = "" } = cause;
     const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
-    warn(`${node} is unreachable (${messageOf(cause).trim()}).${hint}${this.#origin} Retrying.`);
+    const text = `${node} is unreachable (${messageOf(cause).trim()}).${hint}${this.#origin}`;
+    if (!this.#nodes.http.login?.isOfUser) return text;
+    return `${text} If all its addresses have changed, run 'jobnode login' with an invitation from 'jobnode invite client'.`;
   }
 }
 

@@ -19,6 +19,7 @@ import copy
 import email.utils
 import errno
 import functools
+import glob
 import hashlib
 import http.client
 import inspect
@@ -78,6 +79,13 @@ _NEEDS_ESCAPE = re.compile(r"[\x00-\x1f\x7f-\x9f\udc80-\udcff␛]")
 _MAX_IDS = 100
 
 _DEFAULT_HASH = "sha512"
+_DEFAULT_NODE = "127.0.0.1:5000"
+
+# A login's addresses are tried in turn, and may be private to the cluster's network.
+_MAX_SAVED_NODES = 8
+_SAVED_CONNECT_SECONDS = 5
+
+_MACHINE_RECORDS = "/var/lib/jobnode-state"
 
 # A probe asks an address for its status, before the client moves there.
 _PROBE_SECONDS = 2
@@ -357,57 +365,308 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_shared.reset)
 
 
-@dataclass(frozen=True)
+class _Unreachable(urllib.error.URLError):
+    """Adds the address and the remedy to urllib's error."""
+
+    message = ""
+
+    def __str__(self) -> str:
+        return self.message
+
+
+class _ComputeOnlyError(ssl.SSLError):
+    """A compute-only node has answered at an address that the user has not named."""
+
+
 class _Login:
     """A cluster's addresses, CA and token, as `jobnode login` saves them for a user, and a node keeps them in its data."""
 
-    nodes: list[str]
-    ca_file: Path
-    token: str = field(repr=False)
-    # A sentence for errors, since the user may have forgotten where the address came from.
-    origin: str
-
-
-def _find_login(names: list[str] | None) -> _Login | None:
-    """Returns the first readable login that lists all of these addresses. Its token must reach no other, and only over TLS."""
-    home = _variable("XDG_CONFIG_HOME") or _variable("APPDATA") or (_variable("HOME") and f"{_variable('HOME')}/.config")
-    of_user = [Path(home, "jobnode", "login")] if home else []
-    if data := _variable("JOBNODE_DATA_DIR"):
-        folders = [Path(data, "credentials"), *of_user]
-    else:
-        folders = [*of_user, Path("/var/lib/jobnode/credentials"), Path("jobnode-data/credentials")]
-    for folder in folders:
-        # Unlike Path.is_file, this also answers for a folder that belongs to somebody else.
-        if not os.path.isfile(folder / "nodes"):
-            continue
-        nodes = _read_text(folder / "nodes").split()
-        saved = {_url(node, "https").lower() for node in nodes}
-        if not saved or not all(url.startswith("https:") for url in saved):
+    def __init__(self, folder: Path, is_of_user: bool) -> None:
+        self.folder = folder.absolute()
+        self.is_of_user = is_of_user
+        self.nodes = _read_text(folder / "nodes").split()
+        if not self.nodes or not _are_https(self.nodes):
             raise ValueError(f"{folder} has no list of HTTPS addresses. Run 'jobnode login' again, or 'jobnode logout'.")
-        if all(_url(name, "https").lower() in saved for name in names or ()):
-            origin = f"This is the node whose data is in {folder.absolute().parent}."
-            if folder in of_user:
-                origin = f"This is the cluster at {nodes[0]}, from 'jobnode login'; 'jobnode logout' forgets it."
-            return _Login(nodes, folder / "ca.pem", _find_token(str(folder / "token")) or "", origin)
-    return None
+        self.ca = _read_ca(folder / "ca.pem")
+        # The addresses that the cluster does not know as its own, such as public ones.
+        self._via = _read_if_present(folder / "via").split()
+
+    @property
+    def origin(self) -> str:
+        """A sentence for errors, since the user may have forgotten where the address came from."""
+        if self.is_of_user:
+            return f"This is the cluster at {self.nodes[0]}, from 'jobnode login'; 'jobnode logout' forgets it."
+        return f"This is the node whose data is in {self.folder.parent}."
+
+    def is_for(self, names: list[str]) -> bool:
+        """Whether these addresses are saved ones, or lead to its cluster. A node's own login is for that node alone."""
+        urls = {_url(name, "https").lower() for name in names}
+        if urls <= {_url(node, "https").lower() for node in self.nodes}:
+            return True
+        if self.is_of_user:
+            return any(self.fetch_certificate(url) for url in urls)
+        return len(urls) == 1 and self.fetch_certificate(urls.pop()) in _read_certificates(self.folder / "node.pem")
+
+    def fetch_certificate(self, url: str) -> bytes | None:
+        """Returns the certificate at an address, if this login's CA has signed it. No request is sent."""
+        _, host, port = _origin_of(url)
+        try:
+            with _connect((host or "", port), _PROBE_SECONDS, None) as plain:
+                with _tls_context(self.ca, checks_name=False).wrap_socket(plain, server_hostname=host) as secure:
+                    return secure.getpeercert(binary_form=True)
+        except OSError:
+            return None
+
+    def follow(self, reporter: str, status: dict[str, Any]) -> None:
+        """Saves the current voters in place of the earlier ones. The address that has just answered comes first."""
+        voters = [node["apiAddress"] for node in status["nodes"] if node["role"] != "worker"]
+        if not status["leader"] or not voters:
+            return
+        reached = [node for node in self.nodes + voters if node and _url(node, "https") == reporter]
+        # A new leader may not know every address yet, and those that it knows may be out of reach.
+        kept = [] if reached and all(voters) else self.nodes
+        nodes: list[str] = list(dict.fromkeys(filter(None, reached + self._via + voters + kept)))[:_MAX_SAVED_NODES]
+        if nodes[0] == self.nodes[0] and set(nodes) == set(self.nodes):
+            return
+        self.nodes = nodes
+        temporary = self.folder / f"nodes.{uuid.uuid4().hex}"
+        # The login may be read-only, or gone. The next client then learns the addresses again.
+        with contextlib.suppress(OSError), contextlib.ExitStack() as cleanup:
+            cleanup.callback(temporary.unlink, missing_ok=True)
+            with open(temporary, "x", encoding="utf-8") as file:
+                file.write("".join(f"{node}\n" for node in nodes))
+                file.flush()
+                os.fsync(file.fileno())
+            # The folder is private. Its owner must be able to read what root has written.
+            temporary.chmod(0o644)
+            if _read_ca(self.folder / "ca.pem") == self.ca:
+                temporary.replace(self.folder / "nodes")
+
+
+@dataclass(frozen=True)
+class _Record:
+    """What this machine remembers about an enrolled node. If the file is damaged, only the port is known."""
+
+    port: int
+    listen: str = ""
+    cluster: str = ""
+    directory: str = ""
+
+    @property
+    def folder(self) -> Path:
+        return Path(self.directory, "credentials")
+
+    @property
+    def is_present(self) -> bool:
+        fingerprints = ",".join(hashlib.sha256(ca).hexdigest() for ca in _read_certificates(self.folder / "ca.pem"))
+        return bool(self.cluster) and fingerprints == self.cluster
+
+
+class _LoginLookup:
+    """Finds the login for the addresses that the user has named, if any. All clients follow the same rules."""
+
+    def __init__(self, names: list[str], has_ca: bool) -> None:
+        self._names = names
+        self._has_ca = has_ca
+        self._data = _variable("JOBNODE_DATA_DIR")
+        home = _variable("XDG_CONFIG_HOME") or _variable("APPDATA") or (_variable("HOME") and f"{_variable('HOME')}/.config")
+        self._of_user = [Path(home, "jobnode", "login")] if home else []
+        self._working = Path("jobnode-data/credentials")
+        # For errors: why a login that exists is not used.
+        self.hint = ""
+
+    def find(self) -> _Login | None:
+        for folder in self._list_folders():
+            # Unlike Path.is_file, this also answers for a folder that belongs to somebody else.
+            if not os.path.isfile(folder / "nodes"):
+                continue
+            reason = self._find_objection(folder)
+            if not reason:
+                login = _Login(folder, folder in self._of_user)
+                if login.is_for(self._names):
+                    self._warn_of_other_node(login)
+                    return login
+                reason = "none of its nodes answers at that address"
+            self.hint = self.hint or f"The login in {folder.absolute()} is not used, because {reason}."
+        if not self._names and not self._has_ca:
+            self._require_no_record()
+        return None
+
+    @functools.cached_property
+    def _records(self) -> list[_Record]:
+        named = self._data and os.path.realpath(self._data)
+        meant = [each for each in _read_records() if not named or (each.directory and os.path.realpath(each.directory) == named)]
+        return list({record.listen: record for record in meant}.values())
+
+    def _list_folders(self) -> Iterator[Path]:
+        if self._data:
+            yield from [Path(self._data, "credentials"), *self._of_user]
+            return
+        yield from [*self._of_user, Path("/var/lib/jobnode/credentials"), self._working]
+        yield from (record.folder for record in self._choose_records() if record.is_present)
+
+    def _choose_records(self) -> list[_Record]:
+        """Without an address: the node on the default port, or else the only one. A script's own node comes before the latter."""
+        port = _port_of(self._names[0] if self._names else _DEFAULT_NODE)
+        on_port = [record for record in self._records if record.port == port]
+        if self._names or len(on_port) == 1:
+            return on_port
+        if len(self._records) == 1 and (self._data or not (glob.glob("jobnode-data/*") or _is_default_open())):
+            return self._records
+        return []
+
+    def _find_objection(self, folder: Path) -> str | None:
+        if self._has_ca:
+            return "a CA is given"
+        if not _are_https(self._names):
+            return "the address is not for HTTPS"
+        if folder in self._of_user:
+            # The container image sets the variable even if no node runs.
+            names_node = self._data and (self._data != "/data" or glob.glob("/data/*"))
+            return "JOBNODE_DATA_DIR is set" if names_node and not self._names else None
+        if folder == self._working and not self._data:
+            if not {folder.parent.lstat().st_uid, folder.lstat().st_uid} <= _trusted_users():
+                return "it belongs to another user, and JOBNODE_DATA_DIR does not name it"
+        others = [record.folder for record in self._records if record.is_present and not record.folder.samefile(folder)]
+        if any(_read_if_present(other / "nodes") == _read_text(folder / "nodes") for other in others):
+            return "this machine has recorded another node at its address"
+        return None
+
+    def _require_no_record(self) -> None:
+        """If a recorded node is meant, whatever answers at the default address without TLS is another."""
+        if directories := " and ".join(record.directory for record in self._records if record.directory):
+            self.hint = f"This machine's records name {directories}. To use such a node, set JOBNODE_DATA_DIR to it."
+        for record in self._choose_records():
+            self.hint = (
+                f"This machine's node on port {record.port} has no credentials that this user can read. "
+                "'jobnode status' says what to do.")
+            if self._data or record.port == _port_of(_DEFAULT_NODE):
+                raise OSError(self.hint)
+
+    def _warn_of_other_node(self, login: _Login) -> None:
+        if self._names or self._data or login.nodes == [_DEFAULT_NODE] or not _is_default_open():
+            return
+        if _is_node_at_default() and not login.fetch_certificate(_url(_DEFAULT_NODE, "https")):
+            _warn(f"the node at {_DEFAULT_NODE} is not used. {login.origin}")
+
+
+def _trusted_users() -> set[int]:
+    """Root, this user, and the one who ran sudo. On Windows, every file's owner is 0."""
+    user = os.geteuid() if hasattr(os, "geteuid") else 0
+    caller = _variable("SUDO_UID")
+    return {0, int(caller) if user == 0 and caller.isdecimal() else user}
+
+
+def _list_record_folders() -> list[str]:
+    """The machine's folders, this user's, and under sudo those of both users."""
+    state = _variable("XDG_STATE_HOME")
+    if sys.platform == "win32":
+        return [os.path.join(state or _variable("LOCALAPPDATA"), "jobnode")]
+    states = [state if os.path.isabs(state) else os.path.expanduser("~/.local/state")]
+    users = {str(user) for user in _trusted_users()}
+    if os.geteuid() == 0 and len(users) > 1:
+        accounts = [line.split(":") for line in _read_if_present("/etc/passwd").splitlines()]
+        states += [f"{account[5]}/.local/state" for account in accounts if len(account) > 5 and account[2] in users]
+    return [_MACHINE_RECORDS, f"{_MACHINE_RECORDS}/users", *(f"{each}/jobnode" for each in states)]
+
+
+def _read_records() -> list[_Record]:
+    """Returns this machine's records that no other user can have planted, the oldest first."""
+    found: list[tuple[float, _Record]] = []
+    for folder in filter(os.path.isabs, _list_record_folders()):
+        for path in glob.glob(os.path.join(glob.escape(folder), "node-*")):
+            name = re.fullmatch(r"node-(\d+)-[^-]{8}", os.path.basename(path))
+            # A starting node replaces its record.
+            with contextlib.suppress(FileNotFoundError):
+                file = os.lstat(path)
+                is_trusted = folder == _MACHINE_RECORDS or file.st_uid in _trusted_users()
+                if name and is_trusted and stat.S_ISREG(file.st_mode) and (record := _read_record(path, int(name[1]))):
+                    found.append((file.st_mtime, record))
+    return [record for _, record in sorted(found, key=lambda each: each[0])]
+
+
+def _read_record(path: str, port: int) -> _Record | None:
+    """Returns None for the record of another machine that shares this home."""
+    head, _, directory = _read_if_present(path).partition("\ndata-dir ")
+    fields = dict(line.partition(" ")[::2] for line in head.split("\n"))
+    if not directory.endswith("\n") or not os.path.isabs(directory) or "\0" in directory:
+        return _Record(port)
+    if not path.startswith(f"{_MACHINE_RECORDS}/") and fields.get("machine") != _machine_id():
+        return None
+    return _Record(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1])
+
+
+def _machine_id() -> str:
+    """The XXH32 of the system's ID, which has 32 digits; empty if there is none."""
+    digits = _read_if_present("/etc/machine-id").strip().encode()
+    if len(digits) != 32:
+        return ""
+    prime1, prime2, prime3, mask = 2654435761, 2246822519, 3266489917, 0xFFFFFFFF
+
+    def rotate(value: int, bits: int) -> int:
+        return value << bits | (value & mask) >> (32 - bits)
+
+    lanes = [prime1 + prime2, prime2, 0, -prime1]
+    for i in range(8):
+        lanes[i % 4] = rotate(lanes[i % 4] + int.from_bytes(digits[4 * i:4 * i + 4], "little") * prime2, 13) * prime1
+    mixed = (sum(map(rotate, lanes, (1, 7, 12, 18))) + len(digits)) & mask
+    for shift, factor in (15, prime2), (13, prime3), (16, 1):
+        mixed = (mixed ^ mixed >> shift) * factor & mask
+    return f"{mixed:08x}"
+
+
+def _is_default_open() -> bool:
+    with socket.socket() as probe:
+        probe.settimeout(_CONNECT_DELAY_SECONDS)
+        return probe.connect_ex(("127.0.0.1", _port_of(_DEFAULT_NODE))) == 0
+
+
+def _is_node_at_default() -> bool:
+    """Sends no secret, and so accepts any certificate."""
+    anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    anybody.check_hostname = False
+    anybody.verify_mode = ssl.CERT_NONE
+    plain = http.client.HTTPConnection(_DEFAULT_NODE, timeout=_PROBE_SECONDS)
+    for connection in plain, http.client.HTTPSConnection(_DEFAULT_NODE, timeout=_PROBE_SECONDS, context=anybody):
+        with contextlib.suppress(*_TRANSPORT_ERRORS), contextlib.closing(connection):
+            connection.request("GET", "/livez")
+            if connection.getresponse().status == 200:
+                return True
+    return False
 
 
 class _Http:
-    """Sends single requests with the client's token and CA."""
+    """Sends single requests with the client's token and CA.
 
-    def __init__(self, token: str | None, ca_file: str | os.PathLike[str] | None, saved_token: str | None) -> None:
+    A login's CA signs for one cluster only, so the names in a certificate do not matter then: NAT may hide a node's own.
+    A compute-only node is trusted only at the addresses that the user has `named`.
+    """
+
+    def __init__(self, token: str | None, ca_file: str | os.PathLike[str] | None, named: list[str]) -> None:
+        self._named = set(map(_origin_of, named))
+        self.login: _Login | None = None
         self._token_file = ""
         if token is None:
             file = _variable("JOBNODE_TOKEN_FILE")
-            token = _find_token(file) or saved_token
+            token = _find_token(file)
             self._token_file = file and os.path.abspath(file)
         self._token = token and token.strip("\ufeff \t\r\n")
         # The error for an invalid header would quote it.
         if self._token and re.search("[^ -~]", self._token):
             raise ValueError("The token has a character that no token has: copy it again.")
         # Keep the content rather than the path: a pickled client may run on another machine.
-        self._ca = _read_text(ca_file).encode("ascii", "ignore").decode() if ca_file else None
-        _opener(self._ca, True)
+        self._ca = _read_ca(ca_file) if ca_file else None
+        _opener(self._ca, True, True)
+
+    def with_login(self, login: _Login, named: list[str]) -> _Http:
+        """Returns a copy, so that no request that is under way without TLS gets the login's token."""
+        other = copy.copy(self)
+        other.login = login
+        other._ca = login.ca
+        other._named = set(map(_origin_of, named))
+        if self._token is None:
+            other._token = _find_token(str(login.folder / "token"))
+        return other
 
     def open(
         self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float, abort: _Abort | None = None,
@@ -423,9 +682,10 @@ class _Http:
             authorization = {"Authorization": f"Bearer {token}"} if token and may_send_token else {}
             blocks = iter(functools.partial(body.read, 1 << 16), b"") if body else None
             request = urllib.request.Request(url, blocks, {**headers, **authorization}, method=method)
-            vars(request)["abort"] = abort
+            connect_timeout = min(timeout, _SAVED_CONNECT_SECONDS) if self.login else timeout
+            vars(request).update(abort=abort, is_named=origin in self._named, connect_timeout=connect_timeout)
             try:
-                return _opener(self._ca, _bypasses_proxy(url)).open(request, timeout=timeout)
+                return _opener(self._ca, not self.login, _bypasses_proxy(url)).open(request, timeout=timeout)
             except urllib.error.HTTPError as rejection:
                 if 300 <= rejection.code < 400 and "Location" in rejection.headers:
                     rejection.close()
@@ -463,7 +723,7 @@ class _Nodes:
     def __init__(self, given: list[str], http: _Http) -> None:
         self.given = given
         self.discovered: list[str] = []
-        self._http = http
+        self.http = http
         self._current = given[0]
         self._ids: frozenset[str] = frozenset()
         self._foreign: frozenset[str] = frozenset()
@@ -482,6 +742,10 @@ class _Nodes:
     def has_answered(self) -> bool:
         return bool(self._ids)
 
+    @property
+    def knows_others(self) -> bool:
+        return len(self.given) + len(self.discovered) > 1 or len(self._ids) > 1
+
     def choose(self, limit: float) -> str:
         if self._search and self._awaits_search:
             self._search.join(min(3 * _PROBE_SECONDS + 1, limit - time.monotonic()))
@@ -491,7 +755,7 @@ class _Nodes:
         return self._current
 
     def learn(self, reporter: str, status: dict[str, Any]) -> bool:
-        """Adopts the nodes in a status. Returns False instead if it comes from a discovered address in another cluster."""
+        """Adopts the nodes that may vote. Returns False instead for a status from a discovered address in another cluster."""
         members = status["nodes"]
         ids = frozenset(node["id"] for node in [status.get("node", {}), *members] if node.get("id"))
         is_same_cluster = not ids.isdisjoint(self._ids)
@@ -500,9 +764,10 @@ class _Nodes:
                 self._foreign |= {reporter}
                 _warn(f"{reporter} belongs to another cluster, so it is not used.")
             return False
-        addresses = [_url(node["apiAddress"], reporter.split("://")[0]) for node in members if node["apiAddress"]]
+        advertised = [node["apiAddress"] for node in members if not node.get("computeOnly")]
+        addresses = [_url(address, reporter.split("://")[0]) for address in advertised if address]
         # A node without a leader, or a new leader, may not know every node yet.
-        is_partial = not status.get("leader") or len(addresses) < len(members)
+        is_partial = not status.get("leader") or not members or not all(advertised)
         if is_same_cluster and is_partial:
             ids |= self._ids
             addresses += self.discovered
@@ -564,7 +829,7 @@ class _Nodes:
 
     def _probe(self, node: str, answers: queue.SimpleQueue[str | None]) -> None:
         try:
-            with self._http.open("GET", f"{node}/status", {"Accept": "application/json"}, None, _PROBE_SECONDS) as response:
+            with self.http.open("GET", f"{node}/status", {"Accept": "application/json"}, None, _PROBE_SECONDS) as response:
                 is_usable = self.learn(node, json.load(response))
         except (*_TRANSPORT_ERRORS, Refused, AttributeError, LookupError, TypeError, ValueError):
             # Nothing listens there, or something other than a node does.
@@ -580,15 +845,13 @@ class _Connection:
     ) -> None:
         node = _variable("JOBNODE_NODE") or None if node is None else node
         ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
-        names = None if node is None else _split_addresses(node)
-        # With another CA, the saved token could reach another cluster.
-        login = None if ca_file else _find_login(names)
-        if login:
-            names, ca_file = names or login.nodes, login.ca_file
-        given = [_url(name, "https" if ca_file else "http") for name in names or ["127.0.0.1:5000"]]
-        self._origin = f" {login.origin}" if login else ""
-        self._http = _Http(token, ca_file, login.token if login else None)
-        self._nodes = _Nodes(given, self._http)
+        self._names = [] if node is None else _split_addresses(node)
+        self._has_ca = bool(ca_file)
+        given = [_url(name, "https" if ca_file else "http") for name in self._names or [_DEFAULT_NODE]]
+        self._nodes = _Nodes(given, _Http(token, ca_file, given))
+        # Why a login is not used, until a request has succeeded without it.
+        self._hint = ""
+        self._find_login()
         self._retry_timeout = retry_timeout
         self._discover_at = 0.0
         self._is_supported = False
@@ -619,38 +882,46 @@ class _Connection:
         headers = _to_headers(body, media_type, key, own_jobs)
         start = body.tell() if body else 0
         repeats, poll_end, retry_end = 0, time.monotonic() + wait, math.inf
+        failures: dict[str, Exception] = {}
         while True:
+            # A node that was down could not show that it belongs to a login.
+            if self._hint and self._names:
+                self._find_login()
             slots = _shared.upkeep if is_upkeep else _shared.requests
             if wait > 0:
                 slots = _shared.long_polls
             if body:
                 body.seek(start)
             error: Exception
-            node, queued_at = "", time.monotonic()
+            nodes, node, queued_at = self._nodes, "", time.monotonic()
             try:
                 with _hold(slots, limit):
                     if outage := self._find_lasting_outage(queued_at):
                         break
-                    node = self._nodes.choose(limit.at)
+                    node = nodes.choose(limit.at)
                     wait = max(0, min(wait, poll_end - time.monotonic()))
                     parameters = urllib.parse.urlencode({**query, "wait": _to_time(wait)} if wait else query)
                     timeout = min(30 + wait, max(limit.allowance(), wait + limit.min_attempt))
-                    with self._http.open(method, f"{node}{path}?{parameters}", headers, body, timeout, limit.abort) as response:
+                    with nodes.http.open(method, f"{node}{path}?{parameters}", headers, body, timeout, limit.abort) as response:
                         found = read(parse(response))
-                if is_status and not self._nodes.learn(node, found):
-                    raise ConnectionError(f"{node} belongs to another cluster.")
-                self._nodes.succeed(node)
+                if is_status:
+                    self._learn(nodes, node, found)
+                nodes.succeed(node)
+                self._hint = ""
                 self._outage = None
                 return found
             except (urllib.error.HTTPError, Refused) as rejection:
                 error = rejection if isinstance(rejection, Refused) else _parse_error(rejection)
-                if self._origin:
-                    error = Refused(error.status, error.kind, f"{error}{self._origin}")
                 may_be_old = not is_status and _is_unknown_to_node(error) and repeats < _OLD_NODE_REPEATS
                 if may_be_old and (repeats > 0 or self._is_mostly_upgraded(limit)):
                     repeats += 1
                     continue
-                if not _is_transient(error.status):
+                if error.kind == "https-required":
+                    # That is a fault of the address, and another one may work.
+                    error = ConnectionError(str(error))
+                elif self._origin:
+                    error = Refused(error.status, error.kind, f"{error}{self._origin}")
+                if _is_final(error):
                     raise error from None
                 delay = _retry_delay(None if isinstance(rejection, Refused) else rejection.headers.get("Retry-After"))
             except _TRANSPORT_ERRORS as problem:
@@ -671,12 +942,57 @@ class _Connection:
             now = time.monotonic()
             self._outage = (self._outage or (now, error))[0], error
             wait, retry_end = 0, min(retry_end, now + self._retry_timeout)
+            failures = {address: failures[address] for address in failures if address in nodes.given} | {node: error}
             if now >= retry_end:
-                raise error
+                raise self._choose_failure(failures)
             if not is_backpressure:
-                self._nodes.fail_over(node, responded=isinstance(error, Refused))
+                nodes.fail_over(node, responded=isinstance(error, Refused))
             limit.sleep(min(delay, retry_end - now))
         raise copy.copy(outage)
+
+    @property
+    def _origin(self) -> str:
+        """What errors say about a login."""
+        login = self._nodes.http.login
+        return f" {login.origin if login else self._hint}".rstrip()
+
+    def _find_login(self) -> None:
+        lookup, http = _LoginLookup(self._names, self._has_ca), self._nodes.http
+        login = http.login or lookup.find()
+        self._hint = "" if login else lookup.hint
+        if login and not http.login:
+            given = [_url(name, "https") for name in self._names or login.nodes]
+            self._nodes = _Nodes(given, http.with_login(login, given if self._names or not login.is_of_user else []))
+
+    def _learn(self, nodes: _Nodes, reporter: str, status: dict[str, Any]) -> None:
+        if not nodes.learn(reporter, status):
+            raise ConnectionError(f"{reporter} belongs to another cluster.")
+        login = nodes.http.login
+        if login and login.is_of_user:
+            login.follow(reporter, status)
+            nodes.given = [_url(name, "https") for name in self._names or login.nodes]
+
+    def _choose_failure(self, failures: dict[str, Exception]) -> Exception:
+        """Returns the most telling of the addresses' failures, and of equal ones the first."""
+        node = max(failures, key=lambda address: _rank(failures[address]))
+        error = failures[node]
+        if not self._origin or not isinstance(error, OSError):
+            return error
+        # The class and the number stay, since programs catch them.
+        message = self._describe_unreachable(node, error)
+        if not isinstance(error, urllib.error.URLError):
+            return type(error)(error.errno, message) if error.errno else type(error)(message)
+        explained = _Unreachable(error.reason)
+        explained.message = message
+        return explained
+
+    def _describe_unreachable(self, node: str, error: Exception) -> str:
+        reason = error.reason if isinstance(error, urllib.error.URLError) else error
+        text = f"{node} is unreachable ({reason}).{_tls_hint(reason)}{self._origin}"
+        login = self._nodes.http.login
+        if login and login.is_of_user:
+            text += " If all its addresses have changed, run 'jobnode login' with an invitation from 'jobnode invite client'."
+        return text
 
     def _find_lasting_outage(self, queued_at: float) -> Exception | None:
         """Returns the error of an outage that a request has spent its retry timeout queuing behind.
@@ -720,8 +1036,7 @@ class _Connection:
     def _discover(self, limit: _Deadline) -> None:
         """Learns the nodes' addresses, and raises Refused if one of them is too old."""
         # Membership changes, and a new cluster may not know all of its nodes yet.
-        knows_others = len(self._nodes.given) + len(self._nodes.discovered) > 1
-        self._discover_at = time.monotonic() + (60 if knows_others else 1)
+        self._discover_at = time.monotonic() + (60 if self._nodes.knows_others else 1)
         for node in self.status(limit)["nodes"]:
             if node.get("alive") and _OUTDATED.match(node["version"]):
                 self._is_supported = False
@@ -739,8 +1054,7 @@ class _Connection:
     def _warn_if_never_reached(self, node: str, error: Exception) -> None:
         if not self._nodes.has_answered and not self._has_warned:
             self._has_warned = True
-            reason = getattr(error, "reason", error)
-            _warn(f"{node} is unreachable ({reason}).{_tls_hint(reason)}{self._origin} Retrying.")
+            _warn(f"{self._describe_unreachable(node, error)} Retrying.")
 
 
 class _Scope:
@@ -2179,15 +2493,24 @@ def _warn(message: str) -> None:
     _log.warning("jobnode: %s", _printable(message))
 
 
+def _rank(error: Exception) -> int:
+    """A response tells more than a rejected certificate, and that more than silence."""
+    if isinstance(error, Refused):
+        return 2
+    return 1 if isinstance(getattr(error, "reason", None), (ssl.SSLCertVerificationError, _ComputeOnlyError)) else 0
+
+
 def _tls_hint(error: object) -> str:
     """Says what to do about a TLS error; empty for any other. The numbers are OpenSSL's X509_V_ERR codes."""
+    if isinstance(error, _ComputeOnlyError):
+        return " Use the address of a voter."
     if not isinstance(error, ssl.SSLCertVerificationError):
         return " If the node has no --api-cert, use http://." if isinstance(error, ssl.SSLError) else ""
     if error.verify_code in (9, 10):
         return " Check this machine's clock, or replace the node's --api-cert."
     if error.verify_code in (62, 64):
         return " Use a name that is in the node's certificate, or issue one for this name."
-    return " If the cluster has a private CA, pass its ca.pem as ca_file or set JOBNODE_CA."
+    return " If the cluster has a private CA, run 'jobnode login', or pass its ca.pem as ca_file or set JOBNODE_CA."
 
 
 def _warn_of_names(results: list[Result]) -> None:
@@ -2222,6 +2545,26 @@ def _read_text(path: str | os.PathLike[str]) -> str:
     """Reads UTF-8, or the UTF-16 that PowerShell writes."""
     content = Path(path).read_bytes()
     return content.decode("utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", "replace")
+
+
+def _read_if_present(path: str | os.PathLike[str]) -> str:
+    """A file that is missing, or hidden from this user, counts as empty."""
+    try:
+        return _read_text(path)
+    except (FileNotFoundError, NotADirectoryError, PermissionError):
+        return ""
+
+
+def _read_ca(path: str | os.PathLike[str]) -> str:
+    text = _read_text(path).encode("ascii", "ignore").decode()
+    # Given no text, ssl would trust the machine's CAs.
+    if not text:
+        raise ssl.SSLError(errno.EINVAL, f"{path} is not a certificate in PEM format.")
+    return text
+
+
+def _read_certificates(path: Path) -> list[bytes]:
+    return [base64.b64decode(text) for text in re.findall("BEGIN CERTIFICATE-----([^-]+)-", _read_if_present(path))]
 
 
 def _find_token(file: str) -> str | None:
@@ -2271,6 +2614,14 @@ def _url(node: str, scheme: str) -> str:
     return node.rstrip("/")
 
 
+def _are_https(names: list[str]) -> bool:
+    return all(_origin_of(_url(name, "https"))[0] == "https" for name in names)
+
+
+def _port_of(name: str) -> int:
+    return _origin_of(_url(name, "https"))[2]
+
+
 def _origin_of(url: str) -> tuple[str, str | None, int]:
     parts = urllib.parse.urlsplit(url)
     return parts.scheme, parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)
@@ -2308,15 +2659,24 @@ class _NoRedirectHandler(urllib.request.HTTPRedirectHandler):
 
 
 class _ConnectionHandler(urllib.request.HTTPSHandler, urllib.request.HTTPHandler):
-    """Makes connections that get past a silent address, and that an `_Abort` can end."""
+    """Makes connections that get past a silent address, that an `_Abort` can end, and that only trusted nodes get."""
 
     def do_open(self, http_class: Any, req: urllib.request.Request, **settings: Any) -> Any:
         abort = vars(req)["abort"]
 
+        def create_connection(place: tuple[str, int], timeout: float, source: object) -> socket.socket:
+            connected = _connect(place, vars(req)["connect_timeout"], abort)
+            connected.settimeout(timeout)
+            return connected
+
         class Connection(http_class):
             def connect(self) -> None:
-                self._create_connection = lambda place, timeout, source: _connect(place, timeout, abort)
+                self._create_connection = create_connection
                 super().connect()
+                if isinstance(self.sock, ssl.SSLSocket) and not vars(req)["is_named"]:
+                    certificate: Any = self.sock.getpeercert()
+                    if (("organizationalUnitName", "compute-only"),) in certificate["subject"]:
+                        raise _ComputeOnlyError(errno.EACCES, "it is a compute-only node")
                 if abort:
                     abort.watch(self.sock)
 
@@ -2366,10 +2726,16 @@ def _connect(place: tuple[str, int], timeout: float, abort: _Abort | None) -> so
     raise error
 
 
+def _tls_context(ca: str | None, checks_name: bool) -> ssl.SSLContext:
+    context = ssl.create_default_context(cadata=ca)
+    context.check_hostname = checks_name
+    return context
+
+
 @functools.lru_cache(16)
-def _opener(ca: str | None, bypass_proxy: bool) -> urllib.request.OpenerDirector:
+def _opener(ca: str | None, checks_name: bool, bypass_proxy: bool) -> urllib.request.OpenerDirector:
     """Cached outside the client, because an SSL context cannot be pickled."""
-    handler = _ConnectionHandler(context=ssl.create_default_context(cadata=ca))
+    handler = _ConnectionHandler(context=_tls_context(ca, checks_name))
     return urllib.request.build_opener(handler, _NoRedirectHandler, urllib.request.ProxyHandler({} if bypass_proxy else None))
 
 

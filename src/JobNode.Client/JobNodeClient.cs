@@ -5,6 +5,7 @@ using JobNode.Client.Consuming;
 using JobNode.Client.Http;
 using JobNode.Client.Runtime;
 using JobNode.Client.Sending;
+using JobNode.Platform;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
@@ -39,15 +40,17 @@ public sealed class JobNodeClient : IJobNodeClient, IDisposable
     {
     }
 
-    /// <summary>Creates a client. It connects with its first call.</summary>
+    /// <summary>Creates a client. To choose a saved login, it may briefly ask who is at an address.</summary>
     /// <param name="options">How to reach the cluster.</param>
     /// <exception cref="ArgumentException">An option or variable is invalid.</exception>
     /// <exception cref="IOException">The file of the token or the CA is unusable.</exception>
+    /// <exception cref="JobNodeException">This machine's node is meant, but its credentials cannot be read.</exception>
     public JobNodeClient(JobNodeClientOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
         _warnings = new Warnings(options);
-        _connection = new Connection(new OptionsParser(Environment.GetEnvironmentVariable).Parse(options));
+        var parser = new OptionsParser(Environment.GetEnvironmentVariable, StateFolders.OfProcess());
+        _connection = new Connection(parser.Parse(options));
         _cluster = new RetryingConnection(
             _connection,
             options.RetryTimeout == Timeout.InfiniteTimeSpan ? null : options.RetryTimeout,

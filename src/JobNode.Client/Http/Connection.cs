@@ -24,18 +24,25 @@ internal sealed class Connection : IDisposable
     /// <summary>A longer delay is for the caller's policy to decide on, and to report.</summary>
     private static readonly TimeSpan MaxGatewayDelay = TimeSpan.FromSeconds(5);
 
-    private readonly HttpTransport _transport;
+    private readonly Func<Task<ConnectionSettings>>? _findLogin;
+    private readonly HttpTransport _firstTransport;
+
+    /// <summary>Guards the one replacement of the transport and the nodes, if a login is found late.</summary>
+    private readonly Lock _lock = new();
+    private volatile HttpTransport _transport;
     private int _hasCheckedLeader;
 
     public Connection(ConnectionSettings settings)
     {
-        _transport = new HttpTransport(settings);
+        _findLogin = settings.FindLogin;
+        _firstTransport = new HttpTransport(settings);
+        _transport = _firstTransport;
         Nodes = new FailoverList(settings, ProbeAsync);
         Time = settings.Time;
         Warn = settings.Warn;
     }
 
-    public FailoverList Nodes { get; }
+    public FailoverList Nodes { get; private set; }
 
     public TimeProvider Time { get; }
 
@@ -69,12 +76,37 @@ internal sealed class Connection : IDisposable
         return SendAsync(node => SendToCapableNodeAsync(node, request, read, cancellation), isRepeatable, cancellation);
     }
 
-    public void Dispose() => _transport.Dispose();
+    public void Dispose()
+    {
+        _firstTransport.Dispose();
+        _transport.Dispose();
+    }
 
-    /// <summary>Tries each given address at most once.</summary>
+    /// <summary>A node that was down could not show that it belongs to a login.</summary>
+    private async Task FindLoginIfDueAsync(CancellationToken cancellation)
+    {
+        if (_findLogin is null || _transport != _firstTransport || _transport.HasSucceeded)
+        {
+            return;
+        }
+
+        ConnectionSettings found = await _findLogin().WaitAsync(cancellation).ConfigureAwait(false);
+        lock (_lock)
+        {
+            if (found.Login is not null && _transport == _firstTransport)
+            {
+                _transport = new HttpTransport(found);
+                Nodes = new FailoverList(found, ProbeAsync);
+            }
+        }
+    }
+
+    /// <summary>Tries each given address at most once. Throws the most telling failure, and of equal ones the first.</summary>
     private async Task<T> SendAsync<T>(Func<Uri, Task<T>> send, bool isRepeatable, CancellationToken cancellation)
     {
+        await FindLoginIfDueAsync(cancellation).ConfigureAwait(false);
         List<Uri> tried = [];
+        List<JobNodeException> failures = [];
         Uri node = await Nodes.ChooseAsync(cancellation).ConfigureAwait(false);
         while (true)
         {
@@ -85,14 +117,20 @@ internal sealed class Connection : IDisposable
             catch (JobNodeException failure) when (failure.NeedsFailover)
             {
                 tried.Add(node);
+                failures.Add(failure);
                 Nodes.FailOver(node);
                 node = await Nodes.ChooseAsync(cancellation).ConfigureAwait(false);
                 bool maySendAgain = failure.Kind == "node-removed"
                     || (failure.Kind == JobNodeException.Unreachable && (isRepeatable || failure.WasNotSent));
-                if (!maySendAgain || !Nodes.IsGiven(node) || tried.Contains(node))
+                if (!maySendAgain)
                 {
                     throw;
                 }
+            }
+
+            if (!Nodes.IsGiven(node) || tried.Contains(node))
+            {
+                throw failures.MaxBy(Failures.RankOf)!;
             }
         }
     }

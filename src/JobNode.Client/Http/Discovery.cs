@@ -3,7 +3,7 @@ namespace JobNode.Client.Http;
 /// <summary>Keeps a long-lived client's list of nodes up to date. Concurrent calls share one request.</summary>
 internal sealed class Discovery(Connection connection)
 {
-    private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
+    public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
     /// <summary>A new cluster may not know all of its nodes yet.</summary>
     private static readonly TimeSpan IntervalWithOneNode = TimeSpan.FromSeconds(1);
@@ -23,7 +23,7 @@ internal sealed class Discovery(Connection connection)
         Task shared;
         lock (_lock)
         {
-            TimeSpan interval = connection.Nodes.Count > 1 ? Interval : IntervalWithOneNode;
+            TimeSpan interval = connection.Nodes.KnowsOthers ? Interval : IntervalWithOneNode;
             if (HasSucceeded && connection.Time.GetElapsedTime(Volatile.Read(ref _succeededAt)) < interval)
             {
                 return Task.CompletedTask;

@@ -3,7 +3,7 @@ using JobNode.Api;
 namespace JobNode.Client.Http;
 
 /// <summary>
-/// Chooses the address of the next request: one that the user gave, or else one that the cluster has advertised.
+/// Chooses the address of the next request: one that the user gave, or else that of a node which may vote.
 /// </summary>
 /// <remarks>
 /// An advertised address may be private to the cluster's network, or lead to another cluster from here, as 127.0.0.1 does at the
@@ -22,6 +22,7 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
     /// <summary>Guards the fields below. Nothing is called under it.</summary>
     private readonly Lock _lock = new();
     private readonly HashSet<Uri> _foreign = [];
+    private IReadOnlyList<Uri> _given = settings.Nodes;
 
     /// <summary>The next to probe come first.</summary>
     private Uri[] _discovered = [];
@@ -31,13 +32,16 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
     /// <summary>Completes when the search that a failure has begun is over.</summary>
     private Task _search = Task.CompletedTask;
     private long _checkedGivenAt;
+    private long _refreshedAt = settings.Time.GetTimestamp();
 
     /// <summary>The target of the next request, unless a search is under way.</summary>
     public Uri Current => _current;
 
-    public int Count => settings.Nodes.Count + _discovered.Length;
+    public int Count => _given.Count + _discovered.Length;
 
-    public bool IsGiven(Uri node) => settings.Nodes.Contains(node);
+    public bool KnowsOthers => Count > 1 || _nodeIds.Count > 1;
+
+    public bool IsGiven(Uri node) => _given.Contains(node);
 
     /// <summary>Returns the target of the next request.</summary>
     public async ValueTask<Uri> ChooseAsync(CancellationToken cancellation)
@@ -62,6 +66,22 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
                 _search = Task.Run(() => SearchAsync(failed));
             }
         }
+    }
+
+    /// <summary>Learns the nodes again in the background, so that a command that runs for days forgets removed ones.</summary>
+    public void RefreshIfDue()
+    {
+        lock (_lock)
+        {
+            if (settings.Time.GetElapsedTime(_refreshedAt) < Discovery.Interval)
+            {
+                return;
+            }
+
+            _refreshedAt = settings.Time.GetTimestamp();
+        }
+
+        _ = FindAsync([_current], needsLeader: true);
     }
 
     /// <summary>Learns the nodes in a status.</summary>
@@ -99,17 +119,20 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
 
     private void Learn(Uri reporter, StatusResponse status, HashSet<string> ids, bool isOtherCluster)
     {
+        settings.SavedNodes?.Follow(reporter, status);
+        IReadOnlyList<Uri> given = settings.UsesSavedNodes ? settings.SavedNodes!.Current : settings.Nodes;
+        MemberStatus[] mayVote = [.. status.Nodes.Where(node => !node.ComputeOnly)];
         Uri[] advertised =
         [
-            .. status.Nodes.OrderBy(node => !node.Alive).Select(node => node.ApiAddress).OfType<string>()
-                .Select(address => NodeAddress.Parse(address, reporter.Scheme)).OfType<Uri>().Except(settings.Nodes),
+            .. mayVote.OrderBy(node => !node.Alive).Select(node => node.ApiAddress).OfType<string>()
+                .Select(address => NodeAddress.Parse(address, reporter.Scheme)).OfType<Uri>().Except(given),
         ];
 
         // A new leader may not know every address yet, so keep the old ones until it does.
-        bool isComplete =
-            status.Leader is not null && status.Nodes.Count > 0 && status.Nodes.All(node => node.ApiAddress is not null);
+        bool isComplete = status.Leader is not null && mayVote.Length > 0 && mayVote.All(node => node.ApiAddress is not null);
         lock (_lock)
         {
+            _given = given;
             if (isComplete || isOtherCluster)
             {
                 _discovered = [.. _discovered.Intersect(advertised).Union(advertised)];
@@ -148,7 +171,7 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
 
     private async Task ReturnToGivenAsync()
     {
-        if (await FindAsync([.. settings.Nodes], needsLeader: true).ConfigureAwait(false) is { } given)
+        if (await FindAsync([.. _given], needsLeader: true).ConfigureAwait(false) is { } given)
         {
             MoveTo(given);
         }
@@ -157,11 +180,11 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
     private async Task SearchAsync(Uri failed)
     {
         // The given addresses take turns, beginning after the failed one.
-        IEnumerable<Uri> following = settings.Nodes.SkipWhile(node => node != failed);
-        Uri[] given = [.. following.Union(settings.Nodes).Where(node => node != failed)];
+        IEnumerable<Uri> following = _given.SkipWhile(node => node != failed);
+        Uri[] given = [.. following.Union(_given).Where(node => node != failed)];
         Uri[] candidates = [.. given, .. TakeDiscovered(failed)];
         Uri? found = await FindAsync(candidates, needsLeader: false).ConfigureAwait(false);
-        MoveTo(found ?? given.FirstOrDefault(settings.Nodes[0]));
+        MoveTo(found ?? given.FirstOrDefault(_given[0]));
     }
 
     /// <summary>Returns the discovered addresses to probe now. They and the failed one go to the end of the list.</summary>

@@ -11,6 +11,8 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
 {
     private const string ProblemPrefix = "/problems/";
 
+    public bool SuggestsServe { get; init; }
+
     /// <exception cref="JobNodeException">A running node is too old for this client.</exception>
     public static void ThrowIfTooOld(StatusResponse status)
     {
@@ -25,6 +27,14 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
             }
         }
     }
+
+    /// <summary>A response tells more than a rejected certificate, and that more than silence.</summary>
+    public static int RankOf(JobNodeException failure) => failure switch
+    {
+        { Status: not null } => 2,
+        { InnerException.InnerException: PeerRejectedException } => 1,
+        _ => 0,
+    };
 
     public static JobNodeException Unreachable(Uri node, string message, Exception? cause = null) =>
         new(JobNodeException.Unreachable, message, cause) { Node = NodeAddress.NameOf(node) };
@@ -105,6 +115,7 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
                 $"{name} closed the connection without an answer. If it has an --api-cert, use {settings.Address} "
                 + $"https://{node.Authority}, with {settings.Ca} for your own CA, or run 'jobnode login'. Otherwise, try again, "
                 + "or choose another node.",
+            _ when !SuggestsServe => silence,
             _ => $"{silence} Start a node with 'jobnode serve', or choose another with {settings.Node} (https://HOST:PORT for "
                 + "HTTPS).",
         };
@@ -117,7 +128,10 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
         int status = (int)response.StatusCode;
         if (ParseProblem(body) is { } problem)
         {
-            return OfProblem(node, problem, status, RetryAfterOf(response));
+            // Plain HTTP at a secure port is a fault of the address, and another one may work.
+            return problem.Type == $"{ProblemPrefix}https-required"
+                ? Unreachable(node, $"{problem.Title}: {problem.Detail}")
+                : OfProblem(node, problem, status, RetryAfterOf(response));
         }
 
         // A Mac's AirPlay Receiver has the default port.

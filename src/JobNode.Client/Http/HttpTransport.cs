@@ -1,6 +1,5 @@
 using System.Net.Http.Headers;
 using System.Net.Sockets;
-using System.Security.Cryptography.X509Certificates;
 using JobNode.Api;
 using JobNode.Runtime;
 
@@ -14,16 +13,23 @@ internal sealed class HttpTransport : IDisposable
 {
     private readonly ConnectionSettings _settings;
     private readonly Failures _failures;
-    private readonly HttpClient _http;
+
+    /// <summary>The check of a certificate does not learn the port, so each <see cref="NodeTrust"/> needs a client.</summary>
+    private readonly HttpClient _toNamed;
+    private readonly HttpClient _toOthers;
     private volatile string? _token;
+    private volatile bool _hasSucceeded;
 
     public HttpTransport(ConnectionSettings settings)
     {
         _settings = settings;
-        _failures = new Failures(settings.Names, settings.Time);
-        _http = settings.HttpClient ?? new HttpClient(CreateHandler(settings)) { Timeout = Timeout.InfiniteTimeSpan };
+        _failures = new Failures(settings.Names, settings.Time) { SuggestsServe = !settings.HasLostNode };
+        _toNamed = settings.HttpClient ?? CreateClient(settings, isNamed: true);
+        _toOthers = settings.HttpClient ?? CreateClient(settings, isNamed: false);
         _token = settings.Token;
     }
+
+    public bool HasSucceeded => _hasSucceeded;
 
     /// <summary>Reports a dropped connection as a network failure, distinct from the I/O errors of a destination.</summary>
     public static async Task<int> ReadAsync(Stream source, Memory<byte> buffer, CancellationToken cancellation)
@@ -38,27 +44,18 @@ internal sealed class HttpTransport : IDisposable
         }
     }
 
-    public static X509ChainPolicy TrustOnly(X509Certificate2Collection authorities)
-    {
-        var policy = new X509ChainPolicy
-        {
-            TrustMode = X509ChainTrustMode.CustomRootTrust,
-            RevocationMode = X509RevocationMode.NoCheck,
-        };
-        policy.CustomTrustStore.AddRange(authorities);
-        return policy;
-    }
-
     /// <exception cref="JobNodeException">There was no answer, or it was an error.</exception>
     public async Task<T> SendAsync<T>(Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation)
     {
         try
         {
-            return await SendWithTokenAsync(node, request, read, cancellation).ConfigureAwait(false);
+            T result = await SendWithTokenAsync(node, request, read, cancellation).ConfigureAwait(false);
+            _hasSucceeded = true;
+            return result;
         }
-        catch (JobNodeException failure) when (_settings.Origin is not null)
+        catch (JobNodeException failure) when (_settings.Origin is not null && (_settings.Login is not null || !_hasSucceeded))
         {
-            string? advice = failure.Kind == JobNodeException.Unreachable ? _settings.UnreachableAdvice : null;
+            string? advice = failure.Kind == JobNodeException.Unreachable ? _settings.Login?.UnreachableAdvice : null;
             throw failure.Copy($"{failure.Message} {_settings.Origin} {advice}".TrimEnd());
         }
     }
@@ -67,7 +64,8 @@ internal sealed class HttpTransport : IDisposable
     {
         if (_settings.HttpClient is null)
         {
-            _http.Dispose();
+            _toNamed.Dispose();
+            _toOthers.Dispose();
         }
     }
 
@@ -90,7 +88,7 @@ internal sealed class HttpTransport : IDisposable
         return await SendWithTimeoutAsync(node, request, read, cancellation).ConfigureAwait(false);
     }
 
-    private static SocketsHttpHandler CreateHandler(ConnectionSettings settings)
+    private static HttpClient CreateClient(ConnectionSettings settings, bool isNamed)
     {
         var handler = new SocketsHttpHandler
         {
@@ -102,14 +100,13 @@ internal sealed class HttpTransport : IDisposable
             // A long-lived client must notice when a name points to other machines.
             PooledConnectionLifetime = TimeSpan.FromMinutes(5),
         };
-        handler.SslOptions.RemoteCertificateValidationCallback = TlsErrors.CreateValidator(settings.Names, settings.Time);
-        if (settings.CaCertificates is not null)
-        {
-            handler.SslOptions.CertificateChainPolicy = TrustOnly(settings.CaCertificates);
-        }
-
-        return handler;
+        var trust = new NodeTrust(settings.CaCertificates, IsClusterCa: settings.Login is not null, isNamed);
+        handler.SslOptions = trust.CreateOptions(
+            (host, certificate, chain) => TlsErrors.Explain(host, certificate, chain, settings.Names, settings.Time.GetUtcNow()));
+        return new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
     }
+
+    private HttpClient ClientOf(Uri node) => !_settings.UsesSavedNodes && _settings.Nodes.Contains(node) ? _toNamed : _toOthers;
 
     private string? ReloadToken()
     {
@@ -134,7 +131,7 @@ internal sealed class HttpTransport : IDisposable
             Task<T> exchange = request.IsTransfer
                 ? UploadWatchdog.RunAsync(
                     stop => ExchangeAsync(node, request, read, stop),
-                        _http, new Uri(node, "livez"), _settings.Time, timeout.Token)
+                    ClientOf(node), new Uri(node, "livez"), _settings.Time, timeout.Token)
                 : ExchangeAsync(node, request, read, timeout.Token);
             return await exchange.ConfigureAwait(false);
         }
@@ -168,11 +165,13 @@ internal sealed class HttpTransport : IDisposable
         var url = new Uri(node, request.Path.TrimStart('/'));
         for (int hops = 0; ; hops++)
         {
+            // A request that began before the login was found may still have an address without TLS.
+            bool sendsToken = Redirects.IsSameOrigin(node, url) && (_settings.Login is null || url.Scheme == Uri.UriSchemeHttps);
+
             // The message is not disposed, because that would dispose its body, which may be sent again.
-            bool sendsToken = Redirects.IsSameOrigin(node, url);
             HttpRequestMessage message = CreateMessage(url, request, sendsToken ? _token : null);
-            using HttpResponseMessage response =
-                await _http.SendAsync(message, HttpCompletionOption.ResponseHeadersRead, cancellation).ConfigureAwait(false);
+            using HttpResponseMessage response = await ClientOf(node)
+                .SendAsync(message, HttpCompletionOption.ResponseHeadersRead, cancellation).ConfigureAwait(false);
 
             // The caller's own HttpClient follows redirects by itself, and changes the message as it does.
             Uri reached = message.RequestUri ?? url;

@@ -19,6 +19,10 @@ internal static class NodeAddress
         return nodes.Length > 0 && nodes.Length == addresses.Length ? [.. nodes.Distinct()] : null;
     }
 
+    /// <summary>Parses the valid ones of these addresses, with HTTPS as the default.</summary>
+    public static Uri[] OverHttps(IEnumerable<string> addresses) =>
+        [.. addresses.Select(address => Parse(address, "https")).OfType<Uri>().Distinct()];
+
     /// <summary>Parses HOST[:5000] or a URL; null if invalid. A proxy may serve the API under a path prefix.</summary>
     public static Uri? Parse(string text, string scheme)
     {

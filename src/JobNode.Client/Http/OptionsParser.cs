@@ -1,13 +1,13 @@
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using JobNode.Client.Runtime;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Client.Http;
 
 /// <summary>Turns the library's options, and the variables that fill their gaps, into the settings of a connection.</summary>
 /// <param name="readVariable">Returns an environment variable, or null.</param>
-internal sealed class OptionsParser(Func<string, string?> readVariable)
+/// <param name="folders">Where the nodes of this machine are.</param>
+internal sealed class OptionsParser(Func<string, string?> readVariable, StateFolders folders)
 {
     /// <exception cref="ArgumentException">An option or variable is invalid.</exception>
     /// <exception cref="IOException">The file of the token or the CA is unusable.</exception>
@@ -27,28 +27,21 @@ internal sealed class OptionsParser(Func<string, string?> readVariable)
         string? caFile = options.CaFile ?? Find("JOBNODE_CA");
         string? tokenFile = options.Token is null ? options.TokenFile ?? Find("JOBNODE_TOKEN_FILE") : null;
         string? given = options.Nodes ?? options.HttpClient?.BaseAddress?.AbsoluteUri ?? Find("JOBNODE_NODE");
-
-        // With another CA, or a handler that has its own, the saved token could reach another cluster.
-        bool mayUseLogin = caFile is null && options.HttpClient is null;
-        SavedLogin? login =
-            mayUseLogin ? SavedLogin.Find(Find).FirstOrDefault(saved => given is null || saved.Lists(given)) : null;
-        caFile ??= login?.CaPath;
-        string nodes = given ?? (login is null ? NodeAddress.Default : string.Join(',', login.ReadNodes()));
-        return new ConnectionSettings
+        var settings = new ConnectionSettings
         {
-            Nodes = ParseNodes(nodes, caFile is null ? "http" : "https"),
-            Token = tokenFile is null
-                ? ParseToken(options.Token ?? Find("JOBNODE_TOKEN") ?? login?.ReadToken())
-                : ReadToken(tokenFile),
-            Origin = login?.Origin,
-            UnreachableAdvice = login?.UnreachableAdvice,
+            Nodes = ParseNodes(given ?? folders.DefaultNode ?? NodeAddress.Default, caFile is null ? "http" : "https"),
+            Token = tokenFile is null ? ParseToken(options.Token ?? Find("JOBNODE_TOKEN")) : ReadToken(tokenFile),
             ReadToken = tokenFile is null ? null : () => ReadToken(tokenFile),
-            CaCertificates = caFile is null || options.HttpClient is not null ? null : ReadCertificates(caFile),
+            CaCertificates = caFile is null || options.HttpClient is not null ? null : NodeTrust.ReadCertificates(caFile),
             HttpClient = options.HttpClient,
             Names = SettingNames.OfLibrary,
             Warn = new Warnings(options).Write,
             Time = options.TimeProvider,
         };
+
+        // A constructor cannot await, or advance a fake clock. The lookup waits only if it must ask who is at an address.
+        var lookup = new LoginLookup(Find, folders, TimeProvider.System, given) { UsesSavedToken = options.Token is null };
+        return lookup.ApplyAsync(settings).GetAwaiter().GetResult();
     }
 
     private static Uri[] ParseNodes(string nodes, string scheme)
@@ -82,21 +75,6 @@ internal sealed class OptionsParser(Func<string, string?> readVariable)
         string? line = File.ReadLines(path).Select(PastedText.Unwrap).FirstOrDefault(text => text is [not ('#' or '*'), ..]);
         return TokenText.Parse(line ?? "") ?? throw new IOException(
             $"{path} does not begin with a token, which has only letters, digits and -._~+/=.");
-    }
-
-    private static X509Certificate2Collection ReadCertificates(string path)
-    {
-        var certificates = new X509Certificate2Collection();
-        try
-        {
-            certificates.ImportFromPem(File.ReadAllText(path));
-        }
-        catch (CryptographicException error)
-        {
-            throw new IOException($"{path} has a corrupt certificate: copy the file again.", error);
-        }
-
-        return certificates.Count > 0 ? certificates : throw new IOException($"{path} has no certificate in PEM format.");
     }
 
     /// <summary>An empty variable counts as unset.</summary>

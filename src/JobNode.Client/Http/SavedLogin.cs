@@ -1,3 +1,5 @@
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Client.Http;
@@ -15,11 +17,17 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
     public const string CaFile = "ca.pem";
     public const string TokenFile = "token";
 
-    /// <summary>The variables that <see cref="Find"/> reads, besides <c>JOBNODE_DATA_DIR</c>.</summary>
+    /// <summary>In a node's login: its certificate and key.</summary>
+    public const string CertificateFile = "node.pem";
+
+    /// <summary>In a user's login: the addresses that the cluster does not know as its own, such as public ones.</summary>
+    public const string ViaFile = "via";
+
+    /// <summary>The variables that <see cref="OfUser"/> reads.</summary>
     public static readonly string[] HomeVariables = ["XDG_CONFIG_HOME", "APPDATA", "HOME"];
 
-    /// <summary>The data directories of the packaged service and of a bare <c>jobnode serve</c>.</summary>
-    private static readonly string[] UsualDataDirectories = ["/var/lib/jobnode", "jobnode-data"];
+    /// <summary>False also if this user may not read it.</summary>
+    public bool Exists => File.Exists(Path.Combine(Root, NodesFile));
 
     public string CaPath => Path.Combine(Root, CaFile);
 
@@ -39,17 +47,6 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
         string? home = readVariable("HOME") is { } path ? Path.Combine(path, ".config") : null;
         string? configuration = readVariable("XDG_CONFIG_HOME") ?? readVariable("APPDATA") ?? home;
         return configuration is null ? null : new SavedLogin(Path.Combine(configuration, "jobnode", "login"), IsOfUser: true);
-    }
-
-    /// <summary>Returns the logins that this user may read, in the order of their precedence.</summary>
-    /// <param name="readVariable">Returns null for a variable that is unset or empty.</param>
-    public static IEnumerable<SavedLogin> Find(Func<string, string?> readVariable)
-    {
-        // The variable names this machine's node, whether or not that is enrolled.
-        SavedLogin?[] places = readVariable("JOBNODE_DATA_DIR") is { } named
-            ? [OfNode(named), OfUser(readVariable)]
-            : [OfUser(readVariable), .. UsualDataDirectories.Select(OfNode)];
-        return places.OfType<SavedLogin>().Where(login => File.Exists(Path.Combine(login.Root, NodesFile)));
     }
 
     public static SavedLogin OfNode(string dataDirectory) => new(Path.Combine(dataDirectory, NodeFolder), IsOfUser: false);
@@ -74,8 +71,25 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
             ?? throw new IOException($"{path} has no token. Run 'jobnode login' again, or 'jobnode logout'.");
     }
 
-    /// <summary>Whether all of these addresses are saved ones. The token must reach no other, and never without TLS.</summary>
-    public bool Lists(string addresses) =>
-        NodeAddress.ParseList(addresses, "https") is { } given
-        && !given.Except(ReadNodes().Select(node => NodeAddress.Parse(node, "https"))).Any();
+    /// <exception cref="IOException">The file is unusable.</exception>
+    public X509Certificate2Collection ReadCa()
+    {
+        OpenSsl.Require();
+        return NodeTrust.ReadCertificates(CaPath);
+    }
+
+    /// <summary>Supplies the CA, and the token unless the settings have one.</summary>
+    /// <param name="settings">What the user has set.</param>
+    /// <param name="named">The addresses that the user has named, or null.</param>
+    /// <exception cref="IOException">A file is unusable.</exception>
+    public ConnectionSettings ApplyTo(ConnectionSettings settings, Uri[]? named) => settings with
+    {
+        Nodes = named ?? NodeAddress.OverHttps(ReadNodes()),
+        CaCertificates = ReadCa(),
+        Token = settings.Token ?? ReadToken(),
+        Login = this,
+        SavedNodes = IsOfUser ? new SavedNodes(this) : null,
+        UsesSavedNodes = IsOfUser && named is null,
+        Origin = Origin,
+    };
 }

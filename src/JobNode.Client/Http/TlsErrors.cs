@@ -1,4 +1,3 @@
-using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Security;
 
@@ -10,21 +9,7 @@ internal static class TlsErrors
     private const X509ChainStatusFlags Untrusted =
         X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot | X509ChainStatusFlags.NotSignatureValid;
 
-    /// <summary>Accepts exactly what .NET does, and otherwise throws a <see cref="PeerRejectedException"/>.</summary>
-    public static RemoteCertificateValidationCallback CreateValidator(SettingNames settings, TimeProvider time) =>
-        (stream, certificate, chain, errors) =>
-        {
-            bool isValid = errors == SslPolicyErrors.None;
-            if (!isValid)
-            {
-                string host = ((SslStream)stream).TargetHostName;
-                throw new PeerRejectedException(Explain(host, certificate, chain, settings, time.GetUtcNow()));
-            }
-
-            return isValid;
-        };
-
-    private static string Explain(
+    public static string Explain(
         string host, X509Certificate? certificate, X509Chain? chain, SettingNames settings, DateTimeOffset now)
     {
         if (certificate is not X509Certificate2 leaf || chain is null)

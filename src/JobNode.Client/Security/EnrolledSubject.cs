@@ -9,6 +9,10 @@ internal static class EnrolledSubject
     public const string ComputeOnlyUnit = "compute-only";
 
     /// <summary>Anybody can claim such a subject, so this may only choose the advice in an error.</summary>
-    public static bool IsIn(X509Certificate2 certificate) =>
-        Array.Exists(certificate.Subject.Split(", "), part => part is $"OU={MayVoteUnit}" or $"OU={ComputeOnlyUnit}");
+    public static bool IsIn(X509Certificate certificate) => HasUnit(certificate, MayVoteUnit) || IsComputeOnly(certificate);
+
+    public static bool IsComputeOnly(X509Certificate certificate) => HasUnit(certificate, ComputeOnlyUnit);
+
+    private static bool HasUnit(X509Certificate certificate, string unit) =>
+        certificate.Subject.Split(", ").Contains($"OU={unit}");
 }

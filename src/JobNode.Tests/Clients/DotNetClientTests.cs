@@ -370,7 +370,7 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
         Dictionary<string, string> values = variables.Split(';').Select(pair => pair.Split('='))
             .ToDictionary(pair => pair[0], pair => pair[1].Replace("FILE", _file));
 
-        ConnectionSettings settings = new OptionsParser(values.GetValueOrDefault).Parse(new());
+        ConnectionSettings settings = new OptionsParser(values.GetValueOrDefault, new()).Parse(new());
 
         Assert.Equal((nodes, token), (string.Join(' ', settings.Nodes), settings.Token));
     }

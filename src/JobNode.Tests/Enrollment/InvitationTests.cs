@@ -27,9 +27,11 @@ public sealed class InvitationTests
     [InlineData("WORD")]
     [InlineData("\uFEFF\"WORD\"\r\n")]
     [InlineData("  jobnode join WORD\n")]
+    [InlineData("Run 'jobnode join WORD'. A jobnode-node-word is secret.")]
+    [InlineData("WORD\nThanks\n\n> WORD && jobnode serve")]
     public void It_is_read_as_people_paste_it(string text)
     {
-        Invitation read = Invitation.Parse(text.Replace("WORD", Example.Word.Insert(70, "\r\n ")))!;
+        Invitation read = Invitation.Parse(text.Replace("WORD", Example.Word.Insert(70, "\r\n> ")))!;
 
         Assert.Equal(Example.Word, read.Word);
         Assert.Equal(Example.Addresses, read.Addresses);
@@ -72,12 +74,15 @@ public sealed class InvitationTests
         await cluster.SucceedAsync($"invite revoke {revoked}");
 
         await RefuseAsync(node.Word[..^1], "mistyped or incomplete");
+        await RefuseAsync($"{client.Word},{node.Word[..^1]}", "mistyped or incomplete");
+        await RefuseAsync($"{revoked},{node.Word}", "has 2 invitations");
         await RefuseAsync(client.Word, "for a client");
         await RefuseAsync((client with { Kind = InvitationKind.Node }).Word, "for a client");
         await RefuseAsync(revoked, "has been revoked");
         await RefuseAsync(node.Word, "cannot call the new node", $"--advertise 127.0.0.1:{FreePorts.Take(1)[0]}");
         Assert.Contains(
             "for nodes", (await cluster.RunAsync($"login {(node with { Kind = InvitationKind.Client }).Word}")).Errors);
+        await cluster.SucceedAsync("logout");
         cluster.Nodes.Clock.Skip(Invitation.DefaultLifetime);
         await RefuseAsync(node.Word, "expired at");
         Assert.Contains("expired at", (await cluster.RunAsync($"login {client.Word}")).Errors);
@@ -143,11 +148,12 @@ public sealed class InvitationTests
     {
         await using SecureCluster cluster = await StartAsync(voters: 1);
         string file = Path.Combine(cluster.DataOf(0), "invitation");
-        await File.WriteAllTextAsync(file, await cluster.SucceedAsync("invite client ana --scopes pull,own"));
+        string word = await cluster.SucceedAsync("invite client ana --scopes pull,own");
+        await File.WriteAllTextAsync(file, $"Nodes:\n  {cluster.NodeInvitation}\nYou:\n  {word}\nBoth last a day");
 
         Assert.Contains("as ana (pull,own)", await cluster.SucceedAsync($"login --invitation-file {file}"));
         Assert.Contains(
             "as operator", Succeed(await cluster.RunAsync("login", ("JOBNODE_INVITATION", cluster.ClientInvitation))));
-        Assert.DoesNotContain("ana", await cluster.SucceedAsync("tokens list"));
+        Assert.Contains("ana", await cluster.SucceedAsync("tokens list"));
     }
 }

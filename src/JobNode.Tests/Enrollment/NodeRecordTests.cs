@@ -1,6 +1,8 @@
+using System.IO.Hashing;
 using JobNode.Cli;
 using JobNode.Cli.Enrollment;
-using JobNode.Cli.Http;
+using JobNode.Client.Http;
+using JobNode.Harness;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
@@ -109,7 +111,9 @@ public sealed class NodeRecordTests : IDisposable
     {
         await AcceptAsync($"init {OwnPorts}", "real");
         Directory.Delete(PathOf("real"), recursive: true);
-        Assert.Contains("on port 6000 has lost its data", new RecordedLogins(new Variables([]), _machine).Hint);
+        CliRun status = await CliRun.OnAsync(_machine with { DefaultNode = $"127.0.0.1:{FreePorts.Take(1)[0]}" }, "status");
+        Assert.Contains("on port 6000 has lost its data", status.Errors);
+        Assert.DoesNotContain("Start a node", status.Errors);
 
         string backup = Repository.PathOf("src/JobNode.Tests/Storage/Legacy/Formats/0.26.backup");
         Succeed(await CliRun.OfAsync(["restore", backup, "--data-dir", PathOf("real")]));
@@ -262,14 +266,29 @@ public sealed class NodeRecordTests : IDisposable
         Assert.Contains("could not be recorded", run.Errors);
     }
 
+    [Fact]
+    public async Task The_health_check_uses_the_port_of_the_last_start()
+    {
+        await AcceptAsync($"init {OwnPorts}", "real");
+        var served = new HostPort("127.0.0.1", FreePorts.Take(1)[0]);
+        NodeCredentials.Find(PathOf("real"))!.WriteLocalAddress(served);
+
+        Assert.Contains($"no answer from {served}", (await CliRun.OnAsync(_machine, "healthcheck")).Errors);
+    }
+
+    [Fact]
+    public void A_machine_has_the_ID_that_earlier_records_name() => Assert.Equal(
+        $"{XxHash32.HashToUInt32("0123456789abcdef00112233445566ff"u8):x8}",
+        StateFolders.HashMachineId("0123456789abcdef00112233445566ff"));
+
     private string PathOf(string name) => Path.Combine(_root, name);
 
-    private string[] Followed(int? port, bool hasOtherDefault = false) =>
-    [
-        .. new RecordedLogins(new Variables([]), _machine) { HasOtherDefault = () => hasOtherDefault }.Find(port)
-            .Where(login => FullPaths.IsWithin(login.Root, _root))
-            .Select(login => Directory.GetParent(login.Root)!.Name),
-    ];
+    private string[] Followed(int? port, bool hasOtherDefault = false)
+    {
+        StateFolders folders = _machine with { DefaultData = hasOtherDefault ? _root : null };
+        var lookup = new LoginLookup(_ => null, folders, TimeProvider.System, port is null ? null : $"127.0.0.1:{port}");
+        return lookup.FindOfNode() is { } login ? [Directory.GetParent(login.Root)!.Name] : [];
+    }
 
     private async Task AcceptAsync(string command, string directory)
     {
@@ -277,7 +296,7 @@ public sealed class NodeRecordTests : IDisposable
         Succeed(run);
         if (run.Served is { } options)
         {
-            Assert.Null(RecordFile.Save(options));
+            Assert.Null(RecordWriter.Save(options));
         }
     }
 

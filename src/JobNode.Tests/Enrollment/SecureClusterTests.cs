@@ -249,13 +249,13 @@ public sealed class SecureClusterTests
     {
         const string Advice = "If all its addresses have changed, run 'jobnode login'";
         await using SecureCluster cluster = await StartAsync(voters: 1);
-        var library = new OptionsParser(name => name == "XDG_CONFIG_HOME" ? cluster.Home : null);
+        var library = new OptionsParser(name => name == "XDG_CONFIG_HOME" ? cluster.Home : null, new());
         Assert.DoesNotContain(Advice, (await cluster.RunAsync($"jobs {Guid.CreateVersion7()}")).Errors);
 
         await cluster.Nodes.StopAsync(0);
 
         Assert.Contains(Advice, (await cluster.RunAsync("status")).Errors);
-        Assert.Contains(Advice, library.Parse(new()).UnreachableAdvice);
+        Assert.Contains(Advice, library.Parse(new()).Login!.UnreachableAdvice);
         Assert.DoesNotContain(Advice, (await cluster.RunOnAsync(0, "status")).Errors);
     }
 
@@ -270,7 +270,7 @@ public sealed class SecureClusterTests
             return """{"jobs":[]}""";
         });
         string token = File.ReadAllText(Path.Combine(cluster.LoginFolder, "token")).Trim();
-        var library = new OptionsParser(name => name == "XDG_CONFIG_HOME" ? cluster.Home : null);
+        var library = new OptionsParser(name => name == "XDG_CONFIG_HOME" ? cluster.Home : null, new());
 
         await cluster.RunAsync($"jobs --node {other.Address}");
         CliRun unknown = await cluster.RunAsync($"jobs {Guid.CreateVersion7()}");

@@ -1,3 +1,4 @@
+using JobNode.Platform;
 using JobNode.Raft;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -42,7 +43,7 @@ internal sealed class Rescue(ReplicatedJobs jobs, ClusterIdentity cluster, NodeO
             string path = Path.Combine(folder, _name);
             try
             {
-                options.StateFolders.Prepare(folder);
+                FileOwner.PrepareStateFolder(options.StateFolders, folder);
                 DurableFile.CreateDirectory(folder);
                 Saved = Write(path);
                 Failure = null;

@@ -85,7 +85,7 @@ internal static partial class NodeHost
             {
                 await app.Services.GetRequiredService<OwnAddressCheck>().RequireUnusedAsync();
                 await new OldPeers(app.Services).RequireNoneAsync();
-                if (RecordFile.Save(options) is { } warning)
+                if (RecordWriter.Save(options) is { } warning)
                 {
                     run.Lifetime.Warn(warning);
                 }

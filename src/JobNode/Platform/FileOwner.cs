@@ -21,15 +21,16 @@ internal readonly record struct FileOwner(uint User, uint Group)
         ? status.Owner
         : throw new IOException($"cannot determine the owner of {path}");
 
-    /// <summary>Whether a file or directory exists, and this process may read it.</summary>
-    public static bool MayRead(string path)
+    /// <summary>If this is <see cref="StateFolders.Machine"/> and is missing, creates it for the service's user.</summary>
+    public static void PrepareStateFolder(StateFolders folders, string folder)
     {
-        const int Read = 4;
-        return OperatingSystem.IsWindows() ? Path.Exists(path) : Libc.Access(path, Read) == 0;
+        const UnixFileMode Searchable = UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute;
+        if (!OperatingSystem.IsWindows() && folder == folders.Machine && !Directory.Exists(folder))
+        {
+            Directory.CreateDirectory(folder).UnixFileMode = StateFolders.PublicFile | Searchable;
+            Of(FullPaths.NearestExisting(StateFolders.UsualServiceData)).ChownTree(folder);
+        }
     }
-
-    /// <summary>Returns the home directory of a local user, or null.</summary>
-    public static string? HomeOf(uint user) => FindAccount(user) is [_, _, _, _, _, ['/', ..] home, ..] ? home : null;
 
     /// <summary>Checks that this process can use a data directory and everything in it.</summary>
     /// <exception cref="IOException">It cannot. The message gives the remedy.</exception>
@@ -62,8 +63,8 @@ internal readonly record struct FileOwner(uint User, uint Group)
             return;
         }
 
-        string owner = NameOf(Of(path).User);
-        string self = NameOf(Libc.GetUser());
+        string owner = UserFiles.NameOf(Of(path).User);
+        string self = UserFiles.NameOf(UserFiles.CurrentUser);
         if (owner == self)
         {
             throw new IOException(
@@ -85,16 +86,6 @@ internal readonly record struct FileOwner(uint User, uint Group)
                 _ = Libc.ChangeOwner(path, User, Group);
             }
         }
-    }
-
-    /// <summary>Returns the UID if the user has no name.</summary>
-    private static string NameOf(uint user) => FindAccount(user)?[0] ?? $"{user}";
-
-    private static string[]? FindAccount(uint user)
-    {
-        const string Accounts = "/etc/passwd";
-        string[] lines = MayRead(Accounts) ? FileSystem.Current.ReadText(Accounts).Split('\n') : [];
-        return lines.Select(line => line.Split(':')).FirstOrDefault(fields => fields.ElementAtOrDefault(2) == $"{user}");
     }
 
     /// <summary>Skips ext4's lost+found, which only root can read.</summary>

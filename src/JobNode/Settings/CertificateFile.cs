@@ -121,7 +121,7 @@ internal static class CertificateFile
 
     private static string ReadPem(string path)
     {
-        Crypto.RequireTls();
+        OpenSsl.Require();
         byte[] bytes = TextFile.ReadBytes(path, FileLimit.Certificates);
 
         // DER starts with a SEQUENCE that has a long-form length or begins with an INTEGER. Anything else is treated as PEM,

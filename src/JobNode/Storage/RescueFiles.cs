@@ -35,10 +35,10 @@ internal sealed class RescueFiles(StateFolders folders, string dataDirectory)
         $"This machine has {HumanFormat.Count(folder.Count(), "backup")} from nodes whose files were deleted while they ran. "
         + $"Once you no longer need their jobs, delete {Path.Combine(Shell.Quote(folder.Key), Stem)}*.backup.");
 
-    private IEnumerable<string> List(string prefix) => Folders.Union(folders.ToRead()).Where(FileOwner.MayRead)
+    private IEnumerable<string> List(string prefix) => Folders.Union(folders.ToRead()).Where(UserFiles.MayRead)
         .SelectMany(folder => Directory.GetFiles(folder, $"{prefix}*.backup").Where(path => IsTrusted(folder, path)));
 
     private bool IsTrusted(string folder, string path) =>
         FileSystem.Current.Stat(Encoding.UTF8.GetBytes(path), followsLinks: false) is { Type: FileType.Regular } status
-        && folders.Trusts(folder, status.Owner);
+        && folders.Trusts(folder, status.Owner.User);
 }

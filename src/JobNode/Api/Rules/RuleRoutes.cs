@@ -26,7 +26,7 @@ internal static class RuleRoutes
     /// <summary>The API addresses of the voters that are up, the leader first.</summary>
     public static string[] ListVoterApis(this ClusterMonitor monitor, string leader) =>
     [
-        .. (monitor.Report?.Members ?? []).Where(member => !member.IsUnreachable && member.ApiAddress.Length > 0)
+        .. (monitor.Report?.Members ?? []).Where(member => member is { IsVoter: true, IsUnreachable: false, ApiAddress: not "" })
             .Select(member => member.ApiAddress).Prepend(leader).Distinct(),
     ];
 

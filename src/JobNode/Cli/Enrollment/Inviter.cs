@@ -32,14 +32,14 @@ internal sealed class Inviter : IDisposable
     private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(5);
 
     private readonly HttpClient _http;
-    private readonly Connection _connection;
+    private readonly ConnectionSettings _settings;
 
     private Inviter(ParseResult parsed, Invitation invitation, string address, X509Certificate2 ca)
     {
         Address = address;
         Ca = ca;
         _http = CreateClient(parsed.Time, TrustVotersOf(ca));
-        _connection = new Connection(new ConnectionSettings
+        _settings = new ConnectionSettings
         {
             Nodes = [new Uri($"https://{address}/")],
             Token = invitation.Secret,
@@ -47,7 +47,7 @@ internal sealed class Inviter : IDisposable
             Names = Names,
             Warn = parsed.WriteNotice,
             Time = parsed.Time,
-        });
+        };
     }
 
     /// <summary>The API address that has answered.</summary>
@@ -92,7 +92,7 @@ internal sealed class Inviter : IDisposable
     /// <exception cref="JobNodeException">No node of the invitation's cluster answers at any of its addresses.</exception>
     public static async Task<Inviter> FindAsync(ParseResult parsed, Invitation invitation, CancellationToken cancellation)
     {
-        Crypto.RequireTls();
+        OpenSsl.Require();
         using var timeout = new TimeoutTokenSource(FetchTimeout, parsed.Time, cancellation);
         using var decided = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token);
         Task<Probe>[] probes =
@@ -130,11 +130,8 @@ internal sealed class Inviter : IDisposable
             : "This machine has that address itself. If the node is here, check that 'jobnode serve' runs. Otherwise, start it "
                 + "with an --advertise that this machine can reach.";
 
-    public static SslClientAuthenticationOptions TrustVotersOf(X509Certificate2 ca) => new()
-    {
-        CertificateChainPolicy = HttpTransport.TrustOnly([ca]),
-        RemoteCertificateValidationCallback = RequireVoter,
-    };
+    public static SslClientAuthenticationOptions TrustVotersOf(X509Certificate2 ca) =>
+        new NodeTrust([ca], IsClusterCa: true, IsNamed: false).CreateOptions((_, _, chain) => ExplainRejection(chain));
 
     /// <summary>Returns the host that has answered, with the port of a cluster address.</summary>
     public string WithPortOf(string address) =>
@@ -144,14 +141,14 @@ internal sealed class Inviter : IDisposable
     public async Task<T> PresentAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation)
     {
         var request = new Request(HttpMethod.Post, path) { Timeout = TimeSpan.FromSeconds(30) };
-        return Responses.Parse(await _connection.SendAsync(request, Responses.ReadTextAsync, cancellation), type);
+        using var connection = new Connection(_settings);
+        return Responses.Parse(await connection.SendAsync(request, Responses.ReadTextAsync, cancellation), type);
     }
 
-    public void Dispose()
-    {
-        _connection.Dispose();
-        _http.Dispose();
-    }
+    /// <summary>Returns a client of the same node that sends a token instead.</summary>
+    public ApiClient ConnectWith(string token) => new(new Connection(_settings with { Token = token }));
+
+    public void Dispose() => _http.Dispose();
 
     private static string Advise(Probe[] results)
     {
@@ -226,20 +223,12 @@ internal sealed class Inviter : IDisposable
         return new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan, MaxResponseContentBufferSize = MaxCaBytes };
     }
 
-    /// <summary>The name is not checked: the CA signs for this cluster only, and a NAT may hide the node's own address.</summary>
-    private static bool RequireVoter(object sender, X509Certificate? presented, X509Chain? chain, SslPolicyErrors errors)
+    private static string ExplainRejection(X509Chain? chain)
     {
-        if (presented is not X509Certificate2 certificate || errors.HasFlag(SslPolicyErrors.RemoteCertificateChainErrors))
-        {
-            IEnumerable<X509Certificate2> sent = chain?.ChainElements.Select(element => element.Certificate) ?? [];
-            string problem = CertificateDates.FindNotYetValid(sent, DateTimeOffset.UtcNow)
-                ?? "is not from the invitation's CA, or has expired.";
-            throw new PeerRejectedException($"its certificate {problem} No secret was sent.");
-        }
-
-        return NodeIdentity.Of(certificate).IsComputeOnly
-            ? throw new PeerRejectedException("it is a compute-only node, which admits nobody. Name a voter with --via.")
-            : true;
+        IEnumerable<X509Certificate2> sent = chain?.ChainElements.Select(element => element.Certificate) ?? [];
+        string problem = CertificateDates.FindNotYetValid(sent, DateTimeOffset.UtcNow)
+            ?? "is not from the invitation's CA, or has expired.";
+        return $"its certificate {problem} No secret was sent.";
     }
 
     /// <summary>What one of the invitation's addresses leads to.</summary>

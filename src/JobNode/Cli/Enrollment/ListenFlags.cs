@@ -46,7 +46,7 @@ internal sealed class ListenFlags(Verb verb)
     public Task EnrollAsync(ParseResult parsed, NodeVerb command, Func<Task> enroll) =>
         DataVerbs.AsOwnerAsync(DataDirectory(parsed), async () =>
         {
-            Crypto.RequireTls();
+            OpenSsl.Require();
             NodeOptions options = ToOptions(parsed, Read(parsed));
             var check = new RecordCheck(options, command) { NamesPorts = parsed.GetValue(_listen) is not null };
             if (check.RequireFree() is { } notice)
@@ -55,7 +55,7 @@ internal sealed class ListenFlags(Verb verb)
             }
 
             await enroll();
-            if (RecordFile.Save(options) is { } warning)
+            if (RecordWriter.Save(options) is { } warning)
             {
                 parsed.WriteNotice(warning);
             }

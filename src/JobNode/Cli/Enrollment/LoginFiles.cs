@@ -1,52 +1,59 @@
-using JobNode.Api;
 using JobNode.Client.Http;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Enrollment;
 
-/// <summary>Writes a user's <see cref="SavedLogin"/>. Only that user can read it.</summary>
-internal static class LoginFiles
+/// <summary>The contents of a user's <see cref="SavedLogin"/>. Only that user can read it.</summary>
+/// <param name="Ca">The CA's certificate in PEM format.</param>
+/// <param name="Token">The token.</param>
+/// <param name="Client">The token's name and scopes, as <c>jobnode login</c> prints them. Empty before 0.28.</param>
+/// <param name="Invitation">The ID of the invitation that was last used. Empty before 0.28.</param>
+/// <param name="Nodes">All addresses.</param>
+/// <param name="Via">See <see cref="SavedLogin.ViaFile"/>.</param>
+internal sealed record LoginFiles(string Ca, string Token, string Client, string Invitation, string[] Nodes, string[] Via)
 {
-    /// <summary>Each is tried in turn when a request fails, so the list stays short.</summary>
-    private const int MaxNodes = 8;
+    private const string ClientFile = "client";
+    private const string InvitationFile = "invitation-id";
+
+    /// <exception cref="IOException">The login is damaged.</exception>
+    public static LoginFiles Read(SavedLogin login) => new(
+        ReadText(login.Root, SavedLogin.CaFile),
+        login.ReadToken(),
+        ReadText(login.Root, ClientFile),
+        ReadText(login.Root, InvitationFile),
+        login.ReadNodes(),
+        NodeAddress.Split(ReadText(login.Root, SavedLogin.ViaFile)));
+
+    /// <param name="used">The address that has answered, and the others that the user has named.</param>
+    /// <param name="voters">The addresses that the cluster advertises.</param>
+    public LoginFiles WithNodes(string[] used, IReadOnlyList<string> voters) =>
+        this with { Nodes = [.. used, .. voters], Via = [.. used.Except(voters)] };
 
     /// <summary>Replaces the whole folder, so that no reader combines one cluster's token with another's CA.</summary>
-    public static void Save(SavedLogin login, IEnumerable<string> nodes, string caPem, string token) =>
-        DurableFile.WriteDirectory(login.Root, folder =>
-        {
-            SavedLogin next = login with { Root = folder };
-            DurableFile.WriteText(next.CaPath, $"{caPem}\n");
-            DurableFile.WriteText(Path.Combine(folder, SavedLogin.TokenFile), $"{token}\n");
-            WriteNodes(next, nodes);
-        });
+    public void Replace(SavedLogin login) => DurableFile.WriteDirectory(login.Root, WriteChanges);
 
-    /// <summary>Keeps the addresses up to date as machines are replaced. The one that has just answered comes first.</summary>
-    /// <param name="login">The login that the command used.</param>
-    /// <param name="reached">The address that gave the status. It may be a proxy's, which no node advertises.</param>
-    /// <param name="status">The status.</param>
-    public static void Follow(SavedLogin login, Uri reached, ClusterStatus status)
+    /// <summary>Writes the files that differ. The folder never vanishes, and may be read-only if none does.</summary>
+    public void WriteChanges(string folder)
     {
-        string[] saved = login.ReadNodes();
-        string[] voters = [.. status.Nodes.Where(node => node is { Alive: true, Role: not "worker" })
-            .Select(node => node.ApiAddress).OfType<string>()];
-        string[] first = Array.FindAll(saved, node => NodeAddress.Parse(node, "https") == reached);
-        bool isCurrent = !voters.Except(saved).Any() && (first.Length == 0 || saved[0] == first[0]);
-        if (status.Leader is null || isCurrent)
-        {
-            return;
-        }
+        Write(SavedLogin.CaFile, Ca);
+        Write(SavedLogin.TokenFile, Token);
+        Write(ClientFile, Client);
+        Write(InvitationFile, Invitation);
+        Write(SavedLogin.ViaFile, SavedNodes.Format(Via));
+        Write(SavedLogin.NodesFile, SavedNodes.Format(Nodes));
 
-        try
+        void Write(string name, string text)
         {
-            WriteNodes(login, [.. first, .. voters, .. saved]);
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            // The login may be mounted read-only, or another command may be writing the same list. The old one still works.
+            if (ReadText(folder, name) != text.Trim())
+            {
+                DurableFile.WriteText(Path.Combine(folder, name), $"{text.Trim()}\n");
+            }
         }
     }
 
-    private static void WriteNodes(SavedLogin login, IEnumerable<string> nodes) => DurableFile.WriteText(
-        Path.Combine(login.Root, SavedLogin.NodesFile),
-        string.Concat(nodes.Distinct().Take(MaxNodes).Select(node => $"{node}\n")));
+    /// <summary>Keeps the token out of logs and messages.</summary>
+    public override string ToString() => $"the login to the cluster at {Nodes[0]}{(Client.Length > 0 ? $" as {Client}" : "")}";
+
+    private static string ReadText(string folder, string name) =>
+        Path.Combine(folder, name) is var path && File.Exists(path) ? File.ReadAllText(path).Trim() : "";
 }

@@ -6,6 +6,8 @@ using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Http;
 using JobNode.Platform;
+using JobNode.Protocol;
+using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Storage;
 
@@ -23,8 +25,7 @@ internal static class LoginVerbs
             "jobnode login --invitation-file invitation.txt");
         var invitation = new InvitationFlags(verb);
         verb.DefineJson();
-        return verb.WithAction(
-            (parsed, cancellation) => LogInAsync(parsed, invitation.Read(parsed, isForClient: true), cancellation));
+        return verb.WithAction((parsed, cancellation) => LogInAsync(parsed, invitation, cancellation));
     }
 
     public static Verb CreateLogout()
@@ -40,7 +41,7 @@ internal static class LoginVerbs
                 return;
             }
 
-            await GiveUpTokenAsync(parsed, login, cancellation);
+            await GiveUpTokenAsync(parsed, () => ConnectionFlags.Connect(parsed, login), "the login's token", cancellation);
             DurableFile.DeleteDirectory(login.Root);
             await parsed.WriteDetailAsync($"Logged out, and removed {login.Root}.");
         });
@@ -49,27 +50,134 @@ internal static class LoginVerbs
     private static SavedLogin PlaceOfLogin(ParseResult parsed) => SavedLogin.OfUser(parsed.Variables.Find)
         ?? throw new CliException("a login is saved in your configuration directory, but you have none. Set XDG_CONFIG_HOME.");
 
-    private static async Task LogInAsync(ParseResult parsed, Invitation invitation, CancellationToken cancellation)
+    private static async Task LogInAsync(ParseResult parsed, InvitationFlags flags, CancellationToken cancellation)
     {
+        Invitation invitation = flags.Read(parsed, isForClient: true);
         SavedLogin login = PlaceOfLogin(parsed);
-        (string address, string ca, LoginView granted) = await Inviter.UseAsync(
-            parsed,
-            invitation,
-            async inviter => (
-                inviter.Address,
-                inviter.Ca.ExportCertificatePem(),
-                await inviter.PresentAsync("/login", ApiJson.Default.LoginView, cancellation)),
-            cancellation);
-        if (Directory.Exists(login.Root))
+        LoginFiles? earlier = ReadEarlier(parsed, login);
+        await parsed.WriteDetailAsync(await Inviter.UseAsync(parsed, invitation, ExchangeAsync, cancellation));
+        WarnOfVariables(parsed);
+
+        async Task<string> ExchangeAsync(Inviter inviter)
         {
-            await GiveUpTokenAsync(parsed, login, cancellation);
+            string ca = inviter.Ca.ExportCertificatePem();
+            string id = IdOf(invitation.Secret);
+            string[] used = [inviter.Address, .. flags.ReadVia(parsed)];
+            bool isRemoved = earlier?.Ca == ca && !await IsAcceptedAsync(inviter, earlier.Token, cancellation);
+            LoginFiles? working = earlier?.Ca == ca && !isRemoved ? earlier : null;
+            if (working?.Invitation == id)
+            {
+                return Keep(await AddNodesAsync(working, inviter, used, cancellation));
+            }
+
+            LoginView granted = await inviter.PresentAsync("/login", ApiJson.Default.LoginView, cancellation);
+            string client = $"{granted.Token.Name} ({string.Join(',', granted.Token.Scopes)})";
+            LoginFiles next = new LoginFiles(ca, granted.Token.Token!, client, id, [], []).WithNodes(used, granted.Nodes);
+            bool isSaved = false;
+            try
+            {
+                // Only the cluster's answer shows that another invitation is for the same client.
+                if (working?.Client == client)
+                {
+                    return Keep(next with { Token = working.Token });
+                }
+
+                Save(login, () => next.Replace(login));
+                isSaved = true;
+                return Describe(next, login, inviter.Address) + (earlier is null || isRemoved ? "" : DescribeReplaced(earlier));
+            }
+            finally
+            {
+                if (!isSaved)
+                {
+                    await GiveUpTokenAsync(
+                        parsed, () => inviter.ConnectWith(next.Token), $"the unused token {granted.Token.Id}", cancellation);
+                }
+            }
+
+            string Keep(LoginFiles kept)
+            {
+                Save(login, () => kept.WriteChanges(login.Root));
+                return $"{Describe(kept, login, inviter.Address)}\nYou were already logged in, and keep your token.";
+            }
+        }
+    }
+
+    private static LoginFiles? ReadEarlier(ParseResult parsed, SavedLogin login)
+    {
+        try
+        {
+            return login.Exists ? LoginFiles.Read(login) : null;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            parsed.WriteNotice($"the earlier login in {login.Root} is damaged or unreadable, so it will be replaced.");
+            return null;
+        }
+    }
+
+    /// <summary>Asks the leader, since another node may not know of a removal yet.</summary>
+    private static async Task<bool> IsAcceptedAsync(Inviter inviter, string token, CancellationToken cancellation)
+    {
+        using ApiClient api = inviter.ConnectWith(token);
+        try
+        {
+            await api.SendAsync(HttpMethod.Get, "/jobs?limit=1", cancellation);
+            return true;
+        }
+        catch (JobNodeException failure) when (
+            failure.Status is StatusCodes.Status401Unauthorized or StatusCodes.Status403Forbidden)
+        {
+            return failure.Status == StatusCodes.Status403Forbidden;
+        }
+    }
+
+    private static async Task<LoginFiles> AddNodesAsync(
+        LoginFiles working, Inviter inviter, string[] used, CancellationToken cancellation)
+    {
+        if (!used.Except(working.Nodes).Any())
+        {
+            return working;
         }
 
-        LoginFiles.Save(login, [address, .. granted.Nodes], ca, granted.Token.Token!);
-        await parsed.WriteDetailAsync(
-            $"Logged in to the cluster at {address} as {granted.Token.Name} ({string.Join(',', granted.Token.Scopes)}).\n"
-            + $"Commands and the libraries now use it. Its CA and your token are in {login.Root}.");
-        string[] overriding = ["JOBNODE_NODE", "JOBNODE_CA", "JOBNODE_TOKEN", "JOBNODE_TOKEN_FILE"];
+        using ApiClient api = inviter.ConnectWith(working.Token);
+        (ClusterStatus status, _) = await api.GetStatusAsync(cancellation);
+        return working.WithNodes(used, [.. SavedNodes.VotersOf(status.Nodes).OfType<string>()]);
+    }
+
+    private static void Save(SavedLogin login, Action write)
+    {
+        try
+        {
+            write();
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            throw new CliException(
+                $"the login cannot be saved in {login.Root} ({error.Message.TrimEnd('.')}). Make that writable, or set "
+                + "XDG_CONFIG_HOME to another directory.");
+        }
+    }
+
+    private static string IdOf(string secret) => Secrets.IdOf(new Grant { Hash = Secrets.Hash(secret) });
+
+    private static string Describe(LoginFiles files, SavedLogin login, string address) =>
+        $"Logged in to the cluster at {address} as {files.Client}.\n"
+        + $"Commands and the libraries now use it. Its CA and your token are in {login.Root}.\n"
+        + $"The dashboard is at https://{address}/";
+
+    private static string DescribeReplaced(LoginFiles earlier) =>
+        $"\nThis replaces {earlier}. Running programs keep its token, until an operator runs "
+        + $"'jobnode tokens remove {IdOf(earlier.Token)}' there.";
+
+    private static void WarnOfVariables(ParseResult parsed)
+    {
+        List<string> overriding = ["JOBNODE_NODE", "JOBNODE_CA", "JOBNODE_TOKEN", "JOBNODE_TOKEN_FILE"];
+        if (ConnectionFlags.LookupOf(parsed, addresses: null).NamesDataDirectory)
+        {
+            overriding.Add("JOBNODE_DATA_DIR");
+        }
+
         foreach (string name in overriding.Where(name => parsed.Variables.Find(name) is not null))
         {
             parsed.WriteNotice(
@@ -77,12 +185,13 @@ internal static class LoginVerbs
         }
     }
 
-    /// <summary>The login ends here whatever the cluster says, so a failure is only reported.</summary>
-    private static async Task GiveUpTokenAsync(ParseResult parsed, SavedLogin login, CancellationToken cancellation)
+    /// <summary>The token is forgotten here whatever the cluster says, so a failure is only reported.</summary>
+    private static async Task GiveUpTokenAsync(
+        ParseResult parsed, Func<ApiClient> connect, string subject, CancellationToken cancellation)
     {
         try
         {
-            using ApiClient api = ConnectionFlags.Connect(parsed, login);
+            using ApiClient api = connect();
             await api.SendAsync(HttpMethod.Post, "/logout", cancellation);
         }
         catch (JobNodeException failure) when (failure.Status == StatusCodes.Status401Unauthorized)
@@ -92,8 +201,7 @@ internal static class LoginVerbs
         catch (Exception error) when (error is JobNodeException or IOException)
         {
             parsed.WriteNotice(
-                "the token of the last login could not be withdrawn, so it works until an operator runs 'jobnode tokens remove': "
-                + error.Message);
+                $"{subject} could not be withdrawn, so it works until an operator runs 'jobnode tokens remove': {error.Message}");
         }
     }
 }

@@ -8,7 +8,7 @@ namespace JobNode.Cli.Enrollment;
 /// <summary>Keeps a command from taking the ports or the directory of a recorded node with other data, or with none.</summary>
 internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
 {
-    private readonly NodeRecord _wanted = NodeRecord.Of(options);
+    private readonly NodeRecord _wanted = RecordWriter.Describe(options);
 
     /// <summary>False if the command has only inherited its ports from the record.</summary>
     public bool NamesPorts { get; init; } = true;

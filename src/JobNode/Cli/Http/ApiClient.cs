@@ -1,7 +1,6 @@
 using System.Net.Http.Headers;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
-using JobNode.Cli.Enrollment;
 using JobNode.Client.Http;
 
 namespace JobNode.Cli.Http;
@@ -25,13 +24,7 @@ internal sealed class ApiClient(Connection connection) : IDisposable
     public async Task<(ClusterStatus Status, string Json)> GetStatusAsync(CancellationToken cancellation)
     {
         (_, string json) = await connection.GetStatusAsync(cancellation);
-        ClusterStatus status = Responses.Parse(json, ApiJson.Default.ClusterStatus);
-        if (Login is { IsOfUser: true })
-        {
-            LoginFiles.Follow(Login, connection.Nodes.Current, status);
-        }
-
-        return (status, json);
+        return (Responses.Parse(json, ApiJson.Default.ClusterStatus), json);
     }
 
     /// <summary>
@@ -63,6 +56,7 @@ internal sealed class ApiClient(Connection connection) : IDisposable
             Preference = ownJobs ? ApiHeaders.OwnJobs : null,
         };
         string json = await connection.SendAsync(request, ReadAsync, cancellation);
+        connection.Nodes.RefreshIfDue();
         return json.TrimEnd();
 
         Task<string> ReadAsync(HttpResponseMessage response, CancellationToken token)

@@ -1,7 +1,9 @@
 using System.CommandLine;
+using JobNode.Cli.Enrollment;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
 using JobNode.Platform;
+using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Http;
@@ -62,18 +64,7 @@ internal sealed class ConnectionFlags(Verb verb)
     {
         string? given = ValueOf(parsed, flags => flags._node);
         string? ca = ValueOf(parsed, flags => flags._ca);
-        var logins = new RecordedLogins(parsed.Variables, parsed.StateFolders);
-
-        // With another CA, the saved token could reach another cluster.
-        SavedLogin? login = ca is null ? await LoginChoice.ChooseAsync(logins, given, parsed.Time) : null;
-        ca ??= login?.CaPath;
-        bool isDefault = given is null && ca is null;
-        if (isDefault)
-        {
-            logins.RequireNone();
-        }
-
-        string list = given ?? (login is null ? NodeAddress.Default : string.Join(',', login.ReadNodes()));
+        string list = given ?? parsed.StateFolders.DefaultNode ?? NodeAddress.Default;
         Uri[] nodes = NodeAddress.ParseList(list, ca is null ? "http" : "https")!;
         if (NodeAddress.Split(list).Any(node => NodeAddress.WithoutUser(node) != node))
         {
@@ -82,7 +73,7 @@ internal sealed class ConnectionFlags(Verb verb)
 
         if (nodes.Any(node => node.Scheme == Uri.UriSchemeHttps))
         {
-            Crypto.RequireTls();
+            OpenSsl.Require();
         }
 
         string? tokenFile = ValueOf(parsed, flags => flags._tokenFile);
@@ -92,20 +83,27 @@ internal sealed class ConnectionFlags(Verb verb)
         string? token = tokenFile is null ? ParseTokenVariable(ValueOf(parsed, flags => flags._token)) : ReadToken(tokenFile);
         ConnectionSettings settings = SettingsOf(parsed, nodes, ca) with
         {
-            Token = token ?? login?.ReadToken(),
+            Token = token,
             ReadToken = canReread ? () => ReadToken(tokenFile!) : null,
-            Origin = isDefault ? logins.Hint : login?.Origin,
-            UnreachableAdvice = login?.UnreachableAdvice,
         };
-        return new ApiClient(new Connection(settings)) { Login = login };
+        settings = await LookupOf(parsed, given).ApplyAsync(settings);
+        return new ApiClient(new Connection(settings)) { Login = settings.Login };
     }
 
     /// <summary>Connects with a saved login alone, whatever the flags and variables say.</summary>
-    public static ApiClient Connect(ParseResult parsed, SavedLogin login)
-    {
-        Uri[] nodes = NodeAddress.ParseList(string.Join(',', login.ReadNodes()), "https")!;
-        return new ApiClient(new Connection(SettingsOf(parsed, nodes, login.CaPath) with { Token = login.ReadToken() }));
-    }
+    public static ApiClient Connect(ParseResult parsed, SavedLogin login) =>
+        new(new Connection(login.ApplyTo(SettingsOf(parsed, [], ca: null), named: null) with { Origin = null }));
+
+    public static LoginLookup LookupOf(ParseResult parsed, string? addresses) =>
+        new(parsed.Variables.Find, parsed.StateFolders, parsed.Time, addresses)
+        {
+            DescribeLoss = file => DescribeLoss(file, parsed.StateFolders),
+        };
+
+    private static string DescribeLoss(RecordFile file, StateFolders folders) => file.Node?.Locate() == Presence.Hidden
+        ? $"this machine's node has its data in {file.Node.Directory}, which this user may not read. Use sudo, or run "
+            + "'jobnode login' with an invitation from 'jobnode invite client'."
+        : $"{RecordAdvice.Describe(file, folders)} To forget that node, delete {Shell.Quote(file.FullName)}.";
 
     private static ConnectionSettings SettingsOf(ParseResult parsed, Uri[] nodes, string? ca) => new()
     {

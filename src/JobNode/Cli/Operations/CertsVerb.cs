@@ -75,7 +75,7 @@ internal static class CertsVerb
 
     private static async Task InitAsync(ParseResult parsed, string dir, int days)
     {
-        Crypto.RequireTls();
+        OpenSsl.Require();
         System.IO.Directory.CreateDirectory(dir);
         using ECDsa key = Authority.CreateKey();
         using X509Certificate2 ca = Authority.Create(key, DateTimeOffset.UtcNow, days);

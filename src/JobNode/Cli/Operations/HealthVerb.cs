@@ -3,9 +3,7 @@ using System.Net.Sockets;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
-using JobNode.Security.Enrollment;
 using JobNode.Settings;
-using JobNode.Transport;
 
 namespace JobNode.Cli.Operations;
 
@@ -25,12 +23,10 @@ internal static class HealthVerb
         verb.DefineJson();
         return verb.WithAction(async (parsed, cancellation) =>
         {
-            SavedLogin? login = new RecordedLogins(parsed.Variables, parsed.StateFolders).Find(parsed.GetValue(address)?.Port)
-                .FirstOrDefault(saved => !saved.IsOfUser);
-            NodeCredentials? enrolled = login is null ? null : NodeCredentials.OfLogin(login);
-            HostPort listen = parsed.GetValue(address)
-                ?? (enrolled is null ? new("127.0.0.1", HostPort.DefaultApiPort) : Listening.Read(enrolled).Listen);
-            HostPort node = listen.IsWildcard ? listen with { Host = "127.0.0.1" } : listen;
+            HostPort? listen = parsed.GetValue(address);
+            string? named = (listen is { IsWildcard: true } any ? any with { Host = "127.0.0.1" } : listen)?.ToString();
+            SavedLogin? enrolled = ConnectionFlags.LookupOf(parsed, named).FindOfNode();
+            string node = named ?? enrolled?.ReadNodes()[0] ?? NodeAddress.Default;
             string scheme = parsed.GetValue(certificate) is null && enrolled is null ? "http" : "https";
             using var handler = new SocketsHttpHandler { UseProxy = false };
 

@@ -68,9 +68,6 @@ internal static unsafe partial class Libc
     [LibraryImport(Name, EntryPoint = "lchown", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int ChangeOwner(string path, uint user, uint group);
 
-    [LibraryImport(Name, EntryPoint = "geteuid")]
-    public static partial uint GetUser();
-
     [LibraryImport(Name, EntryPoint = "umask")]
     public static partial uint Umask(uint mask);
 

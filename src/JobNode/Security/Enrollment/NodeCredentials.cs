@@ -17,7 +17,7 @@ namespace JobNode.Security.Enrollment;
 internal sealed record NodeCredentials(string Root)
 {
     /// <summary>The certificate and its key share a file, so that a renewal replaces both at once.</summary>
-    public TlsFiles Tls => new(PathOf(SavedLogin.CaFile), PathOf("node.pem"), PathOf("node.pem"));
+    public TlsFiles Tls => new(PathOf(SavedLogin.CaFile), PathOf(SavedLogin.CertificateFile), PathOf(SavedLogin.CertificateFile));
 
     /// <summary>The file that says how the node listens.</summary>
     public string ListeningFile => PathOf("listening");
@@ -34,9 +34,6 @@ internal sealed record NodeCredentials(string Root)
 
     /// <returns>Null unless the node is enrolled.</returns>
     public static NodeCredentials? Of(NodeOptions options) => options.IsEnrolled ? In(options.DataDirectory) : null;
-
-    /// <summary>A node's own login is its folder of credentials.</summary>
-    public static NodeCredentials OfLogin(SavedLogin login) => new(login.Root);
 
     public static NodeCredentials? Find(string dataDirectory) => In(dataDirectory) is var found && Directory.Exists(found.Root)
         ? found

@@ -1,4 +1,4 @@
-using System.Security.Cryptography.X509Certificates;
+using System.Security.Cryptography;
 using JobNode.Client.Http;
 using JobNode.Platform;
 using JobNode.Settings;
@@ -25,20 +25,6 @@ internal sealed record NodeRecord(
     public string Text => $"cluster {Cluster}\nkind {(IsComputeOnly ? "compute-only" : "node")}\nlisten {Listen}\n"
         + $"cluster-listen {ClusterListen}\nmachine {Machine}\nmount {Mount}\ndata-dir {Directory}\n";
 
-    /// <summary>Describes the node that would run with these options.</summary>
-    public static NodeRecord Of(NodeOptions options)
-    {
-        NodeCredentials? credentials = NodeCredentials.Find(options.DataDirectory);
-        return new NodeRecord(
-            FullPaths.Of(options.DataDirectory),
-            credentials is null ? "" : ReadCluster(credentials.Tls.Ca!),
-            credentials?.ReadIdentity().IsComputeOnly ?? false,
-            options.Listen,
-            options.ClusterListen,
-            options.StateFolders.MachineId,
-            MountOf(options.DataDirectory));
-    }
-
     /// <summary>Ignores the fields that a later version has added.</summary>
     /// <returns>Null if the text is damaged.</returns>
     public static NodeRecord? Parse(string text)
@@ -63,6 +49,13 @@ internal sealed record NodeRecord(
         string Read(string name) => fields[name].FirstOrDefault("");
     }
 
+    public static string MountOf(string directory) => FullPaths.MountPointOf(directory).ReplaceLineEndings("?");
+
+    /// <summary>Clients trust every certificate in the file, so an added one makes it another cluster's.</summary>
+    public static string ReadCluster(string directory) => string.Join(
+        ',',
+        SavedLogin.OfNode(directory).ReadCa().Select(ca => string.Concat(SHA256.HashData(ca.RawData).Select(b => $"{b:x2}"))));
+
     public bool SharesDirectory(NodeRecord other) => FullPaths.AreSame(Directory, other.Directory);
 
     /// <summary>Whether the two could not run at the same time.</summary>
@@ -72,7 +65,7 @@ internal sealed record NodeRecord(
     public Presence Locate()
     {
         string ca = SavedLogin.OfNode(Directory).CaPath;
-        if (!FileOwner.MayRead(FullPaths.NearestExisting(ca)))
+        if (!UserFiles.MayRead(FullPaths.NearestExisting(ca)))
         {
             return Presence.Hidden;
         }
@@ -82,16 +75,7 @@ internal sealed record NodeRecord(
             return Presence.Lost;
         }
 
-        return ReadCluster(ca) == Cluster ? Presence.Present : Presence.Replaced;
-    }
-
-    private static string MountOf(string directory) => FullPaths.MountPointOf(directory).ReplaceLineEndings("?");
-
-    /// <summary>Clients trust every certificate in the file, so an added one makes it another cluster's.</summary>
-    private static string ReadCluster(string caFile)
-    {
-        X509Certificate2Collection all = CertificateFile.Read(caFile);
-        return string.Join(',', all.Select(ca => Convert.ToHexStringLower(NodeCredentials.FingerprintOf(ca).Span)));
+        return ReadCluster(Directory) == Cluster ? Presence.Present : Presence.Replaced;
     }
 
     private bool Occupies(HostPort address) => address.Port != 0 && new[] { Listen, ClusterListen }.Any(own =>

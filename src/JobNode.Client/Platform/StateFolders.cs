@@ -1,15 +1,15 @@
-using System.IO.Hashing;
+using System.Buffers.Binary;
 using System.Text;
-using JobNode.Platform.Posix;
+using JobNode.Client.Http;
 
 namespace JobNode.Platform;
 
-/// <summary>The places for what must outlast a data directory. A place that this process lacks is null.</summary>
+/// <summary>Where a machine's nodes are, and what outlasts their data. A place that this process lacks is null.</summary>
 internal sealed record StateFolders
 {
-    private const string UsualServiceData = "/var/lib/jobnode";
+    public const string UsualServiceData = "/var/lib/jobnode";
 
-    private const UnixFileMode PublicFile =
+    public const UnixFileMode PublicFile =
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
     public static StateFolders None { get; } = new();
@@ -35,28 +35,39 @@ internal sealed record StateFolders
     /// <summary>The data directory of the packaged service, if that is installed.</summary>
     public string? ServiceData { get; init; }
 
+    /// <summary>Where a service has its data, with or without the package. Only root can create it.</summary>
+    public string? SystemData { get; init; }
+
+    /// <summary>The data directory of a bare <c>jobnode serve</c>.</summary>
+    public string? DefaultData { get; init; }
+
+    /// <summary>The address of a bare <c>jobnode serve</c>.</summary>
+    public string? DefaultNode { get; init; }
+
     public static StateFolders OfProcess()
     {
+        var defaults = new StateFolders { DefaultData = "jobnode-data", DefaultNode = NodeAddress.Default };
         if (OperatingSystem.IsWindows())
         {
-            return new StateFolders { Home = Below(ReadPath("XDG_STATE_HOME") ?? ReadPath("LOCALAPPDATA"), "jobnode") };
+            return defaults with { Home = Below(ReadPath("XDG_STATE_HOME") ?? ReadPath("LOCALAPPDATA"), "jobnode") };
         }
 
-        uint self = Libc.GetUser();
+        uint self = UserFiles.CurrentUser;
         uint caller = self == 0 && uint.TryParse(Environment.GetEnvironmentVariable("SUDO_UID"), out uint user) ? user : self;
-        string? home = Below(ReadPath("XDG_STATE_HOME"), "jobnode") ?? InHome(ReadPath("HOME") ?? FileOwner.HomeOf(self));
+        string? home = Below(ReadPath("XDG_STATE_HOME"), "jobnode") ?? InHome(ReadPath("HOME") ?? UserFiles.HomeOf(self));
 
         // 'sudo -E' and a Mac's sudo keep the variables. A folder that root created there would shut its user out.
         bool isCallersHome = caller != self && home is not null
-            && FileSystem.Current.Stat(FullPaths.NearestExisting(home)).Owner.User == caller;
-        string? callersHome = caller == self ? null : InHome(FileOwner.HomeOf(caller));
-        return new StateFolders
+            && UserFiles.Inspect($"{FullPaths.NearestExisting(home)}/.")?.Owner == caller;
+        string? callersHome = caller == self ? null : InHome(UserFiles.HomeOf(caller));
+        return defaults with
         {
+            SystemData = UsualServiceData,
             Machine = "/var/lib/jobnode-state",
-            Home = isCallersHome ? InHome(FileOwner.HomeOf(self)) : home,
+            Home = isCallersHome ? InHome(UserFiles.HomeOf(self)) : home,
             SudoHome = isCallersHome ? home : callersHome,
             TrustedUsers = [0, self, caller],
-            MachineId = ReadMachineId(),
+            MachineId = HashMachineId(UserFiles.ReadPublic("/etc/machine-id").Trim()),
             ServiceData = File.Exists("/usr/lib/systemd/system/jobnode.service") ? UsualServiceData : null,
         };
     }
@@ -83,19 +94,36 @@ internal sealed record StateFolders
         return common.Append(Home).OfType<string>().Where(folder => !FullPaths.IsWithin(folder, dataDirectory));
     }
 
-    /// <summary>If this is <see cref="Machine"/> and is missing, creates it for the service's user.</summary>
-    public void Prepare(string folder)
+    /// <summary>Whether no other user can have planted a file of this owner in this folder.</summary>
+    public bool Trusts(string folder, uint owner) => folder == Machine || TrustedUsers.Contains(owner);
+
+    /// <summary>The XXH32 of its 32 digits, or empty. machine-id(5) asks programs not to reveal the ID itself.</summary>
+    public static string HashMachineId(string id)
     {
-        const UnixFileMode Searchable = UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute;
-        if (!OperatingSystem.IsWindows() && folder == Machine && !Directory.Exists(folder))
+        const uint Prime1 = 2654435761;
+        const uint Prime2 = 2246822519;
+        const uint Prime3 = 3266489917;
+        byte[] digits = Encoding.UTF8.GetBytes(id);
+        if (digits.Length != 32)
         {
-            Directory.CreateDirectory(folder).UnixFileMode = PublicFile | Searchable;
-            FileOwner.Of(FullPaths.NearestExisting(UsualServiceData)).ChownTree(folder);
+            return "";
+        }
+
+        unchecked
+        {
+            uint[] lanes = [Prime1 + Prime2, Prime2, 0, 0 - Prime1];
+            for (int i = 0; i < 8; i++)
+            {
+                uint word = BinaryPrimitives.ReadUInt32LittleEndian(digits.AsSpan(4 * i));
+                lanes[i % 4] = uint.RotateLeft(lanes[i % 4] + (word * Prime2), 13) * Prime1;
+            }
+
+            uint mixed = lanes.Zip([1, 7, 12, 18], uint.RotateLeft).Aggregate((uint)digits.Length, (sum, lane) => sum + lane);
+            mixed = (mixed ^ (mixed >> 15)) * Prime2;
+            mixed = (mixed ^ (mixed >> 13)) * Prime3;
+            return $"{mixed ^ (mixed >> 16):x8}";
         }
     }
-
-    /// <summary>Whether no other user can have planted a file of this owner in this folder.</summary>
-    public bool Trusts(string folder, FileOwner owner) => folder == Machine || TrustedUsers.Contains(owner.User);
 
     private static string? ReadPath(string variable) =>
         Environment.GetEnvironmentVariable(variable) is { } path && Path.IsPathFullyQualified(path) ? path : null;
@@ -103,12 +131,4 @@ internal sealed record StateFolders
     private static string? InHome(string? home) => Below(home, ".local/state/jobnode");
 
     private static string? Below(string? parent, string path) => parent is null ? null : Path.Combine(parent, path);
-
-    /// <summary>machine-id(5) asks programs not to reveal the ID itself.</summary>
-    private static string ReadMachineId()
-    {
-        const string IdFile = "/etc/machine-id";
-        string id = FileOwner.MayRead(IdFile) ? FileSystem.Current.ReadText(IdFile).Trim() : "";
-        return id.Length == 0 ? "" : $"{XxHash32.HashToUInt32(Encoding.UTF8.GetBytes(id)):x8}";
-    }
 }

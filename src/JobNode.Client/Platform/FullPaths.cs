@@ -1,5 +1,3 @@
-using System.Text;
-
 namespace JobNode.Platform;
 
 /// <summary>Compares the paths of directories that may lead through symbolic links, and need not exist.</summary>
@@ -37,11 +35,18 @@ internal static class FullPaths
         return !Path.IsPathRooted(relative) && relative.Split(Path.DirectorySeparatorChar)[0] != "..";
     }
 
-    private static string Resolve(string path)
+    private static string Resolve(string path) => FollowLinks(Of(path));
+
+    /// <summary>A link that leads to no directory stays as it is, so a cycle of links does too.</summary>
+    private static string FollowLinks(string path)
     {
-        string existing = NearestExisting(path);
-        return FileSystem.Current.Resolve(Encoding.UTF8.GetBytes(existing)) is { } resolved
-            ? Of(Path.Combine(Encoding.UTF8.GetString(resolved), Path.GetRelativePath(existing, path)))
-            : Of(path);
+        if (Path.GetDirectoryName(path) is not { } parent)
+        {
+            return path;
+        }
+
+        parent = FollowLinks(parent);
+        var entry = new DirectoryInfo(Path.Combine(parent, Path.GetFileName(path)));
+        return entry is { Exists: true, LinkTarget: { } target } ? FollowLinks(Path.Combine(parent, target)) : Of(entry.FullName);
     }
 }

@@ -1,0 +1,84 @@
+using System.Text;
+using JobNode.Api;
+using JobNode.Platform;
+
+namespace JobNode.Client.Http;
+
+/// <summary>The addresses of a user's login, which follow the voters as machines move or are replaced.</summary>
+internal sealed class SavedNodes(SavedLogin login)
+{
+    /// <summary>Each is tried in turn when a request fails, so the list stays short.</summary>
+    private const int MaxNodes = 8;
+
+    private readonly string _ca = File.ReadAllText(login.CaPath);
+    private readonly string[] _via = NodeAddress.Split(UserFiles.ReadPublic(Path.Combine(login.Root, SavedLogin.ViaFile)));
+    private volatile string[] _nodes = login.ReadNodes();
+
+    public Uri[] Current => NodeAddress.OverHttps(_nodes);
+
+    public static string Format(IEnumerable<string> nodes) =>
+        string.Concat(nodes.Distinct().Take(MaxNodes).Select(node => $"{node}\n"));
+
+    /// <summary>An address is null if the leader does not know it yet.</summary>
+    public static string?[] VotersOf(IEnumerable<MemberStatus> nodes) =>
+        [.. nodes.Where(node => node.Role != "worker").Select(node => node.ApiAddress)];
+
+    /// <summary>Saves the current voters in place of the earlier ones. The address that has just answered comes first.</summary>
+    public void Follow(Uri reporter, StatusResponse status)
+    {
+        string?[] voters = VotersOf(status.Nodes);
+        if (status.Leader is null || voters.Length == 0)
+        {
+            return;
+        }
+
+        string[] saved = _nodes;
+        string[] known = [.. voters.OfType<string>()];
+        string[] reached = [.. saved.Concat(known).Where(node => NodeAddress.Parse(node, "https") == reporter)];
+
+        // A new leader may not know every address yet, and those that it knows may be out of reach.
+        string[] kept = reached.Length > 0 && known.Length == voters.Length ? [] : saved;
+        string text = Format([.. reached, .. _via, .. known, .. kept]);
+        string[] nodes = NodeAddress.Split(text);
+        if (nodes[0] == saved[0] && nodes.ToHashSet().SetEquals(saved))
+        {
+            return;
+        }
+
+        _nodes = nodes;
+        try
+        {
+            Save(text);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The login may be read-only, or gone. The next client then learns the addresses again.
+        }
+    }
+
+    private void Save(string text)
+    {
+        string path = Path.Combine(login.Root, SavedLogin.NodesFile);
+        string temporary = $"{path}.{Guid.NewGuid():N}";
+        try
+        {
+            using (var file = new FileStream(temporary, FileMode.CreateNew))
+            {
+                // The folder is private. Its owner must be able to read what root has written.
+                StateFolders.Publish(file);
+                file.Write(Encoding.UTF8.GetBytes(text));
+                file.Flush(flushToDisk: true);
+            }
+
+            // The user may have logged in to another cluster since.
+            if (File.ReadAllText(login.CaPath) == _ca)
+            {
+                File.Move(temporary, path, overwrite: true);
+            }
+        }
+        finally
+        {
+            File.Delete(temporary);
+        }
+    }
+}

@@ -1,0 +1,52 @@
+using System.Text.Json.Nodes;
+using JobNode.Tests.Cli;
+using static JobNode.Tests.Enrollment.SecureCluster;
+
+namespace JobNode.Tests.Enrollment;
+
+public sealed class LoginTests
+{
+    [Fact]
+    public async Task A_repeated_login_keeps_a_token_that_works_and_replaces_one_that_does_not()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1);
+        string token = Read(cluster, "token");
+        string alias = cluster.ApiOf(0).Replace("127.0.0.1", "localhost");
+
+        string printed = await cluster.SucceedAsync($"login {cluster.ClientInvitation} --via {alias}");
+        Assert.Contains($"https://{alias}/", printed);
+        Assert.Equal(alias, Read(cluster, "via"));
+        string another = await cluster.SucceedAsync("invite client operator --scopes admin");
+        await cluster.SucceedAsync($"login {another}");
+        Assert.Equal(token, Read(cluster, "token"));
+
+        Succeed(await cluster.RunOnAsync(0, $"tokens remove {Assert.Single(await ListTokensAsync(cluster))}"));
+        Assert.DoesNotContain("replaces", await cluster.SucceedAsync($"login {another}"));
+        await cluster.SucceedAsync("jobs");
+    }
+
+    [Fact]
+    public async Task A_login_to_another_cluster_revokes_nothing_and_leaves_no_token_if_it_cannot_be_saved()
+    {
+        await using SecureCluster first = await StartAsync(voters: 1);
+        await using SecureCluster second = await StartAsync(voters: 1);
+        string obstacle = first.LoginFolder + JobNode.Storage.DurableFile.TempSuffix;
+        await File.WriteAllTextAsync(obstacle, "");
+
+        CliRun failed = await first.RunAsync($"login {second.ClientInvitation}");
+        Assert.Contains("cannot be saved", failed.Errors);
+        Assert.Single(await ListTokensAsync(second));
+        await first.SucceedAsync("jobs");
+
+        File.Delete(obstacle);
+        string printed = await first.SucceedAsync($"login {second.ClientInvitation}");
+        Assert.Contains($"replaces the login to the cluster at {first.ApiOf(0)} as operator", printed);
+        Assert.Contains($"'jobnode tokens remove {Assert.Single(await ListTokensAsync(first))}'", printed);
+    }
+
+    private static string Read(SecureCluster cluster, string file) =>
+        File.ReadAllText(Path.Combine(cluster.LoginFolder, file)).Trim();
+
+    private static async Task<IEnumerable<string>> ListTokensAsync(SecureCluster cluster) =>
+        JsonNode.Parse(Succeed(await cluster.RunOnAsync(0, "tokens list --json")))!.AsArray().Select(token => $"{token!["id"]}");
+}
