@@ -150,7 +150,7 @@ ec2: archive ## follow docs/ec2.md on simulated hosts, with a mock of AWS
 
 machines: linux $(if $(JOBNODE_BINARY),,native) ## follow the manual on simulated hosts, with faults (SEED=, JOBNODE_BINARY=)
 	@bash scripts/install-tools.sh ip=iproute2 nft=nftables dnsmasq=dnsmasq-base networkctl=systemd dbus-daemon=dbus \
-		pgrep=procps python3 sudo
+		pgrep=procps python3 sudo chromium
 	@SEED="$(SEED)" JOBNODE_BINARY="$(JOBNODE_BINARY)" bash scripts/machines.sh
 
 kubernetes: native ## test the Helm chart under load, against a real control plane

@@ -87,9 +87,8 @@ class Machine:
 
     def try_run(self, line: str) -> subprocess.CompletedProcess[str]:
         """Types a line into a new shell of the user."""
-        as_user = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--init-groups", "--reset-env"]
         try:
-            done = subprocess.run([*HOSTS, "run", self.name, *as_user, "bash", "-c", f"cd; {line}"],
+            done = subprocess.run(self._to_command(line),
                                   stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired as error:
             raise Finding(f"on {self}, '{line}' does not end") from error
@@ -102,6 +101,15 @@ class Machine:
         if done.returncode != 0:
             raise Finding(f"on {self}, '{line}' exits with {done.returncode}: {(done.stdout + done.stderr).strip()}")
         return done.stdout
+
+    def start(self, line: str) -> subprocess.Popen[str]:
+        """Types a line that keeps running, with pipes for its standard input and output."""
+        record(f"{self}$ {line} &\n")
+        return subprocess.Popen(self._to_command(line), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def _to_command(self, line: str) -> list[str]:
+        as_user = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--init-groups", "--reset-env"]
+        return [*HOSTS, "run", self.name, *as_user, "bash", "-c", f"cd; {line}"]
 
 
 def save_journals() -> None:

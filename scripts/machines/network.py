@@ -20,8 +20,14 @@ class Subnet:
 LAN = Subnet("lan", "192.168.20")
 HOME = Subnet("home", "10.0.7")
 
+# Like a cloud machine's public address, this is on no interface, and in no certificate.
+PUBLIC = "203.0.113.9"
+
 NAT = f"""
 table ip router {{
+    chain prerouting {{
+        type nat hook prerouting priority dstnat
+    }}
     chain postrouting {{
         type nat hook postrouting priority srcnat
         iifname {HOME.bridge} oifname {LAN.bridge} masquerade
@@ -37,6 +43,11 @@ table ip router {{
 def ip(*commands: str, namespace: str | None = None) -> None:
     where = ["-netns", namespace] if namespace else []
     subprocess.run(["ip", *where, "-batch", "-"], input="\n".join(commands), text=True, check=True)
+
+
+def publish(address: str) -> None:
+    """Leads the API port of the public address to a server."""
+    subprocess.run(["nft", f"add rule ip router prerouting ip daddr {PUBLIC} tcp dport 5000 dnat to {address}"], check=True)
 
 
 class Router:

@@ -24,7 +24,7 @@ def play_faults(cluster: Cluster, load: Load, seed: int) -> None:
     checks = Checks(cluster, load)
     laptop = Laptop(cluster)
     checks.require_return()
-    laptop.work()
+    laptop.work_through_restarts(checks)
     for fault in Faults(cluster, checks, seed).draw():
         time.sleep(dice.uniform(1, 6))
         fault()
