@@ -68,6 +68,7 @@ internal sealed record GrowthRequest(string Route, string Case = "", string Clie
         new("POST /pullCompleted", "own part of a batch", Large, "top=1&batch=course"),
         new("POST /pullCompleted", "empty", Large, "top=1&batch=backlog"),
         new("POST /pullCompleted", "a reused key", Large, "top=1&lease=1h") { Key = LeaseKey },
+        new("POST /nack", "not held", Large, "delay=1s") { Body = $"[\"{LeasedJob}\"]", Key = "once:other" },
         new("POST /ack", "", Large) { Body = $"[\"{LeasedJob}\"]" },
         new("POST /senders", "", Small, "batch=course&source=more"),
         new("PUT /senders", "", Small, "batch=course&source=more"),

@@ -24,6 +24,7 @@ internal sealed record EnqueuedJob(
 /// <param name="Hash">The function, as in the parameter "hash".</param>
 /// <param name="Batch">Present if the job belongs to a batch.</param>
 /// <param name="Proof">Present if the job has a proof, which expires with it.</param>
+/// <param name="CanNack">Present if <c>POST /nack</c> can hand the result back.</param>
 internal sealed record PulledJob(
     string Id,
     string Result,
@@ -33,7 +34,8 @@ internal sealed record PulledJob(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] uint? Deliveries = null,
     string Hash = "sha512",
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Batch = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Proof = false);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Proof = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool CanNack = false);
 
 /// <summary>A batch, or one client's part of it. Running jobs count as pending.</summary>
 /// <param name="Name">The batch's name.</param>

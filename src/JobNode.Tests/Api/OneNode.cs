@@ -61,6 +61,12 @@ public sealed class OneNode : IAsyncLifetime
     internal async Task<JobView> ReadAsync(string id, string query = "") =>
         (await Http.GetFromJsonAsync($"/jobs/{id}{query}", ApiJson.Default.JobView))!;
 
+    internal async Task<List<PulledJob>> PullAsync(string query, string? key = null) =>
+        (await PostAsync($"/pullCompleted?{query}", key, body: "")).Read(ApiJson.Default.ListPulledJob);
+
+    internal Task<HttpResponseMessage> NackAsync(string query, string key, params string[] ids) =>
+        PostAsync($"/nack?{query}", key, JsonSerializer.Serialize([.. ids], ApiJson.Default.ListString));
+
     internal async Task CompleteAsync(string id)
     {
         Assert.True(JobId.TryParse(id, out JobId job));
@@ -93,6 +99,17 @@ public sealed class OneNode : IAsyncLifetime
         await curl.WaitForExitAsync();
         Assert.True(curl.ExitCode == 0, $"curl ended with {curl.ExitCode}: {await error}{text}");
         return text;
+    }
+
+    private async Task<HttpResponseMessage> PostAsync(string path, string? key, string body)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Post, path) { Content = new StringContent(body) };
+        if (key is not null)
+        {
+            request.Headers.Add("Idempotency-Key", key);
+        }
+
+        return await Http.SendAsync(request);
     }
 }
 

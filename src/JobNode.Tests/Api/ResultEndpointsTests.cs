@@ -26,6 +26,33 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
+    public async Task Results_that_their_holder_hands_back_go_to_a_waiting_pull()
+    {
+        string id = await node.EnqueueAsync("a", "iterations=1&batch=nack");
+        Assert.True(Assert.Single(await PullAsync("batch=nack&lease=1h", "once:first")).CanNack);
+        Assert.Empty((await node.NackAsync("unstarted=true", "once:other", id)).Read(ApiJson.Default.ListString));
+        Assert.Equal([id], (await node.NackAsync("unstarted=true", "once:first", id)).Read(ApiJson.Default.ListString));
+        Assert.Equal(1U, Assert.Single(await PullAsync("batch=nack&lease=1h", "once:second")).Deliveries);
+
+        Assert.Equal([id], (await node.NackAsync("delay=3m", "once:second", id)).Read(ApiJson.Default.ListString));
+        Assert.Contains("since delivery 1 has failed", await node.Http.GetStringAsync($"/jobs/{id}/history"));
+        Task<List<PulledJob>> waiting = PullAsync("batch=nack&lease=1m&wait=5m");
+        await node.Cluster.UntilPullsWaitAsync(1);
+        node.Cluster.Clock.Skip(TimeSpan.FromMinutes(3));
+        PulledJob again = Assert.Single(await waiting);
+        Assert.Equal((2U, false), (again.Deliveries, again.CanNack));
+    }
+
+    [Theory]
+    [InlineData("", "once:k", "either a delay")]
+    [InlineData("delay=1s&unstarted=true", "once:k", "either a delay")]
+    [InlineData("delay=13h", "once:k", "up to 12 hours")]
+    [InlineData("delay=1s", "k", "send the same key")]
+    [InlineData("delay=0s", "once:k", "'x' is not a job ID")]
+    public async Task An_invalid_nack_is_rejected(string query, string key, string hint) =>
+        await OneNode.AssertProblemAsync(await node.NackAsync(query, key, "x"), 400, "nack-invalid", hint);
+
+    [Fact]
     public async Task An_expired_lease_redelivers_the_result_to_a_waiting_pull()
     {
         string id = await node.EnqueueAsync("b", "iterations=1&batch=back");
@@ -206,16 +233,7 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     private static string BodyHash(string text) =>
         Convert.ToHexStringLower(SHA512.HashData(Encoding.UTF8.GetBytes(text)));
 
-    private async Task<List<PulledJob>> PullAsync(string query, string? key = null)
-    {
-        using var request = new HttpRequestMessage(HttpMethod.Post, $"/pullCompleted?top=10&{query}");
-        if (key is not null)
-        {
-            request.Headers.Add("Idempotency-Key", key);
-        }
-
-        return (await node.Http.SendAsync(request)).Read(ApiJson.Default.ListPulledJob);
-    }
+    private Task<List<PulledJob>> PullAsync(string query, string? key = null) => node.PullAsync($"top=10&{query}", key);
 
     private async Task<List<string>> AcknowledgeAsync(string body) =>
         (await node.Http.PostAsync("/ack", new StringContent(body))).Read(ApiJson.Default.ListString);

@@ -19,6 +19,10 @@ public sealed class JobStateMachineTests
     [Seeds(20, quick: 20, First = 0)]
     public void One_history_matches_the_reference_model(int seed) => RunHistory(seed, seen: []);
 
+    [Theory]
+    [Seeds(100, quick: 20, First = 0)]
+    public void A_history_of_nacks_matches_the_reference_model(int seed) => RunHistory(seed, seen: [], isMostlyNacks: true);
+
     [Fact]
     [SystemTest]
     public void It_matches_the_reference_model_across_snapshot_restores()
@@ -289,11 +293,11 @@ public sealed class JobStateMachineTests
         + Enumerable.Range(0, tables.Batches.Records.SlotCount).Sum(
             slot => tables.Batches.Find(tables.Batches.Records[slot].Key)?.Jobs.ScanSteps ?? 0);
 
-    private static void RunHistory(int seed, HashSet<string> seen)
+    private static void RunHistory(int seed, HashSet<string> seen, bool isMostlyNacks = false)
     {
         const int Commands = 120;
         var random = new Random(seed);
-        var commands = new RandomCommands(seed) { IsMostlyRuns = seed % 2 == 0 };
+        var commands = new RandomCommands(seed) { IsMostlyRuns = seed % 2 == 0, IsMostlyNacks = isMostlyNacks };
         int maxJobs = (seed % 3) switch { 0 => 10, 1 => 70, _ => 1_000 };
         var model = new ReferenceModel(maxJobs);
         var machine = new JobStateMachine(maxJobs);

@@ -13,6 +13,7 @@ internal sealed class RandomCommands(int seed)
     private long _timeMs = 1_000;
     private int _lastRun;
     private int _lastFileId;
+    private int _lastLease = 100;
 
     /// <summary>The most recent nonzero <see cref="Outcome.EmptyPull"/>.</summary>
     public ulong LastEmptyPull { get; set; }
@@ -22,6 +23,9 @@ internal sealed class RandomCommands(int seed)
 
     /// <summary>Whether most commands belong to runs, so that many of those finish and meet each other's jobs.</summary>
     public bool IsMostlyRuns { get; init; }
+
+    /// <summary>Whether most commands lease results and hand them back.</summary>
+    public bool IsMostlyNacks { get; init; }
 
     /// <summary>Returns a timestamp that occasionally goes backward, as it can after a leader change.</summary>
     public long NextTimeMs()
@@ -39,6 +43,7 @@ internal sealed class RandomCommands(int seed)
             1 => new Command { UseFairLimits = true },
             2 => new Command { EvictCancelled = 2 },
             3 or 4 => new Command { Bury = new Bury { Max = 3 } },
+            < 48 when IsMostlyNacks => NextOfConsumer(),
             < 20 => NextOfRun(),
             < 46 when IsMostlyRuns => NextOfRun(),
             < 50 when IsMostlyRuns => NextLoss(),
@@ -91,6 +96,19 @@ internal sealed class RandomCommands(int seed)
             Names = { Enumerable.Range(0, 3).Select(i => new ClientName { Client = (uint)i, Name = $"client{i}" }) },
         },
     };
+
+    private Command NextOfConsumer() => _random.Next(20) switch
+    {
+        < 5 => new Command { Enqueue = new Job(AnyJob()) { Iterations = 1 } },
+        < 11 => new Command { Lease = new Lease { Pull = new(AnyPull()) { Key = Number(++_lastLease) }, DurationMs = 100 } },
+        < 13 => new Command { Nack = AnyNack() },
+        < 18 => new Command { Nack = new Nack(AnyNack()) { DelayMs = 30 * (uint)_random.Next(4) } },
+        18 => new Command { JumpMs = _random.Next(1, 50) },
+        _ => new Command { RewindClock = true },
+    };
+
+    private Nack AnyNack() =>
+        new() { Key = Number(_lastLease - _random.Next(2)), Jobs = { Enumerable.Range(0, _ids).Select(_ => AnyId()) } };
 
     /// <summary>Uses one of the latest few runs, or the sender of one without its run.</summary>
     private Command NextOfRun()

@@ -29,6 +29,11 @@ internal sealed class ReferenceModel(int maxJobs)
     private readonly Dictionary<ByteString, string> _owners = [];
     private readonly Dictionary<ByteString, string> _names = [];
     private readonly Dictionary<ByteString, uint> _deliveries = [];
+
+    /// <summary>The results whose last attempt has failed: when each is due, and the number of that delivery among all.</summary>
+    private readonly Dictionary<ByteString, (long DueMs, int Rank)> _failed = [];
+    private readonly List<ByteString> _delivered = [];
+    private readonly Dictionary<ByteString, ByteString> _nackedBy = [];
     private ulong _lastEmptyPullId;
     private long _nowMs;
     private bool _hasFairLimits;
@@ -80,6 +85,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.Pull => Pull(command.Pull),
             Command.KindOneofCase.Lease => Lease(command.Lease),
             Command.KindOneofCase.Acknowledgement => Acknowledge(command.Acknowledgement, id => IsVisible(id, command)),
+            Command.KindOneofCase.Nack => Nack(command.Nack),
             Command.KindOneofCase.NameClients => NameClients(),
             Command.KindOneofCase.UseFairLimits => UseFairLimits(),
             Command.KindOneofCase.Expire => Expire(command.Expire),
@@ -526,7 +532,25 @@ internal sealed class ReferenceModel(int maxJobs)
         // A batch's results come in enqueue order, unless those of other clients have to be skipped.
         IEnumerable<Job> queue = (pull.BatchKey.IsEmpty || own.Length < all.Length ? own : scope.Where(own.Contains))
             .Where(job => !_leases.Values.Any(lease => lease.Jobs.Contains(job)));
-        return [.. (pull.Newest ? queue.Reverse() : queue).Take((int)pull.Top)];
+        List<Job> order = [.. (pull.Newest ? queue.Reverse() : queue).Where(job => !_failed.ContainsKey(job.Id))];
+        foreach (Job retry in queue.Where(job => _failed.ContainsKey(job.Id)).OrderBy(job => _failed[job.Id]))
+        {
+            long dueMs = _failed[retry.Id].DueMs;
+            int newer = order.FindIndex(job => !pull.Newest && !_failed.ContainsKey(job.Id) && job.FinishedMs > dueMs);
+            if (dueMs <= _nowMs)
+            {
+                order.Insert(newer < 0 ? order.Count : newer, retry);
+            }
+        }
+
+        return [.. order.Take((int)pull.Top)];
+    }
+
+    private void ForgetDeliveries(ByteString id)
+    {
+        _deliveries.Remove(id);
+        _failed.Remove(id);
+        _nackedBy.Remove(id);
     }
 
     private void Take(List<Job> taken)
@@ -535,7 +559,7 @@ internal sealed class ReferenceModel(int maxJobs)
         foreach (Job job in taken)
         {
             job.State = JobState.Pulled;
-            _deliveries.Remove(job.Id);
+            ForgetDeliveries(job.Id);
         }
     }
 
@@ -557,6 +581,7 @@ internal sealed class ReferenceModel(int maxJobs)
         {
             lease.Jobs = Find(pull);
             lease.Jobs.ForEach(job => _deliveries[job.Id] = _deliveries.GetValueOrDefault(job.Id) + 1);
+            _delivered.AddRange(lease.Jobs.Select(job => job.Id));
         }
 
         if (lease.Jobs.Count > 0 || _leases.ContainsKey(pull.Key))
@@ -587,6 +612,36 @@ internal sealed class ReferenceModel(int maxJobs)
         return new Outcome { Jobs = { taken.Select(job => new Job { Id = job.Id }) } };
     }
 
+    private Outcome Nack(Nack command)
+    {
+        (long endMs, List<Job>? leased) = _leases.GetValueOrDefault(command.Key);
+        ByteString[] held = endMs > _nowMs ? [.. leased.Select(job => job.Id).Intersect(command.Jobs)] : [];
+        foreach (ByteString id in held)
+        {
+            _nackedBy[id] = command.Key;
+            if (command.HasDelayMs)
+            {
+                _failed[id] = (_nowMs + command.DelayMs, _delivered.LastIndexOf(id));
+            }
+            else
+            {
+                _deliveries[id]--;
+            }
+        }
+
+        RemoveFromLeases(job => held.Contains(job.Id));
+        IEnumerable<ByteString> nacked = command.Jobs.Distinct().Where(id => _nackedBy.GetValueOrDefault(id) == command.Key);
+        return new Outcome { Jobs = { nacked.Select(id => new Job { Id = id }) } };
+    }
+
+    private void ShiftDelays(long jumpMs)
+    {
+        foreach ((ByteString id, (long dueMs, int rank)) in _failed.ToArray())
+        {
+            _failed[id] = (dueMs + jumpMs, rank);
+        }
+    }
+
     private void RemoveFromLeases(Predicate<Job> isGone)
     {
         foreach ((_, List<Job> leased) in _leases.Values)
@@ -603,6 +658,7 @@ internal sealed class ReferenceModel(int maxJobs)
     {
         foreach ((ByteString key, _) in _leases.Where(lease => isOver(lease.Value)).ToArray())
         {
+            _leases[key].Jobs.ForEach(job => _failed.Remove(job.Id));
             _leases.Remove(key);
             _endedLeases.Add(key);
             _lastEmptyPullId++;
@@ -684,6 +740,7 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private Outcome Jump(long jumpMs)
     {
+        ShiftDelays(jumpMs);
         foreach ((ByteString key, (long endMs, List<Job> leased)) in _leases.ToArray())
         {
             _leases[key] = (endMs > _nowMs - jumpMs ? endMs + jumpMs : endMs, leased);
@@ -699,6 +756,7 @@ internal sealed class ReferenceModel(int maxJobs)
             _leases[key] = (endMs - (_nowMs - timeMs), leased);
         }
 
+        ShiftDelays(timeMs - _nowMs);
         _nowMs = timeMs;
         foreach (Job job in _jobs.Values)
         {
@@ -740,7 +798,7 @@ internal sealed class ReferenceModel(int maxJobs)
             _firstByKey.Remove(key);
         }
 
-        _deliveries.Remove(id);
+        ForgetDeliveries(id);
         queue.Remove(evicted);
     }
 }

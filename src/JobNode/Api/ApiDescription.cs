@@ -36,6 +36,8 @@ internal static class ApiDescription
         ["cursor"] = (JsonSchemaType.String, "The nextCursor of the previous page."),
         ["wait"] = (JsonSchemaType.String, "How long to wait for a result (long polling), such as 30s; up to five minutes."),
         ["lease"] = (JsonSchemaType.String, "How long before results are redelivered, or a sender counts as stopped: 1s to 12h."),
+        ["delay"] = (JsonSchemaType.String, "The results have failed, and stay out of the queue for this long: 0s to 12h."),
+        ["unstarted"] = (JsonSchemaType.Boolean, "The results were not tried, so this delivery does not count."),
         ["leave"] = (JsonSchemaType.Boolean, "Also remove the node from the voters."),
         ["to"] = (JsonSchemaType.String, "ID or address of the new leader."),
         ["scopes"] = (JsonSchemaType.String, "What the client may do, separated by commas: enqueue, pull, priority, own, admin."),
@@ -110,7 +112,7 @@ internal static class ApiDescription
                 },
             };
         }
-        else if (path == "ack")
+        else if (path is "ack" or "nack")
         {
             operation.RequestBody!.Content!.Remove(AnyMediaType);
         }

@@ -103,6 +103,8 @@ internal static class Problems
 
     public static Problem AckInvalid(string detail) => new("ack-invalid", 400, "Acknowledgement invalid", detail);
 
+    public static Problem NackInvalid(string detail) => new("nack-invalid", 400, "Negative acknowledgement invalid", detail);
+
     public static Problem ProofInvalid(string detail) => new("proof-invalid", 400, "Proof invalid", detail);
 
     public static Problem HashInvalid(string detail) => new("hash-invalid", 400, "Hash function invalid", detail);

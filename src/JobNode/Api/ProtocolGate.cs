@@ -21,6 +21,8 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Node
             return await next(context);
         };
 
+    public bool Allows(uint feature) => voters.Supports(feature);
+
     /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
     public Task RequireAsync(uint feature, CancellationToken token) =>
         voters.Supports(feature) ? Task.CompletedTask : AwaitNegotiationAsync(feature, token);

@@ -21,7 +21,7 @@ internal enum JobEventKind
     /// <summary>A job was completed or cancelled.</summary>
     Finished,
 
-    /// <summary>A lease expired and its results are available again.</summary>
+    /// <summary>Results are available again, because their lease has expired or has handed them back.</summary>
     Requeued,
 
     /// <summary>A job was rolled back to an earlier checkpoint.</summary>

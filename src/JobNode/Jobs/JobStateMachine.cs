@@ -103,6 +103,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Pull => Deliver(command.Pull),
             Command.KindOneofCase.Lease => Deliver(command.Lease.Pull, command.Lease.DurationMs),
             Command.KindOneofCase.Acknowledgement => Acknowledge(command),
+            Command.KindOneofCase.Nack => Nack(command.Nack),
             Command.KindOneofCase.Cancel => Result(Cancel(JobId.From(command.Cancel), command)),
             Command.KindOneofCase.CancelBatch => CancelBatch(command.CancelBatch, command),
             Command.KindOneofCase.Change => Change(command),
@@ -219,10 +220,22 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return outcome;
     }
 
+    private Outcome Nack(Nack command)
+    {
+        Outcome outcome = Tables.Deliveries.Nack(command, Tables.LastTimeMs);
+        if (outcome.Jobs.Count > 0 && command.DelayMs == 0)
+        {
+            Emit(JobEventKind.Requeued, default);
+        }
+
+        return outcome;
+    }
+
     private Outcome ApplyClockJump(long jumpMs)
     {
         Invariant.That(jumpMs > 0, "time jumps forward");
         Tables.Deliveries.Pulls.ShiftLeases(Tables.LastTimeMs, jumpMs);
+        Tables.Deliveries.Leases.ShiftRetries(jumpMs);
         return new Outcome();
     }
 

@@ -19,7 +19,7 @@ internal sealed class JobTables
         Labels = new Labels(Clients, Batches, Runs);
         Queues = new JobQueues(records, Clients, Batches, Labels);
         Jobs = new JobStore(records, Queues, Clients, Labels);
-        Deliveries = new Deliveries(Jobs, Queues, Batches, Labels);
+        Deliveries = new Deliveries(Jobs, Queues, Clients, Batches, Labels);
         SenderRules = new SenderRules(this);
         Lists = new Lists(this);
         Capacity = new Capacity(this);
@@ -206,6 +206,7 @@ internal sealed class JobTables
     public Outcome RewindClock(long timeMs)
     {
         Deliveries.Pulls.RewindClock(timeMs, aheadMs: LastTimeMs - timeMs);
+        Deliveries.Leases.ShiftRetries(timeMs - LastTimeMs);
         Jobs.RewindClock(timeMs);
         Batches.RewindClock(timeMs);
         Quarantines.RewindClock(timeMs);

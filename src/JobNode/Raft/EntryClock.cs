@@ -67,7 +67,7 @@ internal sealed class EntryClock(DebouncedClock clock)
         {
             long nowMs = NowMs(tables);
             long jumpMs = clock.GetUtcNow().ToUnixTimeMilliseconds() - nowMs;
-            bool hasLeases = tables.Deliveries.Pulls.LastExpiryMs > nowMs;
+            bool hasLeases = tables.Deliveries.LastDeadlineMs > nowMs;
             bool mayJump;
             if (jumpMs < 0)
             {

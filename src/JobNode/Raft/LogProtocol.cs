@@ -69,6 +69,9 @@ internal static class LogProtocol
     /// <summary>Command.change_rules.</summary>
     public const uint Rules = 15;
 
+    /// <summary>Command.nack.</summary>
+    public const uint Nacks = 16;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
@@ -140,6 +143,7 @@ internal static class LogProtocol
         Kind.BeginSending or Kind.Replace or Kind.FinishSending => Replacing,
         Kind.Bury => Tombstones,
         Kind.ChangeRules => Rules,
+        Kind.Nack => Nacks,
         Kind.UseFairLimits => FairLimits,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
     };
@@ -186,6 +190,7 @@ internal static class LogProtocol
     {
         uint features = tables switch
         {
+            { Deliveries.Leases.HasNacks: true } => Nacks,
             { Rules.IsEmpty: false } => Rules,
             { Jobs.Tombstones.Records.Count: > 0 } => Tombstones,
             { Runs.NeedsCurrentProtocol: true } => Replacing,

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text.Json;
+using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.LongPolling;
 using JobNode.Api.Parsing;
@@ -35,6 +36,12 @@ internal static class ResultEndpoints
             .WithName("Acknowledge")
             .WithSummary("Acknowledge results that were pulled with a lease")
             .WithDescription("Returns the IDs that this request acknowledged.")
+            .Accepts<List<string>>("application/json", ApiDescription.AnyMediaType)
+            .Produces<List<string>>();
+        routes.MapPost("/nack", NackAsync).RequireScope("pull")
+            .WithName("Nack")
+            .WithSummary("Hand back leased results that have failed or were not started")
+            .WithDescription("Send the Idempotency-Key of the pull that leased them. Returns the IDs that it has handed back.")
             .Accepts<List<string>>("application/json", ApiDescription.AnyMediaType)
             .Produces<List<string>>();
     }
@@ -80,7 +87,8 @@ internal static class ResultEndpoints
             Owner = owner,
         };
         UInt128[] batches = legacy.AddTo(pull, caller, key, batch);
-        var call = new PullOperation(pull, leaseMs, KindOfKey(key, clientKey));
+        PullKeyKind keyKind = KindOfKey(key, clientKey);
+        var call = new PullOperation(pull, leaseMs, keyKind);
         while (true)
         {
             // Without a client key, generate one per attempt, so that a delayed duplicate replays that attempt's outcome.
@@ -97,7 +105,7 @@ internal static class ResultEndpoints
             switch (call.Handle(outcome))
             {
                 case PullStep.Respond:
-                    return ToResponse(outcome);
+                    return ToResponse(outcome, leaseMs != 0, keyKind == PullKeyKind.Once && gate.Allows(LogProtocol.Nacks));
                 case PullStep.ContinueIfConnected when time.GetElapsedTime(startedAt) > HalfOpenTimeout:
                     throw new NoQuorumException(mayHaveCommitted: false);
                 case PullStep.Wait:
@@ -117,9 +125,10 @@ internal static class ResultEndpoints
             await waiters.WaitAsync(batches, owner, remaining, cts.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-
-        JsonResponse ToResponse(Outcome outcome) => new(outcome.Jobs.Select(job => ToView(job, isLeased: leaseMs != 0)).ToList());
     }
+
+    private static JsonResponse ToResponse(Outcome outcome, bool isLeased, bool canNack) =>
+        new(outcome.Jobs.Select(job => ToView(job, isLeased, canNack)).ToList());
 
     private static PullKeyKind KindOfKey(string? text, UInt128 key)
     {
@@ -132,7 +141,7 @@ internal static class ResultEndpoints
         return isOnce ? PullKeyKind.Once : PullKeyKind.Reusable;
     }
 
-    private static PulledJob ToView(Job job, bool isLeased)
+    private static PulledJob ToView(Job job, bool isLeased, bool canNack)
     {
         string? name = job.Name.Length == 0 ? null : job.Name;
         uint? deliveries = isLeased && job.Deliveries != 0 ? job.Deliveries : null;
@@ -145,7 +154,8 @@ internal static class ResultEndpoints
             deliveries,
             HashFunction.NameOf(job.Hash),
             job.Batch.Length == 0 ? null : LegacySpellings.DisplayName(job.Batch),
-            job.HasProof);
+            job.HasProof,
+            canNack && deliveries is not null);
     }
 
     private static async Task<IResult> AcknowledgeAsync(
@@ -156,32 +166,7 @@ internal static class ResultEndpoints
         LegacyFields legacy,
         NodeOptions options)
     {
-        const int MaxBytes = 256 * Limits.MaxJobsPerCommand;
-        const string Example = "for example: curl -d '[\"0198c0de-0000-7000-8000-000000000000\"]' http://HOST:5000/ack";
-        http.Request.Decompress();
-        byte[]? body = await http.Request.ReadBodyAsync(MaxBytes, options);
-        if (body is null)
-        {
-            return Problems.AckInvalid(
-                $"The body is longer than {MaxBytes} bytes: send at most {Limits.MaxJobsPerCommand} IDs per request.");
-        }
-
-        List<string?> ids;
-        try
-        {
-            // The stream overload skips a byte order mark.
-            ids = JsonSerializer.Deserialize(new MemoryStream(body), ApiJson.Default.ListString) ?? [];
-        }
-        catch (JsonException)
-        {
-            return Problems.AckInvalid($"The body must be a JSON array of job IDs, {Example}.");
-        }
-
-        if (ids.Count > Limits.MaxJobsPerCommand)
-        {
-            return Problems.AckInvalid($"The body has {ids.Count} IDs: send at most {Limits.MaxJobsPerCommand} per request.");
-        }
-
+        List<ByteString> ids = await ReadIdsAsync(http.Request, options, Problems.AckInvalid);
         if (ids.Count == 0)
         {
             return new JsonResponse(new List<string>());
@@ -192,22 +177,88 @@ internal static class ResultEndpoints
         var ack = new Acknowledgement
         {
             Key = (clientKey == 0 ? NewKey() : clientKey).ToBytes(),
+            Jobs = { ids },
             Client = new ClientName { Name = caller.Name, Client = legacy.BucketOf(caller) },
         };
-        foreach (string? id in ids)
-        {
-            if (!JobId.TryParse(id ?? "", out JobId job))
-            {
-                throw new ProblemException(Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not a job ID, {Example}."));
-            }
+        return await SettleAsync(caller.Sign(new Command { Acknowledgement = ack }), router, gate, http);
+    }
 
-            ack.Jobs.Add(job.ToBytes());
+    private static async Task<IResult> NackAsync(
+        HttpContext http,
+        string? delay,
+        string? unstarted,
+        [FromHeader(Name = ApiHeaders.IdempotencyKey)] string? key,
+        CommandRouter router,
+        ProtocolGate gate,
+        NodeOptions options)
+    {
+        bool hasFailed = !string.IsNullOrEmpty(delay);
+        if (hasFailed == Query.ParseBool(unstarted, "unstarted", Problems.NackInvalid))
+        {
+            return Problems.NackInvalid(
+                "Specify either a delay for results that have failed, such as delay=5s, or unstarted=true for untried ones.");
         }
 
-        Command command = caller.Sign(new Command { Acknowledgement = ack });
+        // Any other key can lease the same result again, and a delayed duplicate would then end that delivery.
+        UInt128 leaseKey = Query.ParseKey(key, KeyScope("pull", Caller.Of(http)));
+        if (KindOfKey(key, leaseKey) != PullKeyKind.Once)
+        {
+            return Problems.NackInvalid("Only the holder of a lease can hand its results back: pull with an Idempotency-Key "
+                + $"that begins with \"{PullKeys.OncePrefix}\", and send the same key here.");
+        }
+
+        var nack = new Nack { Key = leaseKey.ToBytes() };
+        if (hasFailed)
+        {
+            nack.DelayMs = (uint)Query.ParseDelay(delay!).TotalMilliseconds;
+        }
+
+        nack.Jobs.Add(await ReadIdsAsync(http.Request, options, Problems.NackInvalid));
+        if (nack.Jobs.Count == 0)
+        {
+            return new JsonResponse(new List<string>());
+        }
+
+        return await SettleAsync(new Command { Nack = nack }, router, gate, http);
+    }
+
+    private static async Task<IResult> SettleAsync(Command command, CommandRouter router, ProtocolGate gate, HttpContext http)
+    {
         await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
         Outcome outcome = await router.SendAsync(command, http.RequestAborted);
         return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
+    }
+
+    private static async Task<List<ByteString>> ReadIdsAsync(
+        HttpRequest request, NodeOptions options, Func<string, Problem> reject)
+    {
+        const int MaxIds = Limits.MaxJobsPerCommand;
+        const int MaxBytes = 256 * MaxIds;
+        const string Example = "for example: curl -d '[\"0198c0de-0000-7000-8000-000000000000\"]' http://HOST:5000";
+        request.Decompress();
+        byte[] body = await request.ReadBodyAsync(MaxBytes, options)
+            ?? throw Invalid($"The body is longer than {MaxBytes} bytes: send at most {MaxIds} IDs per request.");
+        List<string?> ids;
+        try
+        {
+            // The stream overload skips a byte order mark.
+            ids = JsonSerializer.Deserialize(new MemoryStream(body), ApiJson.Default.ListString) ?? [];
+        }
+        catch (JsonException)
+        {
+            throw Invalid($"The body must be a JSON array of job IDs, {Example}{request.Path}.");
+        }
+
+        if (ids.Count > MaxIds)
+        {
+            throw Invalid($"The body has {ids.Count} IDs: send at most {MaxIds} per request.");
+        }
+
+        return ids.ConvertAll(id => JobId.TryParse(id ?? "", out JobId job)
+            ? job.ToBytes()
+            : throw Invalid($"'{Query.Excerpt(id ?? "")}' is not a job ID, {Example}{request.Path}."));
+
+        ProblemException Invalid(string detail) => new(reject(detail));
     }
 
     /// <summary>A confined caller has keys of its own, or it could replay another client's pull and read the results.</summary>

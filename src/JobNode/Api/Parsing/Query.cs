@@ -193,6 +193,10 @@ internal static class Query
         text, "lease", TimeSpan.FromSeconds(1), TimeSpan.FromMilliseconds(Limits.MaxLeaseMs),
         "a duration from 1 second to 12 hours, such as 60s or 10m", Problems.LeaseInvalid);
 
+    public static TimeSpan ParseDelay(string text) => ParseDuration(
+        text, "delay", TimeSpan.Zero, TimeSpan.FromMilliseconds(Limits.MaxLeaseMs),
+        "a duration of up to 12 hours, such as 5s or 10m", Problems.NackInvalid);
+
     public static HashFunction ParseHash(string? text)
     {
         if (string.IsNullOrEmpty(text))

@@ -47,6 +47,12 @@ internal static class JobHistory
             entries.Add(At(pull.TimeMs, text));
         }
 
+        if (tables.Deliveries.Leases.Retries.FindDueMs(job.Id) is { } dueMs)
+        {
+            string text = $"Returns to the queue, since delivery {tables.Deliveries.Leases.DeliveriesOf(job.Id)} has failed";
+            entries.Add(At(Math.Max(dueMs, job.FinishedMs), text));
+        }
+
         return entries;
     }
 

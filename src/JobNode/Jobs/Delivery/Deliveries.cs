@@ -8,23 +8,30 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Delivery;
 
 /// <summary>
-/// Records who has received which results. A pull dequeues results; a lease hides them until they are acknowledged or the lease
-/// expires. Every request carries an idempotency key, so it can be retried. A result leaves the completed queue only through this
-/// class, so no lease outlives its job.
+/// Records who has received which results. A pull dequeues results; a lease hides them until they are acknowledged or handed
+/// back, or it expires. Every request carries an idempotency key, so it can be retried. A result leaves the completed queue only
+/// through this class, so no lease outlives its job.
 /// </summary>
-internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore batches, Labels labels)
+internal sealed class Deliveries(JobStore jobs, JobQueues queues, Clients clients, BatchStore batches, Labels labels)
 {
     public Pulls Pulls { get; } = new();
 
-    public Leases Leases { get; } = new();
+    public Leases Leases { get; } = new(jobs, queues, clients, labels);
 
-    public UInt128 Checksum => Pulls.Records.Checksum + Leases.Records.Checksum;
+    public UInt128 Checksum => Pulls.Records.Checksum + Leases.Records.Checksum + (ulong)Leases.Retries.ShiftMs;
 
-    public UInt128 RecomputeChecksum() => Pulls.Records.RecomputeChecksum() + Leases.Records.RecomputeChecksum();
+    /// <summary>When the last lease or delay ends in Unix ms, or 0 if there is none.</summary>
+    public long LastDeadlineMs => Math.Max(Pulls.LastExpiryMs, Leases.Retries.LastDueMs);
+
+    public UInt128 RecomputeChecksum() =>
+        Pulls.Records.RecomputeChecksum() + Leases.Records.RecomputeChecksum() + (ulong)Leases.Retries.ShiftMs;
 
     /// <summary>Resolves the owner that a logged pull asks for against the current state.</summary>
     public ResultFilter FilterOf(UInt128 batch, Owner? owner) =>
         new(batch, OwnerFilter.Resolve(owner, [batch], batches, senders: null));
+
+    public bool HasResults(ResultFilter filter, long nowMs) =>
+        queues.HasResults(filter) || Leases.Retries.FindDue(filter, nowMs) is not null;
 
     /// <summary>
     /// Finds the pull or acknowledgement that dequeued a result, or the lease that covers it. Returns null if there is none or it
@@ -37,12 +44,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
             return Pulls.FindByPulled(job.Sequence);
         }
 
-        if (!Leases.Records.TryFind(job.Id, out int leaseSlot))
-        {
-            return null;
-        }
-
-        ulong sequence = Leases.Records[leaseSlot].Sequence;
+        ulong sequence = Leases.Of(job.Id).Sequence;
         return sequence > 0 ? Pulls.Records[Pulls.FindByLease(sequence - 1)] : null;
     }
 
@@ -72,12 +74,11 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
         ulong firstJob = isLease ? Leases.Active.Next : queues.Pulled.Next;
         var outcome = new Outcome();
         ResultFilter filter = FilterOf(command.BatchKey.ToUInt128(), command.Owner);
-        foreach (int slot in queues.FindResults(filter, command.Newest).Take((int)command.Top))
+        foreach (int slot in FindResults(filter, command.Newest, nowMs).Take((int)command.Top))
         {
             if (isLease)
             {
-                Leases.Acquire(slot, jobs[slot].Id);
-                queues.MarkLeased(slot, isLeased: true);
+                Leases.Acquire(slot);
             }
             else
             {
@@ -157,6 +158,46 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     }
 
     /// <summary>
+    /// Takes results out of a lease that has not expired. The outcome also lists those that this lease has handed back before, so
+    /// a retry has the same one until another consumer settles them.
+    /// </summary>
+    public Outcome Nack(Nack command, long nowMs)
+    {
+        Invariant.That(command.Jobs.Count is >= 1 and <= Limits.MaxJobsPerCommand, "a nack is within its limit");
+        Invariant.That(command.DelayMs <= Limits.MaxLeaseMs, "a delay is within its limit");
+        UInt128 key = command.Key.ToUInt128();
+        ulong tag = LeaseRecord.TagOf(key);
+        PullRecord pull = Pulls.Records.TryFind(key, out int pullSlot) ? Pulls.Records[pullSlot] : default;
+        bool isLive = pull.Kind == PullKind.Leased && pull.TimeMs > nowMs;
+        var outcome = new Outcome();
+        foreach (ByteString id in command.Jobs.Distinct())
+        {
+            LeaseRecord lease = Leases.Of(id.ToUInt128());
+            bool isHeld = isLive && lease.Sequence > pull.FirstJob && lease.Sequence <= pull.EndJob;
+            if (isHeld && command.HasDelayMs)
+            {
+                Leases.ReturnFailed(jobs.Records.Find(lease.Job), tag, dueMs: nowMs + command.DelayMs);
+            }
+            else if (isHeld)
+            {
+                Leases.ReturnUnstarted(jobs.Records.Find(lease.Job), tag);
+            }
+
+            if (isHeld || lease.NackedBy == tag)
+            {
+                outcome.Jobs.Add(new Job { Id = id });
+            }
+        }
+
+        if (isLive)
+        {
+            EndIfSettled(pullSlot);
+        }
+
+        return outcome;
+    }
+
+    /// <summary>
     /// Ends expired leases. Their unacknowledged results become available again at their original queue positions. The work per
     /// call is bounded; later calls handle the remainder.
     /// </summary>
@@ -173,8 +214,7 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
                 int slot = Leases.Active.SlotAt(sequence);
                 if (slot >= 0)
                 {
-                    Leases.Release(slot, jobs[slot].Id);
-                    queues.MarkLeased(slot, isLeased: false);
+                    Leases.Expire(slot);
                     budget--;
                 }
             }
@@ -246,34 +286,31 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
         return beforeMs;
     }
 
-    /// <summary>
-    /// Restores a lease from a snapshot. Returns false if its job is missing or its sequence number is invalid.
-    /// </summary>
-    public bool RestoreLease(LeaseRecord lease)
-    {
-        if (!jobs.Records.TryFind(lease.Job, out int slot) || jobs[slot].State != JobState.Completed)
-        {
-            return false;
-        }
-
-        Leases.Records.Add(lease);
-        if (lease.Sequence == 0)
-        {
-            return true;
-        }
-
-        if (!Leases.Active.Restore(lease.Sequence - 1, slot))
-        {
-            return false;
-        }
-
-        queues.MarkLeased(slot, isLeased: true);
-        return true;
-    }
-
     /// <summary>Whether a command may take new results although its key has a record. Only an empty pull is a fence.</summary>
     private static bool PassesFence(in PullRecord known, Pull command, bool isLease) =>
         known.EmptyPullId != 0 && (isLease || command.Fence == known.EmptyPullId);
+
+    /// <summary>
+    /// Merges the queue with the retries that are due. A retry goes ahead of the next result only if that was completed after the
+    /// retry became due, and never if the newest are wanted. The caller must claim each slot before it takes the next.
+    /// </summary>
+    private IEnumerable<int> FindResults(ResultFilter filter, bool isNewestFirst, long nowMs)
+    {
+        foreach (int slot in queues.FindResults(filter, isNewestFirst))
+        {
+            while (!isNewestFirst && Leases.HasNacks && Leases.Retries.FindDue(filter, jobs[slot].FinishedMs - 1) is { } earlier)
+            {
+                yield return jobs.Records.Find(earlier);
+            }
+
+            yield return slot;
+        }
+
+        while (Leases.Retries.FindDue(filter, nowMs) is { } retry)
+        {
+            yield return jobs.Records.Find(retry);
+        }
+    }
 
     private void MarkPulled(int slot)
     {
@@ -284,16 +321,18 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, BatchStore bat
     /// <summary>Forgets that a result was ever leased, and ends its lease if that covers no other.</summary>
     private void DropLease(int slot)
     {
-        ulong sequence = Leases.Remove(slot, jobs[slot].Id);
-        if (sequence == 0)
+        ulong sequence = Leases.Remove(slot);
+        if (sequence > 0)
         {
-            return;
+            EndIfSettled(Pulls.FindByLease(sequence - 1));
         }
+    }
 
-        int pull = Pulls.FindByLease(sequence - 1);
-        if (!Leases.HasActive(Pulls.Records[pull]))
+    private void EndIfSettled(int pullSlot)
+    {
+        if (!Leases.HasActive(Pulls.Records[pullSlot]))
         {
-            Pulls.EndLease(pull);
+            Pulls.EndLease(pullSlot);
         }
     }
 

@@ -18,7 +18,7 @@ internal readonly struct PullPreview(JobTables tables, long nowMs)
 
         foreach (UInt128 batch in batches)
         {
-            if (tables.Queues.HasResults(tables.FilterOf(batch, owner)))
+            if (tables.Deliveries.HasResults(tables.FilterOf(batch, owner), nowMs))
             {
                 return true;
             }

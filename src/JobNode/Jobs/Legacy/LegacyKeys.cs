@@ -58,7 +58,8 @@ internal static class LegacyKeys
         {
             // Drain the results stored under a legacy key first.
             pull.BatchKey = pull.OldBatchKeys.FirstOrDefault(
-                batch => tables.Queues.HasResults(tables.FilterOf(batch.ToUInt128(), pull.Owner)), pull.BatchKey);
+                batch => tables.Deliveries.HasResults(tables.FilterOf(batch.ToUInt128(), pull.Owner), tables.LastTimeMs),
+                pull.BatchKey);
             pull.OldBatchKeys.Clear();
         }
     }

@@ -20,7 +20,7 @@ internal sealed class Footprint(JobTables tables)
         tables.Deliveries.Pulls.Records, tables.Deliveries.Leases.Records,
     ];
 
-    /// <summary>What a job reserves until it is pulled or cancelled. A <see cref="LeaseRecord"/> is smaller.</summary>
+    /// <summary>What a job reserves until it is pulled or cancelled. A <see cref="LeaseRecord"/> is no larger.</summary>
     public static long DeliveryBytes => Table<PullRecord>.ItemBytes;
 
     /// <summary>A client's part of a batch, with its totals and indexes.</summary>
@@ -60,7 +60,7 @@ internal sealed class Footprint(JobTables tables)
     /// <summary>The part that needs no reservation.</summary>
     private long SettledBytes => tables.Jobs.Records.Bytes + tables.Jobs.Keys.Bytes + tables.Jobs.Tombstones.Records.Bytes
         + tables.Labels.Records.Bytes + tables.Labels.LongNames.Bytes + tables.Runs.Records.Bytes
-        + tables.Deliveries.Pulls.Records.Bytes + (tables.Batches.PartCount * PartBytes);
+        + tables.Deliveries.Pulls.Records.Bytes + tables.Deliveries.Leases.Retries.Bytes + (tables.Batches.PartCount * PartBytes);
 
     /// <summary>What a new job adds to <see cref="Bytes"/>, unless it is its client's first in a batch.</summary>
     public static long BytesOf(int proofPoints, bool hasKey, bool hasBatch, string name)

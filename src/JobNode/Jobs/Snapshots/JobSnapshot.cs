@@ -36,6 +36,7 @@ internal sealed class JobSnapshot : IDisposable
             LastRun = tables.Runs.LastNumber,
             Labels = (uint)tables.Labels.Records.Count,
             Leases = (uint)tables.Deliveries.Leases.Records.Count,
+            RetryShiftMs = tables.Deliveries.Leases.Retries.ShiftMs,
             ProofPoints = (uint)tables.Jobs.Proofs.Points.Count,
             FirstPendingSequence = tables.Queues.Pending.FirstSequence,
             Tombstones = (uint)tables.Jobs.Tombstones.Records.Count,
@@ -75,12 +76,7 @@ internal sealed class JobSnapshot : IDisposable
             ToSection(tables.Batches.Records.Freeze(), tables.Batches.Saved.Freeze(), tables.Batches.Saved.Freeze()),
             ToSection(tables.Runs.Records.Freeze(), run => run.ToState()),
             ToSection(tables.Labels.Records.Freeze(), tables.Labels.LongNames.Freeze(), tables.Runs.Records.Freeze()),
-            ToSection(tables.Deliveries.Leases.Records.Freeze(), lease => new SnapshotLease
-            {
-                Job = lease.Job.ToBytes(),
-                LeaseSequence = lease.Sequence,
-                Deliveries = lease.Deliveries,
-            }),
+            ToSection(tables.Deliveries.Leases.Records.Freeze(), lease => lease.ToMessage()),
             ToSection(tables.Jobs.Proofs.Points.Freeze(), point => new SnapshotProofPoint
             {
                 Job = point.Job.ToBytes(),

@@ -98,11 +98,11 @@ internal static class SnapshotReader
 
     private static void RestoreLeases(JobTables tables, SnapshotHeader header, MessageReader input)
     {
+        tables.Deliveries.Leases.Retries.ShiftMs = header.RetryShiftMs;
         for (uint remaining = header.Leases; remaining > 0; remaining--)
         {
-            SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
-            var record = new LeaseRecord(lease.Job.ToUInt128(), lease.LeaseSequence, lease.Deliveries);
-            Require(tables.Deliveries.RestoreLease(record), "a lease has no result, or an invalid sequence number");
+            var lease = LeaseRecord.From(input.ReadMessage(SnapshotLease.Parser));
+            Require(tables.Deliveries.Leases.Restore(lease), "a lease has no result, or an invalid sequence number");
         }
     }
 
