@@ -64,6 +64,22 @@ public interface IJobNodeClient
     /// <exception cref="JobNodeException">The job is unknown, or the cluster did not answer.</exception>
     Task<Job> WaitAsync(string id, CancellationToken cancellationToken = default);
 
+    /// <summary>Takes a job's result out of the queue, for example after <see cref="WaitAsync"/>. It needs no lease.</summary>
+    /// <param name="id">The job's ID.</param>
+    /// <param name="cancellationToken">Ends the call. The result may have been taken.</param>
+    /// <returns>False if the job is unknown or has no result, or if its result has already been taken.</returns>
+    /// <exception cref="JobNodeException">An ID is malformed, the token may not pull, or the cluster did not answer.</exception>
+    async Task<bool> AcknowledgeAsync(string id, CancellationToken cancellationToken = default) =>
+        (await AcknowledgeAsync([id], cancellationToken).ConfigureAwait(false)).Count > 0;
+
+    /// <summary>Takes any number of results out of the queue, for example after <see cref="WaitForBatchAsync"/>.</summary>
+    /// <param name="ids">The jobs' IDs.</param>
+    /// <param name="cancellationToken">Ends the call. Some results may have been taken.</param>
+    /// <returns>The IDs of the results that this call has taken.</returns>
+    /// <inheritdoc cref="AcknowledgeAsync(string, CancellationToken)" path="/exception"/>
+    Task<IReadOnlyList<string>> AcknowledgeAsync(IEnumerable<string> ids, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException($"{GetType().Name} does not implement {nameof(AcknowledgeAsync)}.");
+
     /// <summary>Cancels an unfinished job.</summary>
     /// <param name="id">The job's ID.</param>
     /// <param name="cancellationToken">Ends the call. The job may have been cancelled.</param>

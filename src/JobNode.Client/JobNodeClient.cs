@@ -21,6 +21,8 @@ public sealed class JobNodeClient : IJobNodeClient, IDisposable
     /// <summary>The name of the <see cref="ActivitySource"/> that reports the client's calls, for tracing.</summary>
     public const string ActivitySourceName = "JobNode.Client";
 
+    private const int IdsPerAcknowledgement = 1000;
+
     private readonly Warnings _warnings;
     private readonly Connection _connection;
     private readonly RetryingConnection _cluster;
@@ -148,6 +150,30 @@ public sealed class JobNodeClient : IJobNodeClient, IDisposable
     /// <inheritdoc/>
     public Task<Job> WaitAsync(string id, CancellationToken cancellationToken = default) => Tracing.RunAsync(
         "wait", ActivityKind.Client, new(Job: id), () => JobWaiter.WaitAsync(_cluster, id, PathOf(id), cancellationToken));
+
+    /// <inheritdoc/>
+    public async Task<bool> AcknowledgeAsync(string id, CancellationToken cancellationToken = default) =>
+        (await AcknowledgeAsync([id], cancellationToken).ConfigureAwait(false)).Count > 0;
+
+    /// <inheritdoc/>
+    public Task<IReadOnlyList<string>> AcknowledgeAsync(IEnumerable<string> ids, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(ids);
+        return Tracing.RunAsync("acknowledge", ActivityKind.Client, subject: default, SendAllAsync);
+
+        async Task<IReadOnlyList<string>> SendAllAsync()
+        {
+            List<string> taken = [];
+            foreach (string[] chunk in ids.Chunk(IdsPerAcknowledgement))
+            {
+                Request request = ResultQueue.AcknowledgementOf([.. chunk], RetryingConnection.NewKey());
+                string json = await _cluster.SendAsync(_cluster.Others, request, cancellationToken).ConfigureAwait(false);
+                taken.AddRange(Responses.Parse(json, ClientJson.Default.ListString));
+            }
+
+            return taken;
+        }
+    }
 
     /// <inheritdoc/>
     public Task CancelAsync(string id, CancellationToken cancellationToken = default) =>

@@ -24,8 +24,8 @@ public sealed record JobResult
     public string? Batch { get; init; }
 
     /// <summary>
-    /// In a handler of <see cref="IJobNodeClient.ProcessAsync"/>: how many times the result has been delivered to any consumer,
-    /// including this time. Elsewhere it is 0.
+    /// In a handler of <see cref="IJobNodeClient.ProcessAsync"/>: the attempts of all consumers, including this one, and the
+    /// pulls of consumers that died. Elsewhere it is 0.
     /// </summary>
     public int Deliveries { get; init; }
 

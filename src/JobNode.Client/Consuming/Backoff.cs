@@ -1,13 +1,10 @@
 namespace JobNode.Client.Consuming;
 
 /// <summary>Decides how long a result stays away after a failure: twice as long with each delivery.</summary>
-/// <remarks>
-/// A result returns to its old place in the queue, ahead of all newer ones, so without a growing delay a few failing results
-/// would starve the others. The node counts the deliveries, so the delay survives a restart, and is the same for all consumers.
-/// </remarks>
+/// <remarks>The node counts the deliveries, so the delay survives a restart, and is the same for all consumers.</remarks>
 internal static class Backoff
 {
-    /// <summary>The limits of a lease, which is what keeps a result away.</summary>
+    /// <summary>The limits of a lease.</summary>
     public static readonly TimeSpan MinLease = TimeSpan.FromSeconds(1);
     public static readonly TimeSpan MaxLease = TimeSpan.FromHours(12);
 

@@ -5,25 +5,29 @@ namespace JobNode.Client.Consuming;
 
 /// <summary>Leases results for one <see cref="Processor"/> or <see cref="DeliveryLoop"/>.</summary>
 /// <remarks>
-/// A node leases per pull, not per result. So a pull takes only as many results as have succeeded in the last second: quick ones
-/// travel in bulk, whereas a slow or failing result has a lease of its own, and the rest are left to other consumers.
+/// A pull takes as many results as have succeeded in the last second, so quick ones travel in bulk. A cluster before 0.28 cannot
+/// take single results back, so there each has a pull of its own.
 /// </remarks>
 /// <param name="queue">The results.</param>
 /// <param name="time">The clock.</param>
 /// <param name="warn">Is told if results may be delivered twice or late.</param>
 internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<string> warn)
 {
-    /// <summary>Bounds the last acknowledgements and releases of a consumer that was stopped.</summary>
+    /// <summary>Bounds the last acknowledgements and nacks of a consumer that was stopped.</summary>
     public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan LongPoll = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PrefetchWindow = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CancelledPullTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>A node that is stopping answers a long poll at once, which must not make the loop spin.</summary>
     private static readonly TimeSpan EmptyPollDelay = TimeSpan.FromMilliseconds(200);
 
     /// <summary>The timestamps of the latest successes, oldest first. It is its own lock.</summary>
     private readonly Queue<long> _successes = [];
+
+    /// <summary>What the last pull has said.</summary>
+    private bool _canNack;
 
     public IResultQueue Queue => queue;
 
@@ -39,6 +43,11 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
     public int MaxPrefetch { get; init; } = 1000;
 
     public TimeSpan BackoffOf(PulledJob job) => Backoff.After(job.Deliveries, RetryDelay);
+
+    /// <summary>
+    /// A result may kill the process, which then cannot set its backoff. A new process pulls it alone, so its lease does that.
+    /// </summary>
+    public TimeSpan LeaseFor(List<PulledJob> jobs) => jobs is [var only] && BackoffOf(only) > Lease ? BackoffOf(only) : Lease;
 
     public void CountSuccess()
     {
@@ -58,19 +67,20 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
         while (true)
         {
             cancellation.ThrowIfCancellationRequested();
-            int top = (int)Math.Clamp(CountRecentSuccesses(), 1, limit);
+            int top = _canNack ? (int)Math.Clamp(CountRecentSuccesses(), 1, limit) : 1;
             var request = new LeaseRequest($"{PullKeys.OncePrefix}{Guid.NewGuid():N}", top, Lease);
             try
             {
                 List<PulledJob> jobs = await LeaseAsync(request, cancellation).ConfigureAwait(false);
                 if (jobs.Count > 0)
                 {
+                    _canNack = jobs[0].CanNack;
                     return new LeasedResults(this, request, jobs);
                 }
             }
             catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
             {
-                await TryReleaseAsync(request).ConfigureAwait(false);
+                await HandBackCancelledAsync(request).ConfigureAwait(false);
                 throw;
             }
 
@@ -81,22 +91,26 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
     private async Task<List<PulledJob>> LeaseAsync(LeaseRequest request, CancellationToken cancellation)
     {
         List<PulledJob> jobs = await queue.LeaseAsync(request with { Wait = LongPoll }, cancellation).ConfigureAwait(false);
-        TimeSpan backoff = jobs.Select(BackoffOf).DefaultIfEmpty().Min();
-        if (backoff <= Lease)
+        if (LeaseFor(jobs) == Lease)
         {
             return jobs;
         }
 
-        // A result may kill the process, which then cannot hold it back any more.
-        return await queue.LeaseAsync(request with { Lease = backoff }, cancellation).ConfigureAwait(false);
+        return await queue.LeaseAsync(request with { Lease = LeaseFor(jobs) }, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>A pull that was cancelled may have leased results. If this fails, they merely wait for their lease.</summary>
-    private async Task TryReleaseAsync(LeaseRequest request)
+    /// <summary>A pull that was cancelled may have leased results. Without an answer, they wait for their lease.</summary>
+    private async Task HandBackCancelledAsync(LeaseRequest request)
     {
-        using var timeout = new CancellationTokenSource(Backoff.MinLease, time);
-        Task release = queue.LeaseAsync(request with { Lease = Backoff.MinLease }, timeout.Token);
-        await release.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        using var timeout = new CancellationTokenSource(CancelledPullTimeout, time);
+        Task<List<PulledJob>> repeat = queue.LeaseAsync(request with { Top = 1, Lease = CancelledPullTimeout }, timeout.Token);
+        await ((Task)repeat).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (repeat.IsCompletedSuccessfully)
+        {
+            var results = new LeasedResults(this, request, await repeat.ConfigureAwait(false));
+            results.ReturnWaiting();
+            await results.MaintainAsync(timeout.Token).ConfigureAwait(false);
+        }
     }
 
     private int CountRecentSuccesses()

@@ -8,7 +8,7 @@ namespace JobNode.Client.Consuming;
 /// <summary>Hands out results to a loop whose body acknowledges them.</summary>
 /// <remarks>
 /// When the loop asks for the next result, the last one may have failed, or may still be handled in parallel. Nothing here
-/// depends on which: its lease is no longer renewed, and lasts as long as its backoff.
+/// depends on which: it is handed back with its backoff, during which it can still be acknowledged.
 /// </remarks>
 internal sealed class DeliveryLoop(Consumer consumer)
 {
@@ -33,10 +33,9 @@ internal sealed class DeliveryLoop(Consumer consumer)
         PulledJob? current = null;
         try
         {
-            foreach (PulledJob job in results.Jobs.Where(results.TryStart))
+            foreach (PulledJob job in results.Jobs.Where(job => !cancellation.IsCancellationRequested && results.TryStart(job)))
             {
                 current = job;
-                cancellation.ThrowIfCancellationRequested();
                 yield return new Delivery(
                     JobResult.Of(job), (int)(job.Deliveries ?? 1), token => results.AcknowledgeAsync(job, token));
                 results.Return(job, consumer.BackoffOf(job));

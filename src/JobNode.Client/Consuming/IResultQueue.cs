@@ -17,12 +17,29 @@ internal sealed record LeaseRequest(string Key, int Top, TimeSpan Lease, TimeSpa
         CultureInfo.InvariantCulture, $"&lease={Lease.TotalMilliseconds:F0}ms&wait={Wait.TotalMilliseconds:F0}ms");
 }
 
+/// <summary>Hands leased results back.</summary>
+/// <param name="Key">The key of their pull.</param>
+/// <param name="Ids">Their IDs.</param>
+/// <param name="Delay">How long they stay away after their failure, or null if they were not started.</param>
+internal sealed record NackRequest(string Key, List<string> Ids, TimeSpan? Delay)
+{
+    public Request ToHttp()
+    {
+        string query = Delay is { } delay
+            ? string.Create(CultureInfo.InvariantCulture, $"delay={delay.TotalMilliseconds:F0}ms")
+            : "unstarted=true";
+        return ResultQueue.AcknowledgementOf(Ids, Key) with { Path = $"/nack?{query}" };
+    }
+}
+
 /// <summary>The results that a <see cref="Consumer"/> takes. The library and the CLI select and retry differently.</summary>
 internal interface IResultQueue
 {
     Task<List<PulledJob>> LeaseAsync(LeaseRequest request, CancellationToken cancellation);
 
     Task AcknowledgeAsync(List<string> ids, CancellationToken cancellation);
+
+    Task NackAsync(NackRequest request, CancellationToken cancellation);
 }
 
 /// <summary>The results of a library's call.</summary>
@@ -48,6 +65,9 @@ internal sealed class ResultQueue(RetryingConnection cluster, string? batch, str
 
     public Task AcknowledgeAsync(List<string> ids, CancellationToken cancellation) =>
         cluster.SendAsync(cluster.Leases, AcknowledgementOf(ids, RetryingConnection.NewKey()), cancellation);
+
+    public Task NackAsync(NackRequest request, CancellationToken cancellation) =>
+        cluster.SendAsync(cluster.Leases, request.ToHttp(), cancellation);
 
     private Request ToHttp(LeaseRequest request)
     {

@@ -4,13 +4,17 @@ using JobNode.Api;
 namespace JobNode.Client.Consuming;
 
 /// <summary>
-/// The results of one pull. Their lease is renewed while any of them waits or is being handled. Successes are acknowledged
-/// together, and the others return when the first of them is due.
+/// The results of one pull. Their lease is renewed while any of them waits or is being handled. Once a second, those
+/// that have ended are acknowledged or handed back.
 /// </summary>
 internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, List<PulledJob> jobs)
 {
-    private static readonly TimeSpan AcknowledgeInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan SettleInterval = TimeSpan.FromSeconds(1);
 
+    /// <summary>A pull is about a second of work. What has not been started after this long is left to other consumers.</summary>
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(2);
+
+    private readonly long _pulledAt = consumer.Time.GetTimestamp();
     private readonly TaskCompletionSource _allEnded = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Guards the collections below, which hold IDs. Nothing is called under it.</summary>
@@ -19,12 +23,15 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
     private readonly HashSet<string> _running = [];
     private readonly List<string> _succeeded = [];
 
-    /// <summary>How long each result that has not succeeded should stay away, if it ends now.</summary>
-    private readonly Dictionary<string, TimeSpan> _delays = jobs.ToDictionary(job => job.Id, consumer.BackoffOf);
+    /// <summary>The results to hand back, each with its <see cref="NackRequest.Delay"/>.</summary>
+    private readonly Dictionary<string, TimeSpan?> _returned = [];
 
     public IReadOnlyList<PulledJob> Jobs => jobs;
 
-    /// <returns>False if the lease on the result has run out, when another consumer may have it.</returns>
+    /// <summary>Whether the cluster is older than 0.28, so that only the end of the lease can return the result.</summary>
+    private bool ReturnsByLease => jobs is [{ CanNack: false }];
+
+    /// <returns>False if the result was handed back or its lease has run out, when another consumer may have it.</returns>
     public bool TryStart(PulledJob job)
     {
         lock (_lock)
@@ -40,7 +47,6 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         lock (_lock)
         {
             _succeeded.Add(job.Id);
-            _delays.Remove(job.Id);
             End(job);
         }
     }
@@ -50,9 +56,9 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
     {
         lock (_lock)
         {
-            if (_delays.ContainsKey(job.Id))
+            if (_running.Contains(job.Id))
             {
-                _delays[job.Id] = delay;
+                _returned[job.Id] = delay;
             }
 
             End(job);
@@ -66,7 +72,7 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         {
             foreach (string id in _waiting)
             {
-                _delays[id] = Backoff.MinLease;
+                _returned[id] = null;
             }
 
             _waiting.Clear();
@@ -81,7 +87,8 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         consumer.CountSuccess();
         lock (_lock)
         {
-            _delays.Remove(job.Id);
+            _returned.Remove(job.Id);
+            End(job);
         }
     }
 
@@ -96,8 +103,18 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         {
             while (!_allEnded.Task.IsCompleted && !abort.IsCancellationRequested)
             {
+                if (consumer.Time.GetElapsedTime(_pulledAt) >= MaxWait)
+                {
+                    ReturnWaiting();
+                }
+
                 await AcknowledgeSucceededAsync(abort).ConfigureAwait(false);
-                await Task.WhenAny(_allEnded.Task, Task.Delay(AcknowledgeInterval, consumer.Time, ended.Token))
+                if (!ReturnsByLease)
+                {
+                    await HandBackAsync(abort).ConfigureAwait(false);
+                }
+
+                await Task.WhenAny(_allEnded.Task, Task.Delay(SettleInterval, consumer.Time, ended.Token))
                     .ConfigureAwait(false);
             }
 
@@ -105,12 +122,12 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         }
         finally
         {
-            // A renewal in flight could overtake the release, so it is awaited.
+            // A renewal in flight could overtake the last lease, so it is awaited.
             await ended.CancelAsync().ConfigureAwait(false);
             await renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        await ReleaseAsync(abort).ConfigureAwait(false);
+        await HandBackAsync(abort).ConfigureAwait(false);
     }
 
     private async Task AcknowledgeSucceededAsync(CancellationToken abort)
@@ -141,14 +158,13 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
 
     private async Task RenewAsync(CancellationToken ended, CancellationToken abort)
     {
+        LeaseRequest renewal = request with { Lease = consumer.LeaseFor(jobs) };
         while (true)
         {
             await Task.Delay(consumer.Lease / 3, consumer.Time, ended).ConfigureAwait(false);
-            TimeSpan lease = ShortestDelay() is { } delay && delay > consumer.Lease ? delay : consumer.Lease;
             try
             {
-                List<PulledJob> held =
-                    await consumer.Queue.LeaseAsync(request with { Lease = lease }, abort).ConfigureAwait(false);
+                List<PulledJob> held = await consumer.Queue.LeaseAsync(renewal, abort).ConfigureAwait(false);
                 lock (_lock)
                 {
                     _waiting.IntersectWith(held.Select(job => job.Id));
@@ -162,30 +178,36 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         }
     }
 
-    private async Task ReleaseAsync(CancellationToken abort)
+    private async Task HandBackAsync(CancellationToken abort)
     {
-        if (ShortestDelay() is not { } delay)
+        ILookup<TimeSpan?, string> byDelay;
+        lock (_lock)
         {
-            return;
+            byDelay = _returned.ToLookup(result => result.Value, result => result.Key);
+            _returned.Clear();
         }
 
         try
         {
-            await consumer.Queue.LeaseAsync(request with { Lease = delay }, abort).ConfigureAwait(false);
+            foreach (IGrouping<TimeSpan?, string> ids in byDelay)
+            {
+                await SendAsync(new NackRequest(request.Key, [.. ids], ids.Key), abort).ConfigureAwait(false);
+            }
         }
         catch (Exception error) when (error is JobNodeException or OperationCanceledException or ObjectDisposedException)
         {
-            consumer.Warn("the remaining results could not be released, so they return when their lease ends.");
+            consumer.Warn($"results could not be handed back, so they return when their lease ends: {error.Message}");
         }
     }
 
-    /// <returns>Null if every result has succeeded.</returns>
-    private TimeSpan? ShortestDelay()
+    private Task SendAsync(NackRequest nack, CancellationToken abort)
     {
-        lock (_lock)
+        if (ReturnsByLease)
         {
-            return _delays.Count > 0 ? _delays.Values.Min() : null;
+            return consumer.Queue.LeaseAsync(request with { Lease = nack.Delay ?? Backoff.MinLease }, abort);
         }
+
+        return consumer.Queue.NackAsync(nack, abort);
     }
 
     private void End(PulledJob job)

@@ -27,8 +27,11 @@ internal sealed record RetryPolicy(TimeProvider Time)
     /// <summary>Selects transient failures that are not retried either, by the failure and the number of its attempt.</summary>
     public Func<JobNodeException, int, bool>? IsFinal { get; init; }
 
-    /// <summary>Receives the first failure of each outage.</summary>
+    /// <summary>Receives the first failure of each request.</summary>
     public Action<JobNodeException>? OnOutage { get; init; }
+
+    /// <summary>Is told of every success, and of every failure that is retried.</summary>
+    public Outage? Outage { get; init; }
 
     public bool IsPastDeadline => Time.GetElapsedTime(_createdAt) > Deadline;
 
@@ -42,7 +45,9 @@ internal sealed record RetryPolicy(TimeProvider Time)
             TimeSpan delay;
             try
             {
-                return await request().ConfigureAwait(false);
+                T response = await request().ConfigureAwait(false);
+                Outage?.OnSuccess();
+                return response;
             }
             catch (JobNodeException failure) when (MayRetry(failure, attempt))
             {
@@ -53,6 +58,7 @@ internal sealed record RetryPolicy(TimeProvider Time)
                     throw;
                 }
 
+                Outage?.OnFailure(failure);
                 if (attempt == 1)
                 {
                     OnOutage?.Invoke(failure);

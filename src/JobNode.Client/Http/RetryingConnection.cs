@@ -18,15 +18,15 @@ namespace JobNode.Client.Http;
 [SuppressMessage("Design", "CA1001", Justification = "A SemaphoreSlim needs disposing only if its wait handle is used.")]
 internal sealed class RetryingConnection(Connection connection, TimeSpan? retryTimeout, PollLimit pollLimit)
 {
-    private static readonly TimeSpan WarningInterval = TimeSpan.FromSeconds(10);
+    /// <summary>A failover or an election takes less, and is not worth a warning.</summary>
+    private static readonly TimeSpan MinOutage = TimeSpan.FromSeconds(3);
 
     private readonly Discovery _discovery = new(connection);
 
     /// <summary>The places for waits that a node holds.</summary>
     private readonly SemaphoreSlim _waits = new(128);
 
-    /// <summary>A timestamp, or 0 before the first warning.</summary>
-    private long _warnedAt;
+    private Outage? _outage;
 
     public Connection Connection => connection;
 
@@ -43,6 +43,9 @@ internal sealed class RetryingConnection(Connection connection, TimeSpan? retryT
 
     public RequestGate Others { get; } = new(32, retryTimeout, connection.Time);
 
+    private Outage Outage =>
+        LazyInitializer.EnsureInitialized(ref _outage, () => new Outage(connection.Time, connection.Warn, DescribeOutage));
+
     public static string NewKey() => $"dotnet-{Guid.NewGuid():N}";
 
     public async Task<T> GetAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation) =>
@@ -51,8 +54,10 @@ internal sealed class RetryingConnection(Connection connection, TimeSpan? retryT
     /// <summary>Unlike the other requests, this one also works with a cluster that is too old.</summary>
     public async Task<StatusResponse> GetStatusAsync(CancellationToken cancellation)
     {
+        // A node without a leader has a status too, so an answer does not end an outage.
+        var retries = new RetryPolicy(connection.Time) { Timeout = retryTimeout, OnOutage = Outage.OnFailure };
         (StatusResponse status, _) = await Others
-            .RunAsync(() => RetryAsync(() => connection.GetStatusAsync(cancellation), cancellation), cancellation)
+            .RunAsync(() => retries.RunAsync(() => connection.GetStatusAsync(cancellation), cancellation), cancellation)
             .ConfigureAwait(false);
         return status;
     }
@@ -65,11 +70,13 @@ internal sealed class RetryingConnection(Connection connection, TimeSpan? retryT
     public Task<T> RunAsync<T>(RequestGate gate, Func<Task<T>> operation, CancellationToken cancellation) =>
         gate.RunAsync(() => DiscoverAndRetryAsync(operation, cancellation), cancellation);
 
-    /// <summary>Like <see cref="PollAsync"/>, for any number of callers. Those that find no place do their waiting
-    /// here.</summary>
-    public async Task<string> WaitAsync(Func<TimeSpan, Request> create, TimeSpan wait, CancellationToken cancellation)
+    /// <summary>
+    /// Like <see cref="PollAsync"/>, for any number of callers. One that gets no place within its queue timeout only looks.
+    /// </summary>
+    public async Task<string> WaitAsync(
+        Func<TimeSpan, Request> create, TimeSpan wait, TimeSpan queueTimeout, CancellationToken cancellation)
     {
-        if (!await TryTakePlaceAsync(wait, cancellation).ConfigureAwait(false))
+        if (!await TryTakePlaceAsync(queueTimeout, cancellation).ConfigureAwait(false))
         {
             return await SendAsync(Others, create(TimeSpan.Zero), cancellation).ConfigureAwait(false);
         }
@@ -114,32 +121,30 @@ internal sealed class RetryingConnection(Connection connection, TimeSpan? retryT
 
     private async Task<bool> TryTakePlaceAsync(TimeSpan timeout, CancellationToken cancellation)
     {
+        if (timeout == TimeSpan.Zero)
+        {
+            return await _waits.WaitAsync(0, cancellation).ConfigureAwait(false);
+        }
+
         using var expiry = new TimeoutTokenSource(timeout, connection.Time, cancellation);
         Task taking = _waits.WaitAsync(expiry.Token);
         await taking.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return taking.IsCompletedSuccessfully;
     }
 
-    private Task<T> DiscoverAndRetryAsync<T>(Func<Task<T>> operation, CancellationToken cancellation) => RetryAsync(
-        async () =>
-        {
-            await _discovery.RunIfDueAsync(cancellation).ConfigureAwait(false);
-            return await operation().ConfigureAwait(false);
-        },
-        cancellation);
+    private Task<T> DiscoverAndRetryAsync<T>(Func<Task<T>> operation, CancellationToken cancellation) =>
+        new RetryPolicy(connection.Time) { Timeout = retryTimeout, Outage = Outage }.RunAsync(
+            async () =>
+            {
+                await _discovery.RunIfDueAsync(cancellation).ConfigureAwait(false);
+                return await operation().ConfigureAwait(false);
+            },
+            cancellation);
 
-    private Task<T> RetryAsync<T>(Func<Task<T>> operation, CancellationToken cancellation) =>
-        new RetryPolicy(connection.Time) { Timeout = retryTimeout, OnOutage = WarnIfNeverReached }
-            .RunAsync(operation, cancellation);
-
-    /// <summary>A wrong address would otherwise look like a hang until the retry timeout. Concurrent calls warn once.</summary>
-    private void WarnIfNeverReached(JobNodeException failure)
+    /// <summary>An address that has never answered may be wrong, so it is named at once. A full queue is no outage.</summary>
+    private string? DescribeOutage(JobNodeException failure, TimeSpan age)
     {
-        long last = Volatile.Read(ref _warnedAt);
-        bool isDue = !_discovery.HasSucceeded && (last == 0 || connection.Time.GetElapsedTime(last) > WarningInterval);
-        if (isDue && Interlocked.CompareExchange(ref _warnedAt, Math.Max(1, connection.Time.GetTimestamp()), last) == last)
-        {
-            connection.Warn($"{failure.Message} Retrying.");
-        }
+        bool isDue = !_discovery.HasSucceeded || (age >= MinOutage && failure.Status is not (429 or 507));
+        return isDue ? $"{failure.Message} Retrying." : null;
     }
 }

@@ -85,7 +85,10 @@ public sealed class PullExecTests : IDisposable
             TestStatus.Node(first.Address, "leader"), TestStatus.Node(second.Address));
         CliRun run = await RunAsync(first, "--count=1", "--exec=true");
         Assert.Equal(0, run.Code);
-        Assert.Equal($"jobnode: no answer from {first.Address}; trying {second.Address}. No result is lost.\n", run.Errors);
+        Assert.Equal(
+            $"jobnode: no answer from {first.Address}; trying {second.Address}. No result is lost.\n"
+            + "jobnode: the cluster answers again.\n",
+            run.Errors);
         Assert.Equal(["1"], results.Acknowledged);
     }
 

@@ -44,6 +44,36 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
         File.Delete(_file);
     }
 
+    [Fact]
+    public async Task Results_are_acknowledged_by_ID_once_and_in_any_number()
+    {
+        string first = await _client.EnqueueAsync("a"u8.ToArray(), 1, InBatch);
+        string second = await _client.EnqueueAsync("b"u8.ToArray(), 1, InBatch);
+
+        Assert.True(await _client.AcknowledgeAsync(first));
+        Assert.False(await _client.AcknowledgeAsync(first));
+        Assert.Equal([second], await _client.AcknowledgeAsync(Enumerable.Repeat(first, 5000).Append(second)));
+        Assert.Equal(JobStatus.Pulled, (await _client.GetAsync(second)).State);
+    }
+
+    [Fact]
+    public async Task A_wait_for_a_finished_job_takes_no_time_although_other_waits_have_all_places()
+    {
+        await using ScriptedProxy proxy = await ScriptedProxy.StartAsync(_node.Http);
+        proxy.Script = request => request.IsLongPoll ? Faults.Silence : null;
+        using var client = new JobNodeClient(
+            new JobNodeClientOptions { Nodes = proxy.Address, Token = "", TimeProvider = new ManualClock() });
+        using var stop = new CancellationTokenSource();
+        string pending = await client.EnqueueAsync("a"u8.ToArray(), Long, InBatch);
+        Task others = Task.WhenAll(Enumerable.Range(0, 130).Select(_ => client.WaitAsync(pending, stop.Token)));
+
+        Task<Job> wait = client.WaitAsync(await client.EnqueueAsync("b"u8.ToArray(), 1, InBatch));
+
+        await ClusterUnderTest.UntilAsync(() => wait.IsCompletedSuccessfully, "the wait has ended");
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => others);
+    }
+
     [Theory]
     [InlineData(HashAlgorithmKind.Sha512)]
     [InlineData(HashAlgorithmKind.Sha256)]

@@ -1,14 +1,13 @@
 using System.Collections.Concurrent;
 using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Clients;
 
 /// <summary>
-/// The second part of the list of network scenarios: waiting, consuming, redirects, choosing an address and reading a token. It
+/// The third part of the list of network scenarios: waiting, consuming, redirects, choosing an address and reading a token. It
 /// runs against every client but the dashboard, which talks only to the address that served it.
 /// </summary>
-public abstract class NetworkScenarios(OneNode node) : SendingScenarios(node)
+public abstract class NetworkScenarios(OneNode node) : HandlerScenarios(node)
 {
     [Fact]
     public async Task A_single_job_is_enqueued_once_although_its_response_is_lost()
@@ -65,51 +64,6 @@ public abstract class NetworkScenarios(OneNode node) : SendingScenarios(node)
         Clock.Skip(OutlastingSeconds);
 
         await follower.FinishAsync();
-    }
-
-    /// <summary>Another program has had the failing result before, so this one's first failure is the node's second.</summary>
-    [Fact]
-    public async Task A_result_whose_handler_throws_backs_off_by_the_nodes_count_and_is_kept_while_the_others_pass()
-    {
-        string bad = await Node.EnqueueAsync("bad", $"iterations=1&name=bad&batch={Batch}");
-        (await Node.Http.PostAsync($"/pullCompleted?top=1&lease=1s&batch={Batch}", null)).EnsureSuccessStatusCode().Dispose();
-        Node.Cluster.Clock.Skip(TimeSpan.FromSeconds(2));
-        string[] good = [await EnqueueToBatchAsync(), await EnqueueToBatchAsync()];
-        bool isRepaired = false;
-        await using ScriptedHandler handler = await ScriptedHandler.StartAsync(id => Task.FromResult(id != bad || isRepaired));
-
-        Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(3, Batch, handler.Url, Seconds: 600));
-        await UntilAsync(run, () => handler.Calls.Count == 3, "each result has had its turn");
-        await UntilBatchHasAsync("pulled", 2);
-        await UntilAsync(run, () => Given.Requests.Count(IsBackoff) > 1, "the backoff is set before and after the handler");
-        isRepaired = true;
-        Node.Cluster.Clock.Skip(TimeSpan.FromSeconds(1200));
-
-        ClientOutcome outcome = await AssertSucceedsAsync(run);
-        Assert.Equal([bad, .. good, bad], handler.Calls);
-        Assert.Equal(3, (int?)(await ReadBatchAsync())["pulled"]);
-        Assert.Contains("bad", outcome.Messages);
-
-        static bool IsBackoff(ProxiedRequest request) => request.Lease == TimeSpan.FromSeconds(1200);
-    }
-
-    [Fact]
-    public async Task A_slow_handlers_lease_is_renewed_and_its_result_is_acknowledged_only_once_it_has_returned()
-    {
-        await EnqueueToBatchAsync();
-        var outcome = new TaskCompletionSource<bool>();
-        await using ScriptedHandler handler = await ScriptedHandler.StartAsync(_ => outcome.Task);
-
-        Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(1, Batch, handler.Url, Seconds: 2));
-        await UntilAsync(run, () => handler.Calls.Count > 0, "the handler runs");
-        await UntilAsync(run, () => Given.Requests.Count(request => request.IsPull) > 4, "the lease is renewed four times");
-        ProxiedRequest[] changes = [.. Given.Requests.Where(request => request.IsChange)];
-        outcome.SetResult(true);
-
-        await AssertSucceedsAsync(run);
-        Assert.All(changes, change => Assert.Equal((changes[0].Key, TimeSpan.FromSeconds(2)), (change.Key, change.Lease)));
-        Assert.Single(handler.Calls);
-        Assert.Equal(1, (int?)(await ReadBatchAsync())["pulled"]);
     }
 
     [Theory]
@@ -182,6 +136,31 @@ public abstract class NetworkScenarios(OneNode node) : SendingScenarios(node)
         Given.Script = _ => null;
 
         await follower.FinishAsync();
+    }
+
+    [Fact]
+    public async Task A_consumer_reports_each_outage_once_and_then_its_end()
+    {
+        Follower follower = await FollowAsync(consumes: true);
+        for (int outage = 0; outage < 2; outage++)
+        {
+            Given.Script = request => request.IsPull ? Faults.Problem(503, "no-quorum", "There is no leader.") : null;
+            await UntilMorePullsAsync();
+            Clock.Skip(4);
+            await UntilMorePullsAsync();
+            Given.Script = _ => null;
+            await UntilMorePullsAsync();
+        }
+
+        string[] lines = (await follower.FinishAsync()).Messages.Split('\n');
+        Assert.Equal(2, lines.Count(line => line.Contains("Retrying") || line.Contains("no answer from")));
+        Assert.Equal(2, lines.Count(line => line.Contains("the cluster answers again")));
+
+        Task UntilMorePullsAsync()
+        {
+            int pulls = Given.Requests.Count(request => request.IsPull);
+            return follower.UntilAsync(() => Given.Requests.Count(request => request.IsPull) > pulls + 2, "it pulls again");
+        }
     }
 
     [Fact]
@@ -394,11 +373,6 @@ public abstract class NetworkScenarios(OneNode node) : SendingScenarios(node)
         Assert.False(outcome.Succeeded);
         Assert.Contains("Unknown parameter", outcome.Messages);
     }
-
-    private protected Task<string> EnqueueToBatchAsync() => Node.EnqueueAsync("x", $"iterations=1&batch={Batch}");
-
-    private protected Task UntilBatchHasAsync(string figure, int count) => ClusterUnderTest.UntilAsync(
-        async () => (int?)(await ReadBatchAsync())[figure] == count, () => $"the batch's {figure} is {count}");
 
     /// <summary>Takes one address down and another up, and waits until the client works with the latter.</summary>
     private static async Task MoveAsync(Follower follower, ScriptedProxy from, ScriptedProxy to)

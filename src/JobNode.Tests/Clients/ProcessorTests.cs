@@ -112,8 +112,21 @@ public sealed class ProcessorTests : IDisposable
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => run);
 
         Assert.Equal(40, _queue.Acknowledged.Count);
-        Assert.All(Enumerable.Range(40, 60), id => Assert.InRange(_queue.AwayFor($"{id}"), default, TimeSpan.FromSeconds(1)));
+        Assert.Equal((TimeSpan.FromSeconds(1), 1u), (_queue.AwayFor("40"), _queue.DeliveriesOf("40")));
+        Assert.All(
+            Enumerable.Range(41, 59), id => Assert.Equal(default, (_queue.AwayFor($"{id}"), _queue.DeliveriesOf($"{id}"))));
         Assert.Empty(_reports);
+    }
+
+    [Fact]
+    public async Task A_stop_hands_back_the_results_of_a_pull_whose_response_it_has_cut_off()
+    {
+        _queue.Add(1);
+        _queue.OnLeased = _stop.Cancel;
+
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => RunAsync(_ => Fail()));
+
+        Assert.Equal(default, (_queue.AwayFor("0"), _queue.DeliveriesOf("0")));
     }
 
     [Fact]
@@ -209,7 +222,7 @@ public sealed class ProcessorTests : IDisposable
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => run);
     }
 
-    /// <summary>Leases as a node does: by pull, and in the order of the queue. Its long polls never time out.</summary>
+    /// <summary>Leases results in the order in which they were added. Its long polls never time out.</summary>
     private sealed class MemoryQueue(TimeProvider time) : IResultQueue
     {
         /// <summary>Guards everything here.</summary>
@@ -221,6 +234,8 @@ public sealed class ProcessorTests : IDisposable
         public int Requests { get; private set; }
 
         public Func<CancellationToken, Task> OnAcknowledge { get; set; } = _ => Task.CompletedTask;
+
+        public Action? OnLeased { get; set; }
 
         public void Add(int count, uint deliveries = 0) =>
             _entries.AddRange(Enumerable.Range(0, count).Select(id => new Entry($"{id}") { Deliveries = deliveries }));
@@ -237,6 +252,7 @@ public sealed class ProcessorTests : IDisposable
                 jobs = Take(request);
                 return jobs.Count > 0 || request.Wait == TimeSpan.Zero || cancellation.IsCancellationRequested;
             });
+            OnLeased?.Invoke();
             cancellation.ThrowIfCancellationRequested();
             return jobs;
         }
@@ -250,6 +266,21 @@ public sealed class ProcessorTests : IDisposable
                 _entries.RemoveAll(entry => ids.Contains(entry.Id));
                 ids.ForEach(Acknowledged.Enqueue);
             }
+        }
+
+        public Task NackAsync(NackRequest request, CancellationToken cancellation)
+        {
+            lock (_entries)
+            {
+                foreach (Entry entry in _entries.Where(entry => entry.Key == request.Key && request.Ids.Contains(entry.Id)))
+                {
+                    entry.Key = null;
+                    entry.Until = time.GetUtcNow() + request.Delay.GetValueOrDefault();
+                    entry.Deliveries -= request.Delay is null ? 1u : 0u;
+                }
+            }
+
+            return Task.CompletedTask;
         }
 
         private Entry Find(string id)
@@ -278,7 +309,7 @@ public sealed class ProcessorTests : IDisposable
                     entry.Deliveries += isRepeat ? 0u : 1u;
                 }
 
-                return taken.ConvertAll(entry => new PulledJob(entry.Id, "ab", 1, "now", Name: null, entry.Deliveries));
+                return taken.ConvertAll(entry => new PulledJob(entry.Id, "ab", 1, "now", null, entry.Deliveries, CanNack: true));
             }
         }
 

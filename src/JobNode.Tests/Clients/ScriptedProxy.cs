@@ -32,6 +32,9 @@ internal sealed record ProxiedRequest(string Method, string Path, string Body)
     /// <summary>The lease that it asks for, or zero.</summary>
     public required TimeSpan Lease { get; init; }
 
+    /// <summary>The delay of a nack, or zero.</summary>
+    public required TimeSpan Delay { get; init; }
+
     /// <summary>How many earlier requests to this proxy had the same method and path.</summary>
     public required int EarlierOfItsKind { get; init; }
 
@@ -42,6 +45,8 @@ internal sealed record ProxiedRequest(string Method, string Path, string Body)
     public bool IsStatus => Path == "/status";
 
     public bool IsPull => Path == "/pullCompleted";
+
+    public bool IsNack => Path == "/nack";
 
     public bool IsChange => Method != "GET";
 
@@ -104,6 +109,7 @@ internal sealed class ScriptedProxy : IAsyncDisposable
             NamesRun = http.Request.Query.ContainsKey("run"),
             IsLongPoll = DurationOf(http, "wait") > TimeSpan.Zero,
             Lease = DurationOf(http, "lease"),
+            Delay = DurationOf(http, "delay"),
             EarlierOfItsKind = _kinds.AddOrUpdate($"{http.Request.Method} {http.Request.Path}", 0, (_, count) => count + 1),
         };
         Fault? fault = Script(request);

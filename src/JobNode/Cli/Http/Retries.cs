@@ -47,7 +47,10 @@ internal static class Retries
     public static RetryPolicy ForConsumer(ParseResult parsed, ApiClient api) => new(parsed.Time)
     {
         IsFinal = IsLastingError,
-        OnOutage = failure => parsed.WriteNotice($"no answer from {failure.Node}; trying {api.Node}. No result is lost."),
+        Outage = new(
+            parsed.Time,
+            parsed.WriteNotice,
+            (failure, _) => $"no answer from {failure.Node}; trying {api.Node}. No result is lost."),
     };
 
     /// <summary>Runs an idempotent request under <see cref="ForRequest"/>.</summary>

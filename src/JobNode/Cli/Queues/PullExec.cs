@@ -66,6 +66,9 @@ internal sealed class PullExec(
             () => api.Connection.SendAsync(request, Responses.ReadTextAsync, CancellationToken.None), CancellationToken.None);
     }
 
+    public Task NackAsync(NackRequest request, CancellationToken cancellation) =>
+        _retries.RunAsync(() => api.Connection.SendAsync(request.ToHttp(), Responses.ReadTextAsync, cancellation), cancellation);
+
     private async Task<List<PulledJob>> PullAsync(LeaseRequest request, CancellationToken cancellation)
     {
         // Reading the status also refreshes the list of failover nodes.
@@ -84,7 +87,9 @@ internal sealed class PullExec(
     {
         await proofs.SaveAsync([ProvedResult.Of(job)], cancellation);
         proofs.WarnOfExpiry([ProvedResult.Of(job)], options.Selection);
-        await RunCommandAsync(job);
+
+        // The command does not hold the lease.
+        await RunCommandAsync(job with { CanNack = false });
     }
 
     private async Task RunCommandAsync(PulledJob job)

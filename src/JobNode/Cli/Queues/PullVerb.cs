@@ -216,8 +216,9 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
             (ClusterStatus status, _) = await api.GetStatusAsync(cancellation);
             if (status.Leader is null)
             {
+                Uri node = api.Connection.Nodes.Current;
                 api.FailOver();
-                return 0;
+                throw Failures.Unreachable(node, "There is no leader.");
             }
 
             int count = 0;

@@ -83,7 +83,7 @@ internal sealed class PullWithProofs(
         }
         catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
         {
-            await ReturnAsync(request);
+            await ReturnAsync(request, jobs);
             throw;
         }
 
@@ -116,12 +116,15 @@ internal sealed class PullWithProofs(
         }
     }
 
-    /// <summary>Shortens a lease, so that a repeated command finds its results.</summary>
-    private async Task ReturnAsync(LeaseRequest request)
+    /// <summary>Lets a repeated command find the results. A cluster before 0.28 can only shorten their lease.</summary>
+    private async Task ReturnAsync(LeaseRequest request, List<PulledJob> jobs)
     {
         using var timeout = new TimeoutTokenSource(ReturnTimeout, api.Time, CancellationToken.None);
         LeaseRequest shortened = request with { Lease = Backoff.MinLease, Wait = TimeSpan.Zero };
-        Task returning = pull.PullAsync(request.Top, request.Key, timeout.Token, shortened.Query);
+        var nack = new NackRequest(request.Key, jobs.ConvertAll(job => job.Id), Delay: null);
+        Task returning = jobs.TrueForAll(job => job.CanNack)
+            ? api.Connection.SendAsync(nack.ToHttp(), Responses.ReadTextAsync, timeout.Token)
+            : pull.PullAsync(request.Top, request.Key, timeout.Token, shortened.Query);
         await returning.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         string delay = returning.IsCompletedSuccessfully ? "" : $" within {HumanFormat.Duration(request.Lease.TotalSeconds)}";
         parsed.WriteNotice($"the last results were not pulled, and return to the queue{delay}.");

@@ -1,0 +1,128 @@
+using JobNode.Api;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Clients;
+
+/// <summary>The second part of the list of network scenarios: handlers that fail, are slow or hang.</summary>
+public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
+{
+    private const int LeaseSeconds = 600;
+
+    /// <summary>Pulls of quick results double in size, so the last eight of this many usually travel together.</summary>
+    private const int QuickResults = 16;
+
+    private static readonly TimeSpan FirstBackoff = TimeSpan.FromSeconds(LeaseSeconds);
+
+    /// <summary>A program has died with one of the two failing results, so its first failure here is its second.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_results_backoff_depends_only_on_its_own_deliveries(bool canNack)
+    {
+        string[] ids = await EnqueueToBatchAsync(QuickResults);
+        await Node.PullAsync($"top=1&order=newest&lease=1s&batch={Batch}");
+        Node.Cluster.Clock.Skip(TimeSpan.FromSeconds(2));
+        await using ScriptedHandler handler = await ScriptedHandler.StartAsync(id => Task.FromResult(!ids[^2..].Contains(id)));
+        Given.Script = request => request.IsPull && !canNack ? Faults.WithoutNacks : null;
+
+        Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(ids.Length, Batch, handler.Url, LeaseSeconds));
+        await UntilBatchHasAsync("pulled", ids.Length - 2);
+        await UntilAsync(run, () => Given.Requests.Count(IsBackoff) == 2, "both have failed");
+        string[] replacements = await EnqueueToBatchAsync(2);
+
+        ClientOutcome outcome = await AssertSucceedsAsync(run);
+        Assert.Contains(ids[^1], outcome.Messages);
+        Assert.Equal([.. ids, .. replacements], handler.Calls);
+        Assert.Equal(
+            canNack ? [(FirstBackoff, $"[\"{ids[^2]}\"]"), (2 * FirstBackoff, $"[\"{ids[^1]}\"]")] : [],
+            Given.Requests.Where(request => request.Delay > TimeSpan.Zero).Select(nack => (nack.Delay, nack.Body)).Order());
+
+        // An older cluster gets the longer backoff as the lease of a single result, before and after its handler.
+        bool IsBackoff(ProxiedRequest request) => canNack ? request.Delay > TimeSpan.Zero : request.Lease == 2 * FirstBackoff;
+    }
+
+    [Fact]
+    public async Task A_result_whose_backoff_is_over_waits_behind_those_that_have_not_had_their_turn()
+    {
+        string[] ids = await EnqueueToBatchAsync(2);
+        var backoff = new TaskCompletionSource();
+        await using ScriptedHandler handler = await ScriptedHandler.StartAsync(_ => Task.FromResult(backoff.Task.IsCompleted));
+        Given.Script = request => request.IsPull && !request.IsFirstOfItsKind ? Faults.HeldUntil(backoff.Task) : null;
+
+        Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(2, Batch, handler.Url, LeaseSeconds));
+        await ClusterUnderTest.UntilAsync(
+            async () => (await Node.Http.GetStringAsync($"/jobs/{ids[0]}/history")).Contains("has failed"),
+            () => "the first result is handed back");
+        Node.Cluster.Clock.Skip(FirstBackoff);
+        backoff.SetResult();
+
+        await AssertSucceedsAsync(run);
+        Assert.Equal([ids[0], ids[1], ids[0]], handler.Calls);
+    }
+
+    [Fact]
+    public async Task The_results_behind_a_hung_handler_go_to_another_worker_and_are_not_counted()
+    {
+        const int Hung = 10;
+        string[] ids = await EnqueueToBatchAsync(QuickResults);
+        var hung = new TaskCompletionSource<bool>();
+        await using ScriptedHandler handler =
+            await ScriptedHandler.StartAsync(id => id == ids[Hung] ? hung.Task : Task.FromResult(true));
+        Given.Script = request => request.IsNack && request.IsFirstOfItsKind ? Faults.LostResponse : null;
+
+        Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(ids.Length, Batch, handler.Url, LeaseSeconds));
+        await UntilAsync(run, () => handler.Calls.Count > Hung, "a handler hangs");
+        Clock.Skip(2);
+        string[] behind = ids[(Hung + 1)..];
+        List<PulledJob> others = [];
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                others.AddRange(await Node.PullAsync($"top=100&lease=1h&batch={Batch}"));
+                return others.Count >= behind.Length;
+            },
+            () => "another worker has the rest");
+        string[] replacements = await EnqueueToBatchAsync(behind.Length);
+        hung.SetResult(true);
+
+        await AssertSucceedsAsync(run);
+        Assert.All(others, result => Assert.Equal(1U, result.Deliveries));
+        Assert.Equal([.. ids.Except(behind), .. replacements], handler.Calls);
+    }
+
+    [Fact]
+    public async Task A_slow_handlers_lease_is_renewed_and_its_result_is_acknowledged_only_once_it_has_returned()
+    {
+        await EnqueueToBatchAsync();
+        var outcome = new TaskCompletionSource<bool>();
+        await using ScriptedHandler handler = await ScriptedHandler.StartAsync(_ => outcome.Task);
+
+        Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(1, Batch, handler.Url, Seconds: 2));
+        await UntilAsync(run, () => handler.Calls.Count > 0, "the handler runs");
+        await UntilAsync(run, () => Given.Requests.Count(request => request.IsPull) > 4, "the lease is renewed four times");
+        ProxiedRequest[] changes = [.. Given.Requests.Where(request => request.IsChange)];
+        outcome.SetResult(true);
+
+        await AssertSucceedsAsync(run);
+        Assert.All(changes, change => Assert.Equal((changes[0].Key, TimeSpan.FromSeconds(2)), (change.Key, change.Lease)));
+        Assert.Single(handler.Calls);
+        Assert.Equal(1, (int?)(await ReadBatchAsync())["pulled"]);
+    }
+
+    private protected Task<string> EnqueueToBatchAsync() => Node.EnqueueAsync("x", $"iterations=1&batch={Batch}");
+
+    private protected Task UntilBatchHasAsync(string figure, int count) => ClusterUnderTest.UntilAsync(
+        async () => (int?)(await ReadBatchAsync())[figure] == count, () => $"the batch's {figure} is {count}");
+
+    private async Task<string[]> EnqueueToBatchAsync(int count)
+    {
+        string[] ids = new string[count];
+        for (int i = 0; i < count; i++)
+        {
+            ids[i] = await EnqueueToBatchAsync();
+        }
+
+        return ids;
+    }
+}
