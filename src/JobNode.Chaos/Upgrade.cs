@@ -20,7 +20,7 @@ internal static class Upgrade
            from selector in (string[])["id", "batch", "client", "client-and-batch"]
            select $"{verb}-by-{selector}",
         "delete-batch", "cancel", "lease", "ack", "proof", "digests", "files", "sender-begin", "sender-renew", "sender-finish",
-        "run-finish",
+        "run-finish", "nack",
     ];
 
     public static IEnumerable<Fault[]> Plan(ChaosOptions options, Random random)

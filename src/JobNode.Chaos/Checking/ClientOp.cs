@@ -13,6 +13,9 @@ internal enum OpKind
 
     /// <summary>Results were acknowledged.</summary>
     Acknowledge = 3,
+
+    /// <summary>Results were handed back. It has the key of their pull, and begins with its first attempt.</summary>
+    Nack = 4,
 }
 
 /// <summary>One client request and its response. All times are in seconds on the same clock.</summary>
@@ -45,6 +48,12 @@ internal sealed record ClientOp(OpKind Kind, double Begin, double End)
 
     /// <summary>The lease duration in seconds; infinite for a pull without a lease.</summary>
     public double Lease { get; init; } = double.PositiveInfinity;
+
+    /// <summary>The delay of a nack in seconds, or null for results that were not started.</summary>
+    public double? Delay { get; init; }
+
+    /// <summary>The delivery count of each leased job.</summary>
+    public IReadOnlyList<int> Counts { get; init; } = [];
 
     /// <summary>Whether the proxy delivered the request after its client had disconnected. No client sees the response.</summary>
     public bool IsLateDuplicate { get; init; }

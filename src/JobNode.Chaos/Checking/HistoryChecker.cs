@@ -36,7 +36,12 @@ internal sealed class HistoryChecker
         var unobserved = new List<(double From, double To, double Lease)>();
         foreach (IGrouping<string, ClientOp> group in ops.OrderBy(op => op.Begin).GroupBy(op => op.Key))
         {
-            AddOps([.. group.Where(op => !op.IsLateDuplicate)], unobserved);
+            foreach (ClientOp nack in group.Where(op => op.Kind == OpKind.Nack))
+            {
+                nack.Jobs.ToList().ForEach(id => GetJob(id).RecordNack(nack));
+            }
+
+            AddOps([.. group.Where(op => !op.IsLateDuplicate && op.Kind != OpKind.Nack)], unobserved);
             unobserved.AddRange(group.Where(op => op.IsLateDuplicate && double.IsFinite(op.Lease))
                 .Select(op => (op.Begin, op.End + MaxDuplicateDelay, op.Lease)));
         }
@@ -48,7 +53,7 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>
-    /// Finds results that two consumers held at the same time, or that were redelivered after an acknowledgment.
+    /// Finds results that two consumers held at once, or that were redelivered after an acknowledgment or during a delay.
     /// </summary>
     /// <param name="slack">How many seconds early a lease may expire.</param>
     public IEnumerable<string> FindDuplicates(double slack = DefaultSlack)
@@ -60,11 +65,12 @@ internal sealed class HistoryChecker
             for (int i = 0; i < deliveries.Length; i++)
             {
                 Delivery first = deliveries[i];
-                foreach (Delivery second in deliveries.Skip(i + 1).TakeWhile(next => next.From <= first.Op.End + first.Op.Lease))
+                double end = Math.Max(first.Op.End + first.Op.Lease, job.HiddenUntil(first.Op));
+                foreach (Delivery second in deliveries.Skip(i + 1).TakeWhile(next => next.From <= end))
                 {
                     if (first.Op.Key != second.Op.Key
-                        && !CouldFollow(first, second, slack)
-                        && !CouldFollow(second, first, slack))
+                        && !CouldFollow(job, first, second, slack)
+                        && !CouldFollow(job, second, first, slack))
                     {
                         yield return $"two consumers held the result of {job.Id}: {first.Op} and {second.Op}";
                         i = deliveries.Length;
@@ -89,13 +95,28 @@ internal sealed class HistoryChecker
             double earliest = double.NegativeInfinity;
             foreach (JobTimeline job in pull.Op.Jobs.Select(GetJob))
             {
-                if (job.Latest < earliest)
+                if (job.LatestPlace < earliest)
                 {
                     yield return $"{pull.Op} returned the older result of {job.Id} after a newer one";
                     break;
                 }
 
-                earliest = Math.Max(earliest, job.Earliest);
+                earliest = Math.Max(earliest, EarliestPlace(job, pull.Op));
+            }
+        }
+    }
+
+    /// <summary>Finds results whose count includes a delivery that was not started, or leaves out one that failed.</summary>
+    public IEnumerable<string> FindMiscounted()
+    {
+        foreach (ClientOp pull in _pulls.Select(pull => pull.Op))
+        {
+            foreach ((JobTimeline job, int count) in pull.Jobs.Select(GetJob).Zip(pull.Counts))
+            {
+                if (FindNackBefore(job, pull) is { } nack && count != job.CountOf(nack.Key) + (nack.Delay is null ? 0 : 1))
+                {
+                    yield return $"{pull} counted {count} deliveries of {job.Id}, which had {job.CountOf(nack.Key)} at {nack}";
+                }
             }
         }
     }
@@ -194,20 +215,20 @@ internal sealed class HistoryChecker
     private IEnumerable<string> FindSkipped(IGrouping<string, Pull> pulls)
     {
         FreeInterval[] free = [.. FreeIntervals(pulls.Key).OrderBy(interval => interval.From)];
-        double[] completions = [.. free.Select(interval => interval.Job.Latest).Distinct().Order()];
+        double[] completions = [.. free.Select(interval => interval.Job.LatestPlace).Distinct().Order()];
         var tree = new FreeIntervalTree(completions.Length);
         int next = 0;
         foreach (Pull pull in pulls.OrderBy(pull => pull.From))
         {
             for (; next < free.Length && free[next].From <= pull.From; next++)
             {
-                tree.Add(Array.BinarySearch(completions, free[next].Job.Latest), free[next]);
+                tree.Add(Array.BinarySearch(completions, free[next].Job.LatestPlace), free[next]);
             }
 
             // A full response may only have skipped older results. For a batch, the order proves nothing.
             double cutoff = pull.Op.Jobs.Count < pull.Op.Top ? double.PositiveInfinity
                 : pull.Op.Batch.Length > 0 ? double.NegativeInfinity
-                : pull.Op.Jobs.Max(id => GetJob(id).Earliest);
+                : pull.Op.Jobs.Max(id => EarliestPlace(GetJob(id), pull.Op));
             int older = Array.BinarySearch(completions, cutoff);
             if (tree.PrefixMax(older < 0 ? ~older : older) is { } skipped
                 && skipped.To >= pull.Op.End
@@ -224,10 +245,18 @@ internal sealed class HistoryChecker
         .SelectMany(job => job.FreeIntervals(_leases));
 
     /// <summary>Whether the second request can have received the result after the first one.</summary>
-    private static bool CouldFollow(Delivery first, Delivery second, double slack) => double.IsFinite(first.Op.Lease)
+    private static bool CouldFollow(JobTimeline job, Delivery first, Delivery second, double slack) =>
+        double.IsFinite(first.Op.Lease)
         && first.From < second.Op.End
-        && (second.Op.Kind == OpKind.Acknowledge
-            || second.Op.End >= first.Op.Begin + first.Op.Lease - slack);
+        && (second.Op.Kind == OpKind.Acknowledge || second.Op.End >= job.HiddenUntil(first.Op) - slack);
+
+    /// <summary>Finds the nack that was certainly the last thing to happen to a result before a pull got it.</summary>
+    private ClientOp? FindNackBefore(JobTimeline job, ClientOp pull) =>
+        job.FindNackBefore(pull) is { } nack && !_indeterminate.Overlaps(nack.Begin, pull.End) ? nack : null;
+
+    /// <summary>Lower bound on the place in which a pull found a result, as a completion time.</summary>
+    private double EarliestPlace(JobTimeline job, ClientOp pull) =>
+        FindNackBefore(job, pull) is { Delay: not null } failure ? failure.Begin : job.Earliest;
 
     private JobTimeline GetJob(string id)
     {

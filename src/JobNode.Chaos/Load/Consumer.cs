@@ -14,6 +14,9 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
     private int _sequence;
 
+    /// <summary>Whether the last pull has said so, which it does only once all voters run 0.28 or later.</summary>
+    private bool _canNack;
+
     public Task StepAsync() => random.Next(2) == 0 ? LeaseAsync() : PullWithoutLeaseAsync();
 
     public Task PullNowAsync() => PullAsync(NewPull() with { Wait = 0 });
@@ -44,7 +47,7 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
         }
     }
 
-    /// <summary>Leases results and acknowledges them. Some consumers are slow, and some die partway through.</summary>
+    /// <summary>Leases results and acknowledges them or hands them back. Some consumers are slow, and some die.</summary>
     private async Task LeaseAsync()
     {
         ClientOp pull = NewPull() with { Lease = LeaseSeconds };
@@ -53,6 +56,13 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
         {
             await Task.Delay(random.Next(2_000 * LeaseSeconds));
             ids = random.Next(2) == 0 ? ids : await PullAsync(pull);
+        }
+
+        while (_canNack && ids.Length > 0 && random.Next(3) == 0)
+        {
+            int kept = random.Next(ids.Length);
+            await NackAsync(pull.Key, ids[kept..], delay: random.Next(2) == 0 ? null : random.Next(LeaseSeconds + 1));
+            ids = ids[..kept];
         }
 
         if (ids.Length > 0 && random.Next(4) == 0)
@@ -98,6 +108,7 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
             JobRow[] jobs = JobRow.ParseAll(text);
             ids = [.. jobs.Select(job => job.Id)];
+            _canNack = jobs.Any(job => job.CanNack);
             history.RecordPull(pull with { Begin = attempt.Begin, End = attempt.End, Jobs = ids }, jobs, attempt);
             return true;
         });
@@ -107,6 +118,28 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
             pull, effect == Effect.Applied ? [.. JobRow.ParseAll(text).Select(job => job.Id)] : [], attempt);
     }
 
+    private Task NackAsync(string key, string[] ids, int? delay)
+    {
+        var nack = new ClientOp(OpKind.Nack, history.Now, double.PositiveInfinity) { Key = key, Jobs = ids, Delay = delay };
+        history.RecordNack(nack);
+        string path = delay is null ? "nack?unstarted=true" : $"nack?delay={delay}s";
+        return sender.RetryAsync($"nack {key}", async (node, timeout) =>
+        {
+            (Effect effect, string text, Attempt attempt) = await sender.RequestAsync(
+                $"nack {key}", HttpMethod.Post, path, node, timeout, key, ToBody(ids));
+            if (effect == Effect.Applied)
+            {
+                string[] returned = JsonSerializer.Deserialize<string[]>(text)!;
+                report.Count("results handed back", returned.Length);
+                history.RecordNack(nack with { End = attempt.End, Jobs = returned });
+            }
+
+            return effect == Effect.Applied;
+        });
+    }
+
+    private static StringContent ToBody(string[] ids) => new(JsonSerializer.Serialize(ids), Encoding.UTF8, "application/json");
+
     private Task AcknowledgeAsync(string key, string[] ids)
     {
         history.RecordInvoke(key);
@@ -115,9 +148,8 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
     private async Task<bool> TryAcknowledgeAsync(string key, string[] ids, Uri node, TimeSpan timeout)
     {
-        var body = new StringContent(JsonSerializer.Serialize(ids), Encoding.UTF8, "application/json");
         (Effect effect, string text, Attempt attempt) = await sender.RequestAsync(
-            $"ack {key}", HttpMethod.Post, "ack", node, timeout, key, body);
+            $"ack {key}", HttpMethod.Post, "ack", node, timeout, key, ToBody(ids));
         if (effect == Effect.Applied)
         {
             history.RecordAck(key, ids, JsonSerializer.Deserialize<string[]>(text)!, attempt);

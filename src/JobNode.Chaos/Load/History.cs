@@ -65,12 +65,18 @@ internal sealed record JobRow(string Id, string State, string? Result)
 
     public bool IsPaused { get; private init; }
 
+    public bool CanNack { get; private init; }
+
+    public int? Deliveries { get; private init; }
+
     public static JobRow From(JsonElement job) => new(
         job.GetProperty("id").GetString()!,
         job.TryGetProperty("state", out JsonElement state) ? state.GetString()! : "pulled",
         job.GetProperty("result").GetString())
     {
         IsPaused = job.TryGetProperty("paused", out JsonElement paused) && paused.GetBoolean(),
+        CanNack = job.TryGetProperty("canNack", out _),
+        Deliveries = job.TryGetProperty("deliveries", out JsonElement deliveries) ? deliveries.GetInt32() : null,
     };
 
     public static JobRow[] ParseAll(string json)
@@ -176,7 +182,7 @@ internal sealed class History(Report report)
         bool isLease = double.IsFinite(pull.Lease);
         lock (_lock)
         {
-            _ops.Add(pull);
+            _ops.Add(pull with { Counts = [.. rows.Select(row => row.Deliveries).OfType<int>()] });
             _inFlight.Remove(pull.Key);
 
             // A key that returned nothing may be polled again.
@@ -240,6 +246,15 @@ internal sealed class History(Report report)
 
                 job.PulledAt = Math.Min(job.PulledAt, attempt.End);
             }
+        }
+    }
+
+    /// <summary>Records a nack before it is sent, and again with the results that its response confirms.</summary>
+    public void RecordNack(ClientOp nack)
+    {
+        lock (_lock)
+        {
+            _ops.Add(nack);
         }
     }
 
@@ -325,6 +340,7 @@ internal sealed class History(Report report)
         FailAll(Anomaly.Doubled, checker.FindDuplicates(LeaseSlack));
         FailAll(Anomaly.Other, checker.FindSkipped());
         FailAll(Anomaly.Other, checker.FindOutOfOrder());
+        FailAll(Anomaly.Other, checker.FindMiscounted());
         FailAll(Anomaly.Other, checker.FindStalled(quiet));
     }
 

@@ -209,7 +209,11 @@ internal sealed class RequestSender(
             return Effect.Applied;
         }
 
-        if (Rejections.Any(problem => text.Contains($"/problems/{problem}\"", StringComparison.Ordinal))
+        // A worker that has not been upgraded lacks the route, and a node that has just started may not know the voters yet.
+        bool lacksNacks = label.Split(' ')[0] is "nack" or "late-nack"
+            && status is HttpStatusCode.NotFound or HttpStatusCode.NotImplemented;
+        if (lacksNacks
+            || Rejections.Any(problem => text.Contains($"/problems/{problem}\"", StringComparison.Ordinal))
             || (MayBeOutdated && status == HttpStatusCode.NotImplemented))
         {
             return Effect.None;

@@ -81,7 +81,7 @@ public sealed class ClientHistoryTests
         // The checker times leases on the system clock, so a skip would look as if they had ended early.
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.All(node => cluster.JobsOf(node).Read(
-                tables => tables.Deliveries.Pulls.LastExpiryMs <= cluster.Get<EntryClock>(node).NowMs(tables))),
+                tables => tables.Deliveries.LastDeadlineMs <= cluster.Get<EntryClock>(node).NowMs(tables))),
             "all leases have ended");
         await clients[0].Consumer.PullAllAsync();
         await clients[0].ReadAllAsync(history.FindOutstanding());

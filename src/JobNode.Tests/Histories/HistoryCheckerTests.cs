@@ -26,6 +26,33 @@ public sealed class HistoryCheckerTests
     }
 
     [Fact]
+    public void A_result_that_was_handed_back_is_available_after_its_delay_and_not_before()
+    {
+        ClientOp[] leased = [Send("a", 0, 1), Lease("k", 2, 3, "a")];
+        Assert.Empty(new HistoryChecker([.. leased, Nack(delay: null), Pull("next", 4, 4.5, "a")]).FindDuplicates());
+        Assert.Single(new HistoryChecker([.. leased, Nack(delay: null), Pull("next", 4, 4.5)]).FindSkipped());
+        Assert.Single(new HistoryChecker([.. leased, Nack(delay: 30), Pull("next", 20, 21, "a")]).FindDuplicates());
+        Assert.Empty(new HistoryChecker([.. leased, Nack(delay: 30), Pull("next", 20, 21)]).FindSkipped());
+        Assert.Single(new HistoryChecker([.. leased, Nack(delay: 30), Pull("next", 40, 41)]).FindSkipped());
+
+        ClientOp unanswered = Nack(delay: 30) with { End = double.PositiveInfinity };
+        Assert.Empty(new HistoryChecker([.. leased, unanswered, Pull("next", 20, 21, "a")]).FindDuplicates());
+        Assert.Empty(new HistoryChecker([.. leased, unanswered, Pull("next", 20, 21)]).FindSkipped());
+    }
+
+    [Theory]
+    [InlineData(null, "a", "b", 1)]
+    [InlineData(0.0, "b", "a", 2)]
+    public void Only_a_failure_costs_a_result_its_place_and_a_delivery(double? delay, string first, string second, int count)
+    {
+        ClientOp[] ops = [Send("a", 0, 0.5), Send("b", 1, 1.5), Lease("k", 2, 3, "a") with { Counts = [1] }, Nack(delay)];
+        Assert.Empty(new HistoryChecker([.. ops, Pull("next", 6, 7, first, second)]).FindOutOfOrder());
+        Assert.Single(new HistoryChecker([.. ops, Pull("next", 6, 7, second, first)]).FindOutOfOrder());
+        Assert.Empty(new HistoryChecker([.. ops, Lease("next", 6, 7, "a") with { Counts = [count] }]).FindMiscounted());
+        Assert.Single(new HistoryChecker([.. ops, Lease("next", 6, 7, "a") with { Counts = [3 - count] }]).FindMiscounted());
+    }
+
+    [Fact]
     public void An_empty_response_may_replay_an_earlier_attempt_with_the_same_key()
     {
         ClientOp lost = Pull("k", 0, double.PositiveInfinity);
@@ -175,6 +202,8 @@ public sealed class HistoryCheckerTests
     }
 
     /// <summary>Enqueues a job with one iteration, which completes immediately.</summary>
+    private static ClientOp Nack(double? delay) => new(OpKind.Nack, 3.1, 3.2) { Key = "k", Jobs = ["a"], Delay = delay };
+
     private static ClientOp Send(string job, double begin, double end) =>
         new(OpKind.Enqueue, begin, end) { Jobs = [job], HasResult = true };
 
