@@ -757,6 +757,11 @@ internal sealed class ReferenceModel(int maxJobs)
         }
 
         ShiftDelays(timeMs - _nowMs);
+        foreach (ByteString id in _failed.Keys.Where(id => !_leases.Values.Any(lease => lease.Jobs.Contains(_jobs[id]))))
+        {
+            _failed[id] = _failed[id] with { DueMs = Math.Max(_failed[id].DueMs, timeMs) };
+        }
+
         _nowMs = timeMs;
         foreach (Job job in _jobs.Values)
         {

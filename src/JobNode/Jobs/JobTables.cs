@@ -206,7 +206,7 @@ internal sealed class JobTables
     public Outcome RewindClock(long timeMs)
     {
         Deliveries.Pulls.RewindClock(timeMs, aheadMs: LastTimeMs - timeMs);
-        Deliveries.Leases.ShiftRetries(timeMs - LastTimeMs);
+        Deliveries.Leases.RewindClock(timeMs, aheadMs: LastTimeMs - timeMs);
         Jobs.RewindClock(timeMs);
         Batches.RewindClock(timeMs);
         Quarantines.RewindClock(timeMs);

@@ -45,6 +45,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.22")]
     [InlineData("0.25")]
     [InlineData("0.26")]
+    [InlineData("0.28")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -65,6 +66,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.22")]
     [InlineData("0.25")]
     [InlineData("0.26")]
+    [InlineData("0.28")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -106,6 +108,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.19")]
     [InlineData("0.22")]
     [InlineData("0.25")]
+    [InlineData("0.28")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -194,6 +197,20 @@ public sealed class FormatTests : IDisposable
         Assert.True(rules.RequiresTokens);
         Assert.Equal(["first", "second"], rules.Tokens.Select(token => token.Name));
         Assert.Equal(["retention 30d", "verify 1%"], rules.Settings.Select(setting => $"{setting.Flag} {setting.Text}"));
+    }
+
+    /// <summary>Each batch has a result that is delayed by 12 hours, one that is due, one unstarted, and one leased.</summary>
+    [Fact]
+    public async Task The_results_that_were_handed_back_in_version_0_28_keep_their_delays_places_and_counts()
+    {
+        Unpack("0.28");
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        var machine = new JobStateMachine { Tables = ReadState() };
+        var lease = new Lease { Pull = new Pull { Key = Key(1), Top = 9 }, DurationMs = 1 };
+        Outcome outcome = machine.Apply(new Command { Lease = lease }, machine.Tables.LastTimeMs);
+        Assert.Equal(
+            ["first/unstarted 1", "first/due 2", "second/unstarted 1", "second/due 2"],
+            outcome.Jobs.Select(job => $"{job.Name} {job.Deliveries}"));
     }
 
     /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>

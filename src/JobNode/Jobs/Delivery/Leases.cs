@@ -117,6 +117,23 @@ internal sealed class Leases
     /// <summary>Follows a jump of the clock in either direction, so that each delay keeps its remaining duration.</summary>
     public void ShiftRetries(long jumpMs) => Retries.ShiftMs += HasNacks ? jumpMs : 0;
 
+    /// <summary>
+    /// Sets the clock back. Results then count as completed at the new time, so overdue retries become due at it, to stay behind.
+    /// </summary>
+    public void RewindClock(long timeMs, long aheadMs)
+    {
+        ShiftRetries(-aheadMs);
+        long earliestMs = timeMs - Retries.ShiftMs;
+        for (int leaseSlot = 0; HasNacks && leaseSlot < Records.SlotCount; leaseSlot++)
+        {
+            LeaseRecord lease = Records[leaseSlot];
+            if (lease.AwaitsRetry && lease.RetryMs < earliestMs)
+            {
+                Store(_jobs.Records.Find(lease.Job), lease with { RetryMs = earliestMs });
+            }
+        }
+    }
+
     /// <summary>Drops the lease record, if any, of a result that is leaving the completed queue.</summary>
     /// <returns>Its sequence number in <see cref="Active"/> plus 1, or 0 if it was not leased.</returns>
     public ulong Remove(int jobSlot)
