@@ -235,7 +235,9 @@ public sealed class JobNodeClient : IJobNodeClient, IDisposable
             new(job.Id, options.Batch),
             async () =>
             {
-                await handler(JobResult.OfDelivery(job), token).ConfigureAwait(false);
+                // Task.Factory.StartNew returns a task that only starts the work of an asynchronous function.
+                Task handling = handler(JobResult.OfDelivery(job), token);
+                await (handling is Task<Task> starting ? starting.Unwrap() : handling).ConfigureAwait(false);
                 return true;
             });
 

@@ -57,6 +57,16 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
     }
 
     [Fact]
+    public async Task A_handler_that_returns_the_task_of_its_work_fails_with_that()
+    {
+        await _client.EnqueueAsync("a"u8.ToArray(), 1, InBatch);
+        var options = new ProcessOptions { Batch = _batch, Count = 1, OnFailure = (_, error) => throw error };
+
+        await Assert.ThrowsAsync<InvalidDataException>(
+            () => _client.ProcessAsync((_, _) => Task.FromResult(Task.FromException(new InvalidDataException())), options));
+    }
+
+    [Fact]
     public async Task A_wait_for_a_finished_job_takes_no_time_although_other_waits_have_all_places()
     {
         await using ScriptedProxy proxy = await ScriptedProxy.StartAsync(_node.Http);
