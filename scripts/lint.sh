@@ -24,12 +24,7 @@ flake8 --max-line-length 130 "${python[@]}"
 mypy --strict --ignore-missing-imports --allow-subclassing-any "${python[@]}"
 
 echo "lint: JavaScript"
-PATH=$(npx --yes --prefer-offline --package=@biomejs/biome@2.6.9 --package=typescript@7.0.2 -c "printenv PATH") ||
-    fail "npm cannot install Biome and TypeScript, see above"
-mapfile -t javascript < <(git ls-files -co --exclude-standard '*.js' '*.mjs')
-biome lint --error-on-warnings --skip=suspicious/noAssignInExpressions --skip=suspicious/noGlobalIsNan \
-    --skip=suspicious/useIterableCallbackReturn "${javascript[@]}"
-tsc --project .
+bash scripts/lint-javascript.sh
 
 echo "lint: text"
 # Compared with the empty tree, every line is new.

@@ -7,9 +7,168 @@
 //
 // If a node fails, the client retries on another one with the same idempotency key, so every job is enqueued exactly once and
 // no result is lost. `process` uses leases: whatever a crashed consumer left unacknowledged is redelivered.
+//
+// The parts of this file, in order:
+//
+//     Public types           the source of jobnode.d.mts, and the errors
+//     Constants
+//     Options and messages   checking options, and warnings
+//     Deadlines              timeouts and cancellation
+//     Environment            Node.js or a browser, variables and tokens
+//     Logins                 finding a saved login
+//     Requests               HTTP, the worker thread, failover and retries
+//     Data and names         reading and hashing inputs, and listing files
+//     Sending                submitting jobs in bulk
+//     Cluster                the public calls
+//     Consuming              leases, for `process` and `results`
+
+// ---- Public types ----
+
+/** @typedef {"sha512" | "sha256"} Hash */
+
+/**
+ * @typedef {object} Result
+ * @property {string} id
+ * @property {string} result 128 hexadecimal digits for sha512, 64 for sha256.
+ * @property {Hash} hash
+ * @property {number} iterations
+ * @property {string} completedAt
+ * @property {string | null} name
+ * @property {number} [deliveries] The attempts, including this one, and the pulls of consumers that died. Only with a lease.
+ * @property {string} [batch] Absent if the job has no batch, or the cluster is older than 0.26.
+ * @property {true} [proof] Present if the job has a proof, which expires with it.
+ * @property {true} [canNack] Present if `POST /nack` can hand the result back.
+ */
+
+/**
+ * A result as `batchResults` lists it.
+ * @typedef {Pick<Result, "id" | "name" | "result" | "iterations" | "hash">} BatchResult
+ */
+
+/**
+ * @typedef {object} Job
+ * @property {string} id
+ * @property {"pending" | "running" | "completed" | "pulled" | "cancelled"} state
+ * @property {number} iterations
+ * @property {number} iterationsDone
+ * @property {Hash} hash
+ * @property {number} progress From 0 to 1.
+ * @property {number | null} etaSeconds Estimated time to completion.
+ * @property {number | null} startsInSeconds Estimated time until the job starts; null unless it is waiting.
+ * @property {number} priority
+ * @property {string} enqueuedAt
+ * @property {string | null} completedAt
+ * @property {string | null} result
+ * @property {string | null} name
+ * @property {string | null} batch
+ * @property {string | null} [client] The token name or address of the client that enqueued it.
+ * @property {boolean} [paused] A paused job is pending.
+ * @property {boolean} [superseded] True if a later run has taken the job off its batch's list; otherwise absent.
+ */
+
+/**
+ * A client that has more jobs to send to a batch.
+ * @typedef {object} Sender
+ * @property {string} client
+ * @property {string} source What it is sending, such as the path of a folder.
+ * @property {number} files How many jobs it sends in all; 0 if unknown.
+ * @property {boolean} stopped If true, the batch is incomplete.
+ */
+
+/**
+ * A batch, or one client's part of it.
+ * @typedef {object} Batch
+ * @property {string} name
+ * @property {"running" | "paused" | "sending" | "incomplete" | "done" | "cancelled"} state
+ * @property {string[]} owners
+ * @property {number} total
+ * @property {number} pending All unfinished jobs, including the paused ones.
+ * @property {number} paused
+ * @property {number} completed
+ * @property {number} pulled
+ * @property {number} cancelled
+ * @property {number} expired Results that nobody pulled in time.
+ * @property {number} progress From 0 to 1.
+ * @property {number | null} etaSeconds
+ * @property {Sender[]} senders
+ * @property {number} [superseded] Jobs that a later run has taken off the list. No other figure counts them. Absent up to jobnode
+ *   0.17.
+ */
+
+/**
+ * Without either, a caller that has jobs selects only its own.
+ * @typedef {object} OwnerFilter
+ * @property {string} [client]
+ * @property {boolean} [allClients]
+ */
+
+/**
+ * A filter that is present must not be empty or undefined.
+ * `search` is part of the name. The state "pending" selects all unfinished jobs.
+ * @typedef {OwnerFilter & { batch?: string, search?: string, state?: Job["state"] | "paused" | "superseded" }} JobFilter
+ */
+
+/**
+ * `dryRun` only counts the jobs. With its `dryRunId`, an action changes no others.
+ * @typedef {JobFilter & { ids?: string | Iterable<string>, dryRun?: boolean, dryRunId?: string }} Selection
+ */
+
+/**
+ * `timeout` is in seconds.
+ * @typedef {OwnerFilter & { timeout?: number, onProgress?: (batch: Batch) => unknown, signal?: AbortSignal }} WaitBatchOptions
+ */
+
+/**
+ * The result is acknowledged once the handler's promise is fulfilled. `signal` aborts when the call is stopped.
+ * @typedef {(result: Result, signal: AbortSignal) => unknown} Handler
+ */
+
+/**
+ * @typedef {object} ProcessOptions
+ * @property {number} [concurrency] How many handlers run at once. The default is 1.
+ * @property {number} [count] Ends the call after this many successes. By default, it goes on until `signal` aborts.
+ * @property {string} [batch]
+ * @property {string} [client]
+ * @property {number} [lease] In seconds: how soon the results of a program that has died are delivered again. The default is 60.
+ * @property {number} [retryDelay] In seconds: how soon a result that has failed once is delivered again. It doubles each time.
+ *   The default is 1.
+ * @property {(result: Result, error: unknown) => unknown} [onFailure] Replaces the warning about a handler's error. An error from
+ *   it ends the call.
+ * @property {AbortSignal} [signal] Starts no more handlers. The call returns once the running ones have ended.
+ */
+
+/**
+ * The outcome of a bulk action.
+ * @typedef {object} Change
+ * @property {number} jobs How many jobs were changed, or would be. If none, `detail` says why.
+ * @property {string} detail
+ * @property {string} [dryRunId]
+ */
+
+/**
+ * @typedef {{ verdict: { health: "well" | "concern" | "down", headline: string, headlineParts?: { summary: string, work: string |
+ *   null, remark: string | null }, detail: string, findings: string[], urgent?: boolean }, [field: string]: unknown }} Status
+ */
+
+/**
+ * For data of any size, pass a file: URL, a FileHandle, a Blob, or a stream.
+ * @typedef {string | ArrayBufferLike | ArrayBufferView | URLSearchParams | Blob | FormData | URL | ReadableStream | {
+ *   createReadStream(): unknown } | AsyncIterable<string | Uint8Array> | Iterator<string | Uint8Array>} Data
+ */
+
+/**
+ * @typedef {object} ClusterOptions
+ * @property {string} [token] An API token. The default comes from JOBNODE_TOKEN_FILE or JOBNODE_TOKEN.
+ * @property {string | URL} [caFile] In Node.js, the certificate of a private CA. The default is JOBNODE_CA.
+ * @property {number} [retryTimeout] How many seconds to keep retrying a request after its first failure. The default is 60.
+ * @property {number} [patience] Deprecated: use `retryTimeout`.
+ */
+
+/** @typedef {Error & { path: string, code: string }} FileError */
 
 /** The cluster rejected a request. `kind` is the stable problem type ("iterations-invalid"); the message says what to do. */
 export class Refused extends Error {
+  /** @param {number} status @param {string} kind @param {string} detail */
   constructor(status, kind, detail) {
     super(printable(detail));
     this.name = "Refused";
@@ -24,15 +183,20 @@ export class Refused extends Error {
  * could not read. Repeating `enqueueMany` with `key` creates only the missing jobs.
  */
 export class EnqueueError extends Error {
-  /** @param {Error & { kind?: string }} cause @param {(string | null)[]} ids @param {Error[]} unreadable */
+  /** @type {string | undefined} */
+  key;
+
+  /** @param {unknown} cause @param {(string | null)[]} ids @param {FileError[]} unreadable */
   constructor(cause, ids, unreadable = [], isAllSent = false) {
     const accepted = ids.filter(id => id).length, jobs = count(accepted, "job");
-    super(printable(unreadable.includes(cause)
+    super(printable(unreadable.some(error => error === cause)
       ? `Could not read ${enumerate(unreadable.map(error => `${error.path} (${error.code})`))}. Enqueued `
         + `${count(accepted, "other file")}. Repeat the call once the rest can be read, or with exclude to leave it out.`
       : `${isAllSent ? `Enqueued ${jobs}, but could not finish the run` : `Stopped after ${jobs}`}: ${messageOf(cause)}`
-        + (cause?.kind === "run-ended" ? " Repeating the call does that." : "")), { cause });
+        + (cause instanceof Refused && cause.kind === "run-ended" ? " Repeating the call does that." : "")), { cause });
     this.name = "EnqueueError";
+    /** @type {Error} */
+    this.cause = /** @type {Error} */ (cause);
     this.ids = ids;
     this.unreadable = unreadable;
   }
@@ -43,7 +207,7 @@ export class EnqueueError extends Error {
  * IDs of the listed jobs that have none.
  */
 export class IncompleteBatch extends Error {
-  /** @param {string} message @param {import("./jobnode.mjs").BatchResult[]} results @param {string[]} missing */
+  /** @param {string} message @param {BatchResult[]} results @param {string[]} missing */
   constructor(message, results = [], missing = []) {
     super(printable(message));
     this.name = "IncompleteBatch";
@@ -65,8 +229,8 @@ export function sumLine({ id, name, result }) {
 /** Keeps a message that quotes names from moving the cursor, or reordering a line of a log. @param {string} text */
 const printable = text => `${text}`.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, "\uFFFD");
 
-/** Anything can be thrown. @param {unknown} error */
-const messageOf = error => error?.message || error?.code || String(error);
+/** Anything can be thrown. @param {unknown} error @returns {string} */
+const messageOf = error => Object(error).message || Object(error).code || String(error);
 
 /** @param {Error} error */
 function copyOf(error) {
@@ -84,10 +248,12 @@ const warn = message => console.warn(`jobnode: ${printable(message)}`);
  * @param {number} status @param {{ type?: string, detail?: string }} [problem]
  */
 function toRefused(status, problem) {
-  const kind = typeof problem?.type === "string" ? problem.type.split("/").at(-1) : "unknown";
+  const kind = typeof problem?.type === "string" ? problem.type.replace(/.*\//, "") : "unknown";
   const advice = status === 413 ? " The request is too large for a proxy: raise its limit." : "";
   return new Refused(status, kind, problem?.detail ?? `The node returned HTTP ${status}.${advice}`);
 }
+
+// ---- Constants ----
 
 /** Up to this size, `enqueue` sends text and bytes as they are. */
 const TINY_BYTES = 16 << 10;
@@ -148,15 +314,31 @@ const MAX_LEASE = 12 * 3600;
 /** How long a consumer that is stopped tries to acknowledge and release its results. */
 const RELEASE_MS = 5000;
 
+/** A pull is about a second of work. What has not been started after this long is left to other consumers. */
+const MAX_WAITING_MS = 2000;
+
+// The states of a leased result that a consumer shares with its worker thread. A positive one is the delay of a failure, in ms.
+const WAITING = 0;
+const UNSTARTED = -1;
+const NOTHING_TO_RETURN = -2;
+
+/** A failover or an election takes less, and is not worth a warning. */
+const MIN_OUTAGE_MS = 3000;
+
 /** The key of an `enqueueMany` call that was given none. It names the call's sender, and the prefix of its jobs' keys. */
 const GENERATED_KEY = /^generated:([\da-f]+):([\da-f-]+)$/;
 
 /** The versions that this client does not support: those before 0.14. */
 const OUTDATED = /^0\.(\d|1[0-3])\./;
 
+// ---- Options and messages ----
+
 /** A number above 2^53 is printed with its last digits rounded, which is another count. @param {number | string} number */
 const exact = number => Number.isInteger(number) && !Number.isSafeInteger(number) ? `${BigInt(number)}` : number;
 
+/**
+ * @param {number | string} iterations @param {{ batch?: string | null, priority?: number, proof?: boolean, hash?: Hash }} options
+ */
 const settingsOf = (iterations, { batch, priority = 0, proof, hash }) =>
   ({ iterations: exact(iterations), batch: batch ?? "", priority, hash: hash ?? "sha512", ...proof && { proof } });
 
@@ -167,7 +349,7 @@ const SELECTION = [...JOB_FILTERS, "ids", "dryRun", "dryRunId"];
 
 /** @typedef {{ isOwn?: boolean, client?: string }} Scope Whose jobs some reads are about; undecided without `isOwn`. */
 
-/** @param {import("./jobnode.mjs").OwnerFilter} owner @returns {Scope} */
+/** @param {OwnerFilter} owner @returns {Scope} */
 const scopeOf = ({ client, allClients }) => client || allClients ? { isOwn: false } : {};
 
 /** @param {string} name @param {unknown} value @returns {string} */
@@ -203,13 +385,13 @@ function checked(method, options, known) {
 /**
  * Validates options, and returns the query parameters for their filters, except allClients. A filter that is present must have
  * a value: `{ client: process.env.UNSET }` must not select everybody.
- * @param {string} method @param {import("./jobnode.mjs").Selection} options @param {string[]} known
+ * @param {string} method @param {Selection} options @param {string[]} known
  * @returns {Record<string, string>}
  */
 function queryOf(method, options, known) {
   const error = findOptionError(method, options, known);
   if (error) throw new TypeError(error);
-  const filters = ["client", "batch", "search", "state", "dryRunId"].filter(name => name in options);
+  const filters = /** @type {const} */ (["client", "batch", "search", "state", "dryRunId"]).filter(name => name in options);
   const query = Object.fromEntries(filters.map(name => [name, required(name, options[name])]));
   if ("ids" in options) {
     const ids = typeof options.ids === "string" ? [options.ids] : Array.from(options.ids ?? []);
@@ -233,7 +415,7 @@ const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 /** @param {string[]} names */
 const enumerate = names => names.slice(0, 10).join(", ") + (names.length > 10 ? ` and ${names.length - 10} more` : "");
 
-/** @param {import("./jobnode.mjs").Sender} sender */
+/** @param {Sender} sender */
 function describeSender({ client, source, stopped }) {
   if (!stopped) return `${client} is still sending ${source}.`;
   // The sources of files are paths.
@@ -244,18 +426,18 @@ function describeSender({ client, source, stopped }) {
   return `${client} stopped sending ${source}. ${remedy}`;
 }
 
-/** @param {import("./jobnode.mjs").Batch} batch */
+/** @param {Batch} batch */
 const describeIncomplete = ({ name, senders }) =>
   [`Batch ${name} is incomplete.`, ...senders.filter(sender => sender.stopped).map(describeSender)].join(" ");
 
-/** @param {import("./jobnode.mjs").BatchResult[]} results */
+/** @param {BatchResult[]} results */
 function warnOfNames(results) {
-  const last = new Map(results.map(({ name, result }) => [name, result]));
-  const changed = [...new Set(results.filter(({ name, result }) => name && last.get(name) !== result).map(({ name }) => name))];
+  const last = new Map(results.map(({ name, result }) => [name ?? "", result]));
+  const changed = [...new Set(results.flatMap(({ name, result }) => name && last.get(name) !== result ? name : []))];
   if (changed.length > 0) {
     warn(`different results have the same name, as if a file had changed: ${enumerate(changed)}.`);
   }
-  const shortened = [...last.keys()].filter(name => name?.startsWith(SHORTENED));
+  const shortened = [...last.keys()].filter(name => name.startsWith(SHORTENED));
   if (shortened.length > 0) {
     warn(`${count(shortened.length, "name")} had to be shortened: ${enumerate(shortened)}.`);
   }
@@ -265,7 +447,7 @@ function warnOfNames(results) {
  * Says what a finished run has changed in its batch.
  * @param {{ warning?: string, client?: string, superseded?: number, supersededPending?: number, leftInOtherRun?: number,
  *   lastRun?: { sent: number } }} report
- * @param {string} batch
+ * @param {string | null} [batch]
  */
 function reportRun({ warning, client, superseded, supersededPending, leftInOtherRun, lastRun }, batch) {
   const name = JSON.stringify(batch), owner = client && `client: ${JSON.stringify(client)}`;
@@ -323,7 +505,10 @@ const ADDRESS = /^(\[.+\]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-
 /** A user or password, in an address without its scheme. A password may contain a slash, unless it looks like a port. */
 const CREDENTIALS = /^(?:[^/]*|[^/[]*:(?!\d+\/).*)@/;
 
-/** Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional. */
+/**
+ * Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional.
+ * @param {string} node @param {string} scheme
+ */
 function urlOf(node, scheme) {
   let url = node;
   if (!node.includes("://")) {
@@ -334,12 +519,14 @@ function urlOf(node, scheme) {
   return new URL(url).href.replace(/\/$/, "");
 }
 
+// ---- Deadlines ----
+
 /**
  * Waits for a promise, but no longer than `ms`, or than until `signal` aborts. Returns whether the promise came first.
  * @param {Promise<unknown> | undefined} promise @param {number} ms @param {AbortSignal} [signal] @returns {Promise<boolean>}
  */
 async function within(promise, ms, signal) {
-  let timer, giveUp;
+  let timer, giveUp = () => {};
   try {
     return await new Promise((resolve, reject) => {
       giveUp = () => resolve(false);
@@ -363,12 +550,12 @@ const abortListeners = new WeakMap();
 
 /** Any number of requests may share a signal, and Node.js warns of more than ten listeners. @param {AbortSignal} signal */
 function abortListenersOf(signal) {
+  const listeners = abortListeners.get(signal) ?? new Set();
   if (!abortListeners.has(signal)) {
-    const listeners = new Set();
     abortListeners.set(signal, listeners);
     signal.addEventListener("abort", () => listeners.forEach(listener => listener()), { once: true });
   }
-  return abortListeners.get(signal);
+  return listeners;
 }
 
 /**
@@ -383,9 +570,12 @@ class Deadline {
     this.signal = signal;
   }
 
-  /** However short a wait is, a slow node gets the time to answer it once. @param {number} end @param {boolean} hasAnswer */
-  static ofWait(end, hasAnswer) {
-    return new Deadline({ at: end + 1000, minAttemptMs: hasAnswer ? 100 : 5000 });
+  /**
+   * However short a wait is, a slow node gets the time to answer it once.
+   * @param {number} end @param {boolean} hasAnswer @param {AbortSignal} [signal]
+   */
+  static ofWait(end, hasAnswer, signal) {
+    return new Deadline({ at: end + 1000, minAttemptMs: hasAnswer ? 100 : 5000, signal });
   }
 
   /** A timer may fire a little early. */
@@ -400,7 +590,11 @@ class Deadline {
 
   /** Waits for a promise that other requests control, or throws. @param {Promise<unknown>} promise */
   async wait(promise) {
-    if (await within(promise, this.allowanceMs, this.signal)) return;
+    if (!await within(promise, this.allowanceMs, this.signal)) this.fail();
+  }
+
+  /** @returns {never} */
+  fail() {
     this.signal?.throwIfAborted();
     throw timeoutError("The timeout passed before the cluster had answered.");
   }
@@ -411,7 +605,13 @@ const NO_DEADLINE = new Deadline();
 /** @param {string} message @param {Error} [cause] */
 const timeoutError = (message, cause) => Object.assign(new DOMException(message, "TimeoutError"), cause && { cause });
 
+// ---- Environment ----
+
+/** @param {number} seconds */
 const time = seconds => `${Math.round(1000 * seconds)}ms`;
+
+/** @param {Record<string, unknown>} parameters */
+const toQuery = parameters => new URLSearchParams(Object.entries(parameters).map(([name, value]) => [name, `${value}`]));
 
 /** @param {string} text */
 const utf8 = text => encoder.encode(text);
@@ -426,8 +626,31 @@ function binary(bytes) {
 
 const isNode = Boolean(globalThis.process?.versions?.node);
 
-/** Imports a Node.js built-in lazily, and hides the import from bundlers: browsers have no such modules. */
+/**
+ * @typedef {{
+ *   crypto: typeof import("node:crypto"),
+ *   fs: typeof import("node:fs"),
+ *   "fs/promises": typeof import("node:fs/promises"),
+ *   http: typeof import("node:http"),
+ *   https: typeof import("node:https"),
+ *   net: typeof import("node:net"),
+ *   os: typeof import("node:os"),
+ *   path: typeof import("node:path"),
+ *   stream: typeof import("node:stream"),
+ *   "stream/consumers": typeof import("node:stream/consumers"),
+ *   "stream/promises": typeof import("node:stream/promises"),
+ *   tls: typeof import("node:tls"),
+ *   url: typeof import("node:url"),
+ *   worker_threads: typeof import("node:worker_threads"),
+ * }} BuiltIns
+ */
+
+/**
+ * Imports a Node.js built-in lazily, and hides the import from bundlers: browsers have no such modules.
+ * @template {keyof BuiltIns} Name @param {Name} name @returns {Promise<BuiltIns[Name]>}
+ */
 const load = name => (modules[name] ??= import(/* webpackIgnore: true */ /* @vite-ignore */ `node:${name}`));
+/** @type {Record<string, Promise<any>>} */
 const modules = {};
 
 /** Removes quotes and a comment, since Docker passes on the lines of an env file verbatim. @param {string} text */
@@ -460,6 +683,8 @@ async function findToken(file) {
   if (!token) throw new TypeError(`${file || "JOBNODE_TOKEN"} holds no token: a token has only letters, digits and -._~+/=.`);
   return token;
 }
+
+// ---- Logins ----
 
 /** Ignores that a file is missing, or hidden from this user. @param {Error & { code?: string }} error @returns {undefined} */
 function ignoreAbsence(error) {
@@ -525,7 +750,7 @@ const isDefaultOpen = async () =>
 
 /** Sends no secret, and so accepts any certificate. @returns {Promise<boolean>} */
 async function isNodeAtDefault() {
-  for (const scheme of ["http", "https"]) {
+  for (const scheme of /** @type {const} */ (["http", "https"])) {
     const request = (await load(scheme)).get(`${scheme}://${DEFAULT_NODE}/livez`, { agent: false, rejectUnauthorized: false });
     if (await probeFor(request, "response", PROBE_MS, response => response.statusCode === 200)) return true;
   }
@@ -534,7 +759,8 @@ async function isNodeAtDefault() {
 
 /**
  * What a status says about the nodes.
- * @typedef {{ id: string, apiAddress: string | null, role: string, computeOnly?: boolean }} Member
+ * @typedef {{ id: string, apiAddress: string | null, address: string, role: string, version: string, alive: boolean,
+ *   computeOnly?: boolean }} Member
  * @typedef {{ node?: { id: string }, nodes: Member[], leader: string | null }} Membership
  */
 
@@ -589,8 +815,8 @@ class Login {
   async fetchFingerprint(name) {
     const [{ connect }, { isIP }] = await Promise.all([load("tls"), load("net")]);
     const { host, port } = endpointOf(name);
-    const socket = connect(
-      { host, port, servername: isIP(host) ? "" : host, ca: this.ca, autoSelectFamily: true, checkServerIdentity() {} });
+    const options = { host, port, servername: isIP(host) ? "" : host, ca: this.ca, autoSelectFamily: true };
+    const socket = connect({ ...options, checkServerIdentity: () => undefined });
     return probeFor(
       socket, "secureConnect", PROBE_MS, () => socket.getPeerCertificate().fingerprint256.replaceAll(":", "").toLowerCase());
   }
@@ -803,21 +1029,23 @@ async function readMachineId() {
   return (mixed >>> 0).toString(16).padStart(8, "0");
 }
 
+// ---- Requests ----
+
 /**
  * A `fetch` for what that of Node.js cannot do: trust only one CA without affecting the whole program, use a new connection, or
  * in version 18, try all addresses of a name. It follows no redirect.
  * @param {string} url @param {RequestInit} options
- * @param {{ agent?: unknown }} connection Options of Node.js. An `agent` of false opens a new connection.
+ * @param {{ agent?: import("node:https").Agent | false }} connection An `agent` of false opens a new connection.
  * @param {number} [connectMs] How long connecting may take.
  * @returns {Promise<Response>}
  */
 async function fetchOver(url, options, connection, connectMs) {
-  const scheme = url.split(":")[0];
-  const [http, { pipeline }, { buffer }] = await Promise.all([scheme, "stream/promises", "stream/consumers"].map(load));
+  const scheme = url.startsWith("https:") ? "https" : "http";
+  const [http, { pipeline }, { buffer }] = await Promise.all([load(scheme), load("stream/promises"), load("stream/consumers")]);
   const { method, headers, body } = new Request(url, options);
+  const settings = { ...connection, autoSelectFamily: true, method, headers: Object.fromEntries(headers) };
   const response = await new Promise((resolve, reject) => {
-    const request = http.request(
-      url, { ...connection, autoSelectFamily: true, method, headers: Object.fromEntries(headers), signal: options.signal });
+    const request = http.request(url, { ...settings, signal: options.signal ?? undefined });
     request.on("response", resolve).on("error", reject);
     if (connectMs) {
       const timer = setTimeout(() => request.socket?.connecting && request.destroy(new Error("timed out")), connectMs);
@@ -858,6 +1086,9 @@ const isTransient = status => status === 408 || status === 429 || (status >= 500
 /** Whether the cluster has rejected a request, as opposed to leaving its outcome open. @param {unknown} error */
 const isFinal = error => error instanceof Refused && !isTransient(error.status);
 
+/** A proxy may limit the request size. @param {unknown} error */
+const isTooLarge = error => error instanceof Refused && error.status === 413;
+
 /** @param {number} status @param {string} location @param {string} reason */
 const redirectError = (status, location, reason) => new Refused(status, "redirected",
   `The request was redirected to ${location} (HTTP ${status}), but ${reason}. Give the client the node's final address.`);
@@ -867,11 +1098,12 @@ const redirectError = (status, location, reason) => new Refused(status, "redirec
  * @param {string} method @param {string} url @param {Response} response @param {number} redirects
  */
 function follow(method, url, { status, headers }, redirects) {
+  const location = headers.get("Location") ?? "";
   let target;
   try {
-    target = new URL(headers.get("Location"), url);
+    target = new URL(location, url);
   } catch {
-    throw redirectError(status, headers.get("Location"), "that is not a URL");
+    throw redirectError(status, location, "that is not a URL");
   }
   if (!/^https?:$/.test(target.protocol) || target.username || target.password) {
     throw redirectError(status, target.href, "that is not the address of a node");
@@ -891,15 +1123,15 @@ const isUnknownToNode = ({ kind, message }) =>
 
 // A worker thread that renews leases while the program blocks the event loop. Each message resets the timer of the lease that it
 // names. Like the main thread, it uses a discovered address only if the status there has a known node ID, and it trusts
-// the same certificates.
+// the same certificates. For a message with `states`, it hands back the results that wait or have failed.
 const RENEWER_SOURCE = `
-  const read = (url, options) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
-    .request(url, options, resolve).on("error", reject).end())
+  const read = (url, options, body) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
+    .request(url, options, resolve).on("error", reject).end(body))
     .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
   const timers = new Map();
   require("node:worker_threads").parentPort.on("message", message => {
-    const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs } = message;
-    const renew = async address => {
+    const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs, jobs, states } = message;
+    const sendTo = async (address, query, body) => {
       const checkServerIdentity = (host, certificate) => {
         if (certificate.subject?.OU === "compute-only" && !named.includes(new URL(address).origin)) return new Error("untrusted");
         return checksName ? require("node:tls").checkServerIdentity(host, certificate) : undefined;
@@ -910,14 +1142,24 @@ const RENEWER_SOURCE = `
         const { node, nodes } = JSON.parse(probe.text);
         if (![node, ...nodes].some(({ id }) => ids.has(id))) return false;
       }
-      return (await read(address + path, { ...options, method, signal: AbortSignal.timeout(everyMs) })).isOk;
+      return (await read(address + path + query, { ...options, method, signal: AbortSignal.timeout(everyMs) }, body)).isOk;
+    };
+    const send = async (query = "", body) => {
+      for (const address of addresses) if (await sendTo(address, query, body).catch(() => false)) return true;
+    };
+    const handBack = async () => {
+      jobs.forEach((_, index) => Atomics.compareExchange(states, index, ${WAITING}, ${UNSTARTED}));
+      const seen = [...states];
+      for (const state of new Set(seen.filter(state => state !== ${NOTHING_TO_RETURN}))) {
+        const body = JSON.stringify(jobs.filter((_, index) => seen[index] === state));
+        if (!await send(state > 0 ? "?delay=" + state + "ms" : "?unstarted=true", body)) return;
+        seen.forEach((each, index) => each === state && Atomics.store(states, index, ${NOTHING_TO_RETURN}));
+      }
     };
     clearInterval(timers.get(name));
     timers.delete(name);
     if (!path) return;
-    timers.set(name, setInterval(async () => {
-      for (const address of addresses) if (await renew(address).catch(() => false)) break;
-    }, everyMs));
+    timers.set(name, setInterval(states ? handBack : send, everyMs));
   });`;
 
 async function startRenewer() {
@@ -935,26 +1177,33 @@ async function startRenewer() {
 /** Limits concurrent requests: a node accepts at most 1,024 connections per client address. */
 class Semaphore {
   #free;
-  #queue = [];
+  /** In order of arrival. @type {Set<(value?: unknown) => void>} */
+  #queue = new Set();
 
+  /** @param {number} size */
   constructor(size) {
     this.#free = size;
   }
 
-  get isFull() {
-    return this.#free === 0;
+  /** @template T @param {() => Promise<T>} call @param {Deadline} limit @returns {Promise<T>} */
+  run(call, limit = NO_DEADLINE) {
+    return this.runOr(call, limit, () => limit.fail());
   }
 
-  /** @template T @param {() => Promise<T>} call @param {Deadline} limit @returns {Promise<T>} */
-  async run(call, limit = NO_DEADLINE) {
+  /**
+   * Calls `otherwise` instead if no slot becomes free within the limit.
+   * @template T @param {() => Promise<T>} call @param {Deadline} limit @param {() => Promise<T>} otherwise @returns {Promise<T>}
+   */
+  async runOr(call, limit, otherwise) {
     if (this.#free > 0) {
       this.#free--;
     } else {
-      const turn = new Promise(begin => this.#queue.push(begin));
-      await limit.wait(turn).catch(error => {
-        turn.then(() => this.#release());
-        throw error;
-      });
+      /** @type {(value?: unknown) => void} */
+      let begin = () => {};
+      const turn = new Promise(resolve => { begin = resolve; });
+      this.#queue.add(begin);
+      await within(turn, limit.allowanceMs, limit.signal);
+      if (this.#queue.delete(begin)) return otherwise();
     }
     try {
       return await call();
@@ -965,8 +1214,8 @@ class Semaphore {
   }
 
   #release() {
-    const next = this.#queue.shift();
-    if (next) next();
+    const [next] = this.#queue;
+    if (this.#queue.delete(next)) next();
     else this.#free++;
   }
 }
@@ -976,20 +1225,38 @@ const requestSlots = new Semaphore(100);
 // Long polls have their own slots, so that they starve nothing. So has the upkeep of leases, so that nothing starves it.
 const longPollSlots = new Semaphore(300);
 const upkeepSlots = new Semaphore(50);
+// Waits for jobs leave some long polls to pulls.
+const waitSlots = new Semaphore(250);
 
-/** Sends one request. Each chunk read from `blocks` resets the timeout, so that slow uploads do not fail. */
+/**
+ * A body that can be read repeatedly: in memory, or in blocks. Its size only extends the timeout.
+ * @typedef {{ type: string, size: number } & ({ body: Blob, blocks?: undefined } | { blocks: Blocks })} Body
+ */
+
+/** @typedef {() => AsyncIterable<Uint8Array>} Blocks */
+
+/** @typedef {{ body?: Blob | string, blocks?: Blocks, isText?: boolean }} Content */
+
+/** @typedef {(url: string, options: RequestInit) => Promise<Response>} Fetcher */
+
+/**
+ * Sends one request. Each chunk read from `blocks` resets the timeout, so that slow uploads do not fail.
+ * @param {Fetcher} fetcher @param {string} url @param {number} timeoutMs
+ * @param {Content & { method: string, headers: HeadersInit, signal?: AbortSignal }} request
+ */
 async function send(fetcher, url, timeoutMs, { blocks, isText, signal, ...options }) {
   signal?.throwIfAborted();
-  const stop = new AbortController(), abort = () => stop.abort(signal.reason);
+  const stop = new AbortController(), abort = () => stop.abort(signal?.reason);
   const timer = setTimeout(() => stop.abort(new Error(`no response within ${timeoutMs / 1000} s`)), timeoutMs);
   if (signal) abortListenersOf(signal).add(abort);
   async function* read() {
-    for await (const block of blocks()) {
+    for await (const block of blocks?.() ?? []) {
       timer.refresh();
       yield block;
     }
   }
   // Without `redirect` and `window`, Node.js buffers the whole body in memory.
+  /** @type {object | undefined} */
   const upload = blocks && { body: read(), duplex: "half", redirect: "error", window: null };
   try {
     // A browser hides a redirect that it is told not to follow.
@@ -1020,7 +1287,10 @@ class Http {
   #caFile;
   /** @type {string | undefined} */
   #ca;
-  /** Keep the connections that trust the CA, by whether their address is named. @type {Map<boolean, unknown>} */
+  /**
+   * Keep the connections that trust the CA, by whether their address is named.
+   * @type {Map<boolean, import("node:https").Agent>}
+   */
   #agents = new Map();
   /** Whether `fetch` goes on to a name's next address if one is silent. */
   #triesAllAddresses = true;
@@ -1067,11 +1337,13 @@ class Http {
   /**
    * Repeats the request only if its token was refused and has changed since, or after a redirect that keeps its method. The token
    * goes only to the origin of `url`. `isFresh` asks for a new connection, which a browser cannot do.
-   * @param {string} url @param {number} timeoutMs @param {{ method: string, headers: Headers, isFresh?: boolean }} request
+   * @param {string} url @param {number} timeoutMs
+   * @param {Content & { method: string, headers: Headers, isFresh?: boolean, signal?: AbortSignal }} request
    */
   async send(url, timeoutMs, { headers, isFresh = false, ...options }) {
+    /** @type {Fetcher} */
     const fetcher = (target, init) => this.#fetch(target, init, isFresh);
-    for (let target = url, redirects = 0, redirectStatus, maySendToken = true; ;) {
+    for (let target = url, redirects = 0, redirectStatus = 0, maySendToken = true; ;) {
       const token = this.#token;
       const authorized = [...headers, ...maySendToken ? this.credentials.headers : []];
       const answer = await send(fetcher, target, timeoutMs, { ...options, headers: authorized }).catch(error => {
@@ -1113,7 +1385,7 @@ class Http {
   async #fetchWithCa(url, options, isFresh) {
     const [{ Agent }, tls] = await Promise.all([load("https"), load("tls")]);
     const isNamed = this.#named.includes(new URL(url).origin);
-    /** @param {string} host @param {{ subject?: { OU?: unknown } }} certificate @returns {Error | undefined} */
+    /** @param {string} host @param {import("node:tls").PeerCertificate} certificate @returns {Error | undefined} */
     const checkServerIdentity = (host, certificate) => {
       if (certificate.subject?.OU === "compute-only" && !isNamed) {
         return Object.assign(new Error("it is a compute-only node"), { code: "CERT_COMPUTE_ONLY" });
@@ -1131,7 +1403,7 @@ class Http {
     try {
       this.#token = await findToken(this.#tokenFile);
     } catch (error) {
-      warn(`the token was refused, and its file cannot be read again: ${error.message}`);
+      warn(`the token was refused, and its file cannot be read again: ${messageOf(error)}`);
     }
   }
 }
@@ -1199,7 +1471,7 @@ class Nodes {
    * @param {string} reporter @param {Membership} status
    */
   learn(reporter, { node, nodes, leader }) {
-    const ids = [node, ...nodes].map(each => each?.id).filter(id => id);
+    const ids = [node, ...nodes].flatMap(each => each?.id || []);
     const isSameCluster = ids.some(id => this.#ids.has(id));
     if (!isSameCluster && !this.given.includes(reporter)) {
       if (!this.#foreign.has(reporter)) warn(`${reporter} belongs to another cluster, so it is not used.`);
@@ -1298,6 +1570,32 @@ function rankOf(failure) {
   return /CERT|UNABLE_TO_/.test((failure.cause ?? failure).code ?? "") ? 1 : 0;
 }
 
+/** Reports each outage once, however many requests meet it, and then its end. */
+class OutageReport {
+  #beganAt = Infinity;
+  #isReported = false;
+
+  /** @param {string} failure @param {boolean} isUrgent */
+  add(failure, isUrgent) {
+    this.#beganAt = Math.min(this.#beganAt, performance.now());
+    if (this.#isReported || (!isUrgent && performance.now() - this.#beganAt < MIN_OUTAGE_MS)) return;
+    this.#isReported = true;
+    warn(`${failure} Retrying.`);
+  }
+
+  end() {
+    if (this.#isReported) warn("the cluster answers again.");
+    this.#beganAt = Infinity;
+    this.#isReported = false;
+  }
+}
+
+/**
+ * @typedef {Content & { key?: string | Promise<string>, type?: string, size?: number, wait?: number, limit?: Deadline,
+ *   ownJobs?: boolean, isUpkeep?: boolean, findRejection?: (json: any) => Refused | undefined,
+ *   onSuccess?: (response: Response) => void }} CallSettings
+ */
+
 /** The transport of a `Cluster`: it repeats each request, on one node or another, until there is a final answer. */
 class Connection {
   /** The addresses that the user gave, if any. */
@@ -1313,7 +1611,7 @@ class Connection {
   /** The discovery in progress. It yields false if its own caller gave up. @type {Promise<boolean> | undefined} */
   #discovery;
   #isSupported = false;
-  #hasWarned = false;
+  #report = new OutageReport();
   /** The first failure since any request last succeeded, and the latest. @type {{ since: number, error: Error } | undefined} */
   #outage;
   /** @type {Set<string>} */
@@ -1382,7 +1680,7 @@ class Connection {
     warn(message);
   }
 
-  /** @param {Deadline} [limit] */
+  /** @param {Deadline} [limit] @returns {Promise<Status & Membership>} */
   status(limit) {
     return this.call("GET", "/status", {}, { limit });
   }
@@ -1393,6 +1691,7 @@ class Connection {
    * The first attempt long-polls for `wait` seconds. A repeat does not, or a healthy poll would count as part of the outage.
    * `findRejection` inspects the JSON of a successful response; a Refused that it returns is handled like an error response.
    * @param {string} method @param {string} path @param {Record<string, unknown>} query
+   * @param {CallSettings} settings @returns {Promise<any>} The JSON of the response, whose type the caller declares.
    */
   async call(method, path, query, settings = {}) {
     const { key, type, size = 0, wait = 0, limit = NO_DEADLINE, ownJobs, isUpkeep, findRejection, onSuccess, ...body } =
@@ -1406,7 +1705,7 @@ class Connection {
     // fetch accepts only Latin-1 header values, but nodes decode them as UTF-8.
     if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
     const pollEnd = performance.now() + 1000 * wait;
-    let node, repeats = 0, isFresh = false, waitMs = 1000 * wait, retryEnd = Infinity;
+    let node = "", repeats = 0, isFresh = false, waitMs = 1000 * wait, retryEnd = Infinity;
     /** @type {Map<string, Failure>} */
     const failures = new Map();
     const attempt = async () => {
@@ -1415,7 +1714,7 @@ class Connection {
       waitMs = Math.max(0, Math.min(waitMs, pollEnd - performance.now()));
       // Uploads get an extra second per 16 kB.
       const timeoutMs = Math.ceil(Math.min(30000 + waitMs + size / 16, Math.max(limit.allowanceMs, waitMs + limit.minAttemptMs)));
-      const url = `${node}${path}?${new URLSearchParams({ ...query, ...waitMs > 0 && { wait: time(waitMs / 1000) } })}`;
+      const url = `${node}${path}?${toQuery({ ...query, ...waitMs > 0 && { wait: time(waitMs / 1000) } })}`;
       const answer = await nodes.http.send(url, timeoutMs, { method, headers, isFresh, signal, ...body });
       // That is a fault of the address, and another one may work.
       if (answer.json?.type === "/problems/https-required") throw new Error(printable(answer.json.detail));
@@ -1427,6 +1726,7 @@ class Connection {
       // A node that was down could not show that it belongs to a login.
       if (this.#hint && this.#names.length > 0) await this.#findLogin();
       const slots = waitMs > 0 ? longPollSlots : shortSlots, queuedAt = performance.now();
+      /** @type {{ response?: Response, json?: any, error?: any }} */
       const { response, json, error } = await slots.run(() => {
         this.#throwIfOutageLasts(queuedAt);
         return attempt().catch(error => ({ error }));
@@ -1437,6 +1737,8 @@ class Connection {
         this.#nodes.succeed(node);
         this.#hint = "";
         this.#outage = undefined;
+        // A node without a leader has a status too.
+        if (!isStatus) this.#report.end();
         onSuccess?.(response);
         return json;
       }
@@ -1452,7 +1754,7 @@ class Connection {
       // An attempt that the caller has cut short says nothing about the node.
       signal?.throwIfAborted();
       if (limit.hasPassed) throw timeoutError(`The timeout passed before the cluster had answered: ${failure.message}`, failure);
-      if (error) this.#warnIfNeverReached(node, error);
+      this.#reportFailure(node, failure);
       // Backpressure is no fault of the address.
       const isBackpressure = failure.status === 429;
       // Whatever answers next may be another cluster, as after a restore.
@@ -1527,16 +1829,18 @@ class Connection {
    */
   async #isMostlyUpgraded(limit) {
     const found = (await this.status(limit)).nodes.map(node => /^(\d+)\.(\d+)/.exec(node.version));
-    const versions = found.filter(version => version).map(([, major, minor]) => 1e6 * Number(major) + Number(minor));
+    const versions = found.filter(version => version !== null).map(([, major, minor]) => 1e6 * Number(major) + Number(minor));
     const oldest = Math.min(...versions);
     return versions.length > 0 && 2 * versions.filter(version => version === oldest).length <= versions.length;
   }
 
-  /** @param {string} node @param {Error} error */
-  #warnIfNeverReached(node, error) {
-    if (this.#nodes.hasAnswered || this.#hasWarned) return;
-    this.#hasWarned = true;
-    warn(`${this.#describeUnreachable(node, error)} Retrying.`);
+  /**
+   * An address that has never answered may be wrong, so it is named at once. A full queue is no outage.
+   * @param {string} node @param {Failure} failure
+   */
+  #reportFailure(node, failure) {
+    if (!(failure instanceof Refused)) this.#report.add(this.#describeUnreachable(node, failure), !this.#nodes.hasAnswered);
+    else if (![429, 507].includes(failure.status)) this.#report.add(`${node}: ${failure.message}`, false);
   }
 
   /** @param {string} node @param {Failure} error @returns {string} */
@@ -1549,10 +1853,17 @@ class Connection {
   }
 }
 
+// ---- Data and names ----
+
+/**
+ * A job's `Data`. Its kinds are told apart by their properties, because Node.js and browsers have different classes for them.
+ * @typedef {any} Input
+ */
+
 /** Stands in for a file: URL, which cannot hold a name that is not UTF-8. @param {Uint8Array} rawPath */
 const fileAt = rawPath => ({ protocol: "file:", rawPath });
 
-/** Returns the path behind a file: URL or an unread fs.ReadStream. In the latter case, closes the stream. */
+/** Returns the path behind a file: URL or an unread fs.ReadStream. In the latter case, closes the stream. @param {Input} data */
 function pathOf(data) {
   if (data.protocol === "file:") return data.rawPath ?? data;
   // Suppress the unhandled 'error' event; the error surfaces when the data is read.
@@ -1575,10 +1886,10 @@ const readPipes = new Set();
  * @template T @param {AsyncIterable<T> | Iterable<T>} source @returns {Promise<AsyncIterable<T>>}
  */
 async function readOnce(source) {
-  const earlier = reads.get(source);
-  if (earlier === "partly" || source.locked) throw new TypeError(ALREADY_READ);
-  const isStream = source.pipe || source.getReader;
-  const isUsed = earlier ? earlier === "wholly" : isNode && isStream && (await load("stream")).Readable.isDisturbed(source);
+  const earlier = reads.get(source), stream = /** @type {Input} */ (source);
+  if (earlier === "partly" || stream.locked) throw new TypeError(ALREADY_READ);
+  const isStream = stream.pipe || stream.getReader;
+  const isUsed = earlier ? earlier === "wholly" : isNode && isStream && (await load("stream")).Readable.isDisturbed(stream);
   const items = (async function* () {
     let isEmpty = true;
     reads.set(source, "partly");
@@ -1598,20 +1909,23 @@ async function readOnce(source) {
   })();
 }
 
-/** Opens the data for repeated reads. Pipes and streams are first spooled to a temporary file. */
+/**
+ * Opens the data for repeated reads. Pipes and streams are first spooled to a temporary file.
+ * @param {import("node:fs").PathLike | undefined} path @param {AsyncIterable<string | Uint8Array>} stream
+ */
 async function openFile(path, stream) {
-  const [{ mkdtemp, open, rm }, { tmpdir }] = await Promise.all([load("fs/promises"), load("os")]);
-  const file = path && await open(path), stats = await file?.stat();
+  const [{ mkdtemp, open, rm, writeFile }, { tmpdir }] = await Promise.all([load("fs/promises"), load("os")]);
+  const file = path ? await open(path) : undefined, stats = await file?.stat();
   if (stats?.isFile()) return file;
   const blocks = file ? file.createReadStream() : await readOnce(stream);
   const folder = await mkdtemp(`${tmpdir()}/jobnode-`);
   const copy = await open(`${folder}/data`, "wx+");
   try {
     await rm(folder, { recursive: true });
-    await copy.writeFile(blocks);
+    await writeFile(copy, blocks);
     const pipe = stats && `${stats.dev} ${stats.ino}`;
     if (pipe && (await copy.stat()).size > 0) readPipes.add(pipe);
-    else if (readPipes.has(pipe)) throw new TypeError(ALREADY_READ);
+    else if (pipe && readPipes.has(pipe)) throw new TypeError(ALREADY_READ);
     return copy;
   } catch (error) {
     await copy.close();
@@ -1619,6 +1933,7 @@ async function openFile(path, stream) {
   }
 }
 
+/** @param {import("node:fs/promises").FileHandle} file */
 async function* readFile(file) {
   for (let position = 0; ;) {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(1 << 18), 0, 1 << 18, position);
@@ -1630,8 +1945,8 @@ async function* readFile(file) {
 
 /**
  * Returns a job's bytes if it is small; undefined if it is large, or a stream of unknown size.
- * @param {import("./jobnode.mjs").Data} data
- * @returns {Promise<Uint8Array | undefined>}
+ * @param {Input} data
+ * @returns {Promise<Uint8Array<ArrayBuffer> | undefined>}
  */
 async function readSmall(data) {
   if (isNode && data?.protocol === "file:") {
@@ -1645,21 +1960,21 @@ async function readSmall(data) {
     : ArrayBuffer.isView(data) ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
     : data instanceof ArrayBuffer ? new Uint8Array(data) : undefined;
   // Copy, because a generator may reuse its buffer.
-  return bytes?.length <= SMALL_BYTES ? bytes.slice() : undefined;
+  return bytes && bytes.length <= SMALL_BYTES ? bytes.slice() : undefined;
 }
 
-/** The file name of a File or a file: URL. @param {import("./jobnode.mjs").Data} data @returns {string} */
+/** The file name of a File or a file: URL. @param {Input} data @returns {string} */
 const nameOf = data => data?.protocol === "file:" ? decodeURIComponent(data.pathname.split("/").at(-1)) : data?.name ?? "";
 
 /**
  * Calls `use` with the data as a request body that can be read repeatedly. `slots` limits the number of open files.
- * @param {import("./jobnode.mjs").Data} data @param {Semaphore} [slots]
+ * @template T @param {Input} data @param {(body: Body) => Promise<T>} use @param {Semaphore} [slots] @returns {Promise<T>}
  */
 async function withBody(data, use, slots) {
   let type = "application/octet-stream";
   if (data instanceof FormData) {
     const form = new Response(data);
-    type = form.headers.get("Content-Type");
+    type = form.headers.get("Content-Type") ?? type;
     data = form.body;
   }
   const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
@@ -1694,7 +2009,8 @@ const bitsOf = hash => /^\s*sha-?(256|384|512)\s*$/i.exec(hash || "sha512")?.[1]
 
 /**
  * Hashes bytes, or a body from `withBody`. Returns undefined if only a node can: for a form, and in some browsers.
- * @param {string} hash @param {AbortSignal} [signal] @returns {Promise<string | undefined>}
+ * @param {Uint8Array<ArrayBuffer> | Body} content @param {string} hash @param {AbortSignal} [signal]
+ * @returns {Promise<string | undefined>}
  */
 async function digestOf(content, hash, signal) {
   const bits = bitsOf(hash) ?? 512;
@@ -1703,13 +2019,13 @@ async function digestOf(content, hash, signal) {
   if (isNode) {
     const state = (await load("crypto")).createHash(`sha${bits}`);
     if (isBytes) return state.update(content).digest("hex");
-    for await (const block of content.blocks?.() ?? content.body.stream()) {
+    for await (const block of content.blocks ? content.blocks() : content.body.stream()) {
       signal?.throwIfAborted();
       state.update(block);
     }
     return state.digest("hex");
   }
-  if (!globalThis.crypto?.subtle || content.size > MAX_WEB_CRYPTO_BYTES) return undefined;
+  if (!globalThis.crypto?.subtle || (!isBytes && (content.blocks || content.size > MAX_WEB_CRYPTO_BYTES))) return undefined;
   const digest = await crypto.subtle.digest(`SHA-${bits}`, isBytes ? content : await content.body.arrayBuffer());
   return Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
 }
@@ -1731,8 +2047,10 @@ const UTF8_UNIT = new RegExp("[\xc2-\xdf][\x80-\xbf]|(?:\xe0[\xa0-\xbf]|\xed[\x8
  */
 function escapeName(raw) {
   if (/^[!-~][ -~]*$/.test(raw)) return raw;
+  /** @param {string} bytes @param {string} mark */
   const hexOf = (bytes, mark) =>
     Array.from(bytes, byte => mark + byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")).join("");
+  /** @param {string} unit */
   const decode = unit => unit.length > 1 || unit < "\x80" ? decodeURIComponent(hexOf(unit, "%")) : "␛";
   const units = raw.match(UTF8_UNIT) ?? [], characters = units.map(decode);
   if (/^\p{White_Space}+$/u.test(characters.join(""))) return hexOf(raw, "␛");
@@ -1742,7 +2060,7 @@ function escapeName(raw) {
 /** Cuts off the start of a name that is too long, but not within a character or an escape. @param {string} escaped */
 function shorten(escaped) {
   if (3 * escaped.length <= MAX_NAME_BYTES || utf8(escaped).length <= MAX_NAME_BYTES) return escaped;
-  const units = escaped.match(/␛..|./gsu);
+  const units = escaped.match(/␛..|./gsu) ?? [];
   let start = units.length, room = MAX_NAME_BYTES - utf8(SHORTENED).length;
   while ((room -= utf8(units[start - 1]).length) >= 0) start--;
   return SHORTENED + units.slice(start).join("");
@@ -1767,7 +2085,7 @@ async function toSource(roots) {
   return shorten(`${paths[0]}${paths.length > 1 ? ` and ${paths.length - 1} more` : ""} (${await shortHash(text)})`);
 }
 
-/** Names the file in an error of the file system. @param {Error} error @param {string} raw */
+/** Names the file in an error of the file system. @param {Error & { code: string }} error @param {string} raw */
 const withPath = (error, raw) => Object.assign(error, { path: escapeName(raw) });
 
 /** Only * and ? are special. @param {string} pattern */
@@ -1785,9 +2103,12 @@ function toRegExp(pattern) {
  */
 async function listFiles(paths, exclude) {
   const [{ readdir, realpath, stat }, { fstatSync, statSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
-    await Promise.all(["fs/promises", "fs", "path", "url"].map(load));
+    await Promise.all([load("fs/promises"), load("fs"), load("path"), load("url")]);
+  /** @param {string} raw */
   const bytesOf = raw => Buffer.from(raw, "latin1");
+  /** @param {string} directory */
   const asPrefix = directory => directory.endsWith(sep) ? directory : directory + sep;
+  /** @param {string} path */
   const resolved = path => realpath(bytesOf(path), "latin1").catch(() => resolve(binary(utf8(process.cwd())), path));
   const outputs = [fstatSync(1), fstatSync(2)].filter(output => output.isFile());
   /** @param {string} path */
@@ -1800,7 +2121,11 @@ async function listFiles(paths, exclude) {
       return false;
     }
   }
-  const files = [], errors = [], links = [], roots = [];
+  /** @type {FileError[]} */
+  const errors = [];
+  /** @type {string[]} */
+  const links = [];
+  const files = [], roots = [];
   const excludes = exclude.map(pattern => ({ pattern, regExp: toRegExp(pattern), isUsed: false }));
   /** @param {string} raw */
   function isExcluded(raw) {
@@ -1810,6 +2135,7 @@ async function listFiles(paths, exclude) {
     for (const each of matching) each.isUsed = true;
     return matching.length > 0;
   }
+  /** @param {string} prefix @param {string[]} found */
   async function walk(prefix, found) {
     const entries = await readdir(bytesOf(prefix), { withFileTypes: true, encoding: "buffer" }).catch(error => {
       errors.push(withPath(error, prefix));
@@ -1838,7 +2164,8 @@ async function listFiles(paths, exclude) {
       }
     }
   }
-  const all = paths.map(path => Buffer.from(path.protocol ? fileURLToPath(path) : path).toString("latin1"));
+  const all = paths.map(path => Buffer.from(typeof path === "string" || ArrayBuffer.isView(path) ? path : fileURLToPath(path))
+    .toString("latin1"));
   for (const given of all) {
     const stats = await stat(bytesOf(given)).catch(() => {}), isDirectory = stats?.isDirectory();
     const root = isDirectory ? await resolved(given) : asPrefix(await resolved(dirname(given))) + basename(given);
@@ -1861,24 +2188,34 @@ async function listFiles(paths, exclude) {
   return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots) };
 }
 
+// ---- Sending ----
+
+/** @typedef {(index: number, size: number | undefined) => string | Promise<string>} Keys */
+
+/**
+ * A job on its way to the node. `hashing` is set while that goes on in the background.
+ * @typedef {{ index: number, name: string, data: Input, path?: string, key?: string, digest?: string,
+ *   content?: Uint8Array<ArrayBuffer>, body?: Body, hashing?: Promise<void>, error?: unknown }} NewJob
+ */
+
 /**
  * The idempotency keys of an `enqueueMany` call. They equal those of 0.13, so that a run that it began can be resumed.
  *
  * That version sent large jobs and streams individually, and packed small ones into forms of 500 jobs or 8 MiB. A node derives
  * the key of a form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as
  * individual jobs.
- * @param {Connection} connection @param {string} key @param {Deadline} limit
+ * @param {Connection} connection @param {string} key @param {Deadline} limit @returns {Keys}
  */
 function jobKeys(connection, key, limit) {
   const prefix = `${key}`.replace(/^[ \t]+/, "");
-  let first, jobs = 0, bytes = 0, wasSplit;
+  let first = 0, jobs = 0, bytes = 0, wasSplit = false;
   return async (index, size) => {
     const individual = `${prefix}-${index}`;
     if (size === undefined) return individual;
     if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) {
       [first, jobs, bytes] = [index, 0, 0];
       wasSplit = await connection.call("GET", `/jobs/${encodeURIComponent(`key:${individual}`)}`, {}, { limit })
-        .catch(error => error instanceof Refused ? null : Promise.reject(error));
+        .then(Boolean, error => error instanceof Refused ? false : Promise.reject(error));
     }
     jobs++;
     bytes += size;
@@ -1894,7 +2231,7 @@ function jobKeys(connection, key, limit) {
 class Submission {
   /** @type {(string | null)[]} */
   ids = [];
-  /** @type {Error[]} */
+  /** @type {FileError[]} */
   unreadable = [];
   /** The parameters that name the source and the run. @type {{ source: string, run?: string } | undefined} */
   origin;
@@ -1905,13 +2242,17 @@ class Submission {
   #settings;
   #knowsFunction;
   #keys;
+  /** @type {Buffer<ArrayBuffer> | undefined} */
   #buffer;
+  /** @type {Set<NewJob>} */
   #slow = new Set();
+  /** @type {NewJob[]} */
   #chunk = [];
   #chunkBytes = 0;
   #flushAt = performance.now() + 1000;
   #closed = new AbortController();
 
+  /** @param {Connection} connection @param {{ hash: string }} settings @param {Keys} [keys] */
   constructor(connection, settings, keys, limit = NO_DEADLINE) {
     this.#limit = limit;
     this.#connection = connection;
@@ -1920,11 +2261,18 @@ class Submission {
     this.#keys = keys;
   }
 
+  /** The IDs of a submission that has succeeded. */
+  get accepted() {
+    return /** @type {string[]} */ (this.ids);
+  }
+
   /**
    * Unless `isStable` promises that the data outlives the call, it is not read after this method has returned. With `slots`, a
    * file takes one of them and is streamed, so that any number of submissions can run at once.
+   * @param {string} name @param {Input} data @param {{ isStable?: boolean, path?: string, slots?: Semaphore }} options
    */
   async add(name, data, { isStable, path, slots }) {
+    /** @type {NewJob} */
     const job = { index: this.ids.push(null) - 1, name, data, path };
     try {
       job.digest = this.origin && this.#knowsFunction ? await this.#hashSmallFile(data.rawPath) : undefined;
@@ -1933,6 +2281,7 @@ class Submission {
       return this.#fail(job, error);
     }
     const assignKey = async () => { job.key = await this.#keys?.(job.index, job.content?.length); };
+    /** @param {Uint8Array<ArrayBuffer> | Body} content */
     const hash = async content => { job.digest = await digestOf(content, this.#settings.hash, this.#closed.signal); };
     if (job.digest) return this.#accept(job);
     if (job.content) {
@@ -1940,7 +2289,7 @@ class Submission {
       await hash(job.content);
     } else if (isStable && await isRereadable(data)) {
       await assignKey();
-      job.hashing = withBody(data, hash).catch(error => { job.error = error; }).then(() => { job.hashing = null; });
+      job.hashing = withBody(data, hash).catch(error => { job.error = error; }).then(() => { job.hashing = undefined; });
       if (!await this.#waitFor(job)) return;
     } else {
       // The body is gone afterwards, so the job cannot wait for others.
@@ -1968,7 +2317,7 @@ class Submission {
 
   /**
    * Hashes a small regular file through one buffer, since allocating one per file costs more than the read.
-   * @param {Uint8Array} path @returns {Promise<string | undefined>}
+   * @param {Buffer} path @returns {Promise<string | undefined>}
    */
   async #hashSmallFile(path) {
     const { closeSync, openSync, readSync, statSync } = await load("fs"), stats = statSync(path);
@@ -1982,13 +2331,13 @@ class Submission {
     }
   }
 
-  /** Appends a job, after the slow files that have become ready. */
+  /** Appends a job, after the slow files that have become ready. @param {NewJob} job */
   async #accept(job) {
     if (this.#slow.size > 0) await this.#collect(MAX_SLOW_FILES);
     await this.#append(job);
   }
 
-  /** Waits for a job's digest, or returns false after setting a slow file aside. */
+  /** Waits for a job's digest, or returns false after setting a slow file aside. @param {NewJob} job */
   async #waitFor(job) {
     await within(job.hashing, 1000);
     if (job.hashing) await this.#flush();
@@ -2001,7 +2350,7 @@ class Submission {
     return true;
   }
 
-  /** Moves slow files to the chunk as their digests are ready, and waits until at most `keep` are left. */
+  /** Moves slow files to the chunk as their digests are ready, and waits until at most `keep` are left. @param {number} keep */
   async #collect(keep) {
     for (;;) {
       for (const job of this.#slow) if (!job.hashing && this.#slow.delete(job)) await this.#append(job);
@@ -2011,7 +2360,10 @@ class Submission {
     }
   }
 
-  /** Records an unreadable file. Any other failure ends the submission, after the jobs that precede it. */
+  /**
+   * Records an unreadable file. Any other failure ends the submission, after the jobs that precede it.
+   * @param {NewJob} job @param {any} error
+   */
   async #fail(job, error) {
     if (this.origin && error.syscall) {
       this.unreadable.push(withPath(error, binary(job.data.rawPath)));
@@ -2021,6 +2373,7 @@ class Submission {
     throw error;
   }
 
+  /** @param {NewJob} job */
   async #append(job) {
     if (job.error) return this.#fail(job, job.error);
     this.#chunk.push(job);
@@ -2042,6 +2395,7 @@ class Submission {
     this.#flushAt = performance.now() + 1000;
   }
 
+  /** @param {NewJob[]} jobs */
   async #sendData(jobs) {
     for (const run of runsOf(jobs, job => Boolean(job.content))) {
       if (run[0].content) await this.#sendLines(run, true);
@@ -2049,15 +2403,17 @@ class Submission {
     }
   }
 
+  /** @param {NewJob} job */
   async #upload(job) {
     let data = job.content ?? job.data, key = job.key;
-    if (key?.includes("\0")) {
+    if (job.content && key?.includes("\0")) {
       // A header cannot hold this key, but a form can. Only small jobs have such keys.
       data = new FormData();
       data.set("idempotencyKey", key);
       data.set("data", new Blob([job.content]));
       key = undefined;
     }
+    /** @param {Body} body */
     const put = async body => {
       const query = { ...this.#settings, name: job.name, ...this.origin && { ...this.origin, path: job.path } };
       this.ids[job.index] = idOf(await this.#connection.call("PUT", "/enqueue", query, { key, limit: this.#limit, ...body }));
@@ -2065,13 +2421,15 @@ class Submission {
     await (job.body ? put(job.body) : withBody(data, put).catch(error => this.#fail(job, error)));
   }
 
+  /** @param {NewJob[]} jobs @param {boolean} withData */
   async #sendLines(jobs, withData) {
     const body = JSON.stringify(jobs.map(({ content, digest, name, key, path }) => ({
-      ...withData ? { data: isNode ? Buffer.from(content).toString("base64") : btoa(binary(content)) } : { digest },
+      ...withData && content ? { data: isNode ? Buffer.from(content).toString("base64") : btoa(binary(content)) } : { digest },
       name,
       ...key ? { idempotencyKey: key } : { path },
     })));
     // The response has an ID or a problem for each job. A final problem may apply to all remaining jobs.
+    /** @param {{ id: string, status: number, detail: string }[]} entries */
     const findRejection = entries => {
       for (const [line, { index }] of jobs.entries()) this.ids[index] = entries[line]?.id ?? this.ids[index];
       warnOfUnlisted(entries);
@@ -2083,8 +2441,7 @@ class Submission {
       const request = { type: "application/json", size: body.length, body, findRejection, limit: this.#limit };
       await this.#connection.call("POST", "/jobs", query, request);
     } catch (error) {
-      // A proxy may limit the request size.
-      if (error?.status !== 413 || (jobs.length === 1 && !withData)) throw error;
+      if (!isTooLarge(error) || (jobs.length === 1 && !withData)) throw error;
       if (jobs.length === 1) return this.#upload(jobs[0]);
       await this.#sendLines(jobs.slice(0, jobs.length >> 1), withData);
       await this.#sendLines(jobs.slice(jobs.length >> 1), withData);
@@ -2092,17 +2449,19 @@ class Submission {
   }
 }
 
-/** Splits a list wherever the value of `kindOf` changes. */
+/** Splits a list wherever the value of `kindOf` changes. @template T @param {T[]} items @param {(item: T) => unknown} kindOf */
 function runsOf(items, kindOf) {
+  /** @type {T[][]} */
   const runs = [];
   for (const item of items) {
-    if (runs.length > 0 && kindOf(runs.at(-1)[0]) === kindOf(item)) runs.at(-1).push(item);
+    const last = runs.at(-1);
+    if (last && kindOf(last[0]) === kindOf(item)) last.push(item);
     else runs.push([item]);
   }
   return runs;
 }
 
-/** @param {import("./jobnode.mjs").Data} data */
+/** @param {Input} data */
 async function isRereadable(data) {
   if (isNode && data?.protocol === "file:") return (await load("fs")).statSync(pathOf(data), { throwIfNoEntry: false })?.isFile();
   return data instanceof Blob || typeof data === "string" || ArrayBuffer.isView(data);
@@ -2117,10 +2476,14 @@ class SenderLease {
   #isRegistered = false;
   /** A registration without a response may have taken effect. */
   #mayBeRegistered = false;
+  /** @type {NodeJS.Timeout | undefined} */
   #timer;
+  /** @type {import("node:worker_threads").Worker | null | undefined} */
   #renewer;
+  /** @type {Promise<boolean> | undefined} */
   #heartbeat;
 
+  /** @param {Connection} connection @param {string | null | undefined} batch @param {string} source */
   constructor(connection, batch, source) {
     this.#connection = connection;
     this.#batch = batch;
@@ -2130,6 +2493,8 @@ class SenderLease {
   /**
    * `mayBlock` says that the program may keep the event loop busy, as a generator does while it computes the next job. A finished
    * run supersedes the earlier ones of its source.
+   * @param {number | undefined} files
+   * @param {{ mayBlock?: boolean, isRun?: boolean, replace?: boolean, limit?: Deadline }} options
    */
   async start(files, { mayBlock = false, isRun = false, replace = false, limit }) {
     if (!this.#batch) return;
@@ -2180,15 +2545,19 @@ class SenderLease {
     return false;
   }
 
+  /** @param {string} method @param {Record<string, unknown>} query */
   #trySend(method, query) {
     return this.#send(method, query, new Deadline({ at: performance.now() + 2000 })).then(() => true, () => false);
   }
 
+  /** @param {string} method @param {Record<string, unknown>} query @param {Deadline} [limit] */
   #send(method, query, limit) {
     const settings = { limit, isUpkeep: method === "PUT" };
     return this.#connection.call(method, "/senders", { batch: this.#batch, ...this.origin, ...query }, settings);
   }
 }
+
+// ---- Cluster ----
 
 let hasWarnedOfResults = false;
 
@@ -2196,7 +2565,7 @@ export class Cluster {
   #connection;
   /** Failed pulls that may have removed results. @type {{ batch: string, client?: string, key: string }[]} */
   #unresolvedPulls = [];
-  /** Failed `enqueueMany` calls without a key. @type {{ batch: string, id: string }[]} */
+  /** Failed `enqueueMany` calls without a key. @type {{ batch?: string | null, id: string }[]} */
   #stoppedSenders = [];
   /** Keys of failed `enqueueMany` calls that had read jobs. @type {Set<string>} */
   #unfinishedKeys = new Set();
@@ -2207,7 +2576,7 @@ export class Cluster {
    * Where these are undefined, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, or else from
    * what `jobnode login` has saved, as in the CLI.
    * `retryTimeout`: how many seconds to keep retrying a request before throwing; `patience` is its old name.
-   * @param {string | string[]} [nodes] @param {import("./jobnode.mjs").ClusterOptions} [options]
+   * @param {string | string[]} [nodes] @param {ClusterOptions} [options]
    */
   constructor(nodes = variable("JOBNODE_NODE") || undefined, options = {}) {
     const { token, caFile = variable("JOBNODE_CA"), patience, retryTimeout = patience ?? 60 } =
@@ -2224,12 +2593,17 @@ export class Cluster {
    * A file of any size can be passed as a file: URL, an open file or a stream. Only the digest is sent, except for short text and
    * bytes, and for FormData, whose file the node hashes. With `proof`, the cluster keeps the job's checkpoints, which the `proof`
    * method returns. `hash` is sha512 (the default) or sha256. A stream that an earlier call has read is refused.
+   * @param {Data} data @param {number | string} iterations
+   * @param {{ name?: string | null, key?: string, batch?: string | null, priority?: number, proof?: boolean, hash?: Hash }}
+   *   options
+   * @returns {Promise<string>}
    */
   async enqueue(data, iterations, options = {}) {
     const { name, key } = checked("enqueue", options, ["name", "batch", "priority", "key", "proof", "hash"]);
     const settings = settingsOf(iterations, options);
-    if ((typeof data === "string" ? data.length : data?.byteLength) <= TINY_BYTES) {
+    if ((typeof data === "string" ? data.length : Object(data).byteLength) <= TINY_BYTES) {
       const query = { ...settings, name: name ?? "" };
+      /** @param {Body} body */
       const put = body => this.#connection.call("PUT", "/enqueue", query, { key: key || newKey(), ...body });
       return idOf(await withBody(data, put));
     }
@@ -2238,7 +2612,7 @@ export class Cluster {
     const submission = new Submission(this.#connection, settings, keys);
     await submission.add(`${name ?? ""}`, data, { slots: fileSlots });
     await submission.finish();
-    return submission.ids[0];
+    return submission.accepted[0];
   }
 
   /**
@@ -2251,13 +2625,19 @@ export class Cluster {
    *
    * After a failure, the `batch` is incomplete until such a repeat succeeds. Without a key, this client's next call for the batch
    * also completes it.
+   * @param {Iterable<Data | readonly [string, Data]> | AsyncIterable<Data | readonly [string, Data]>} jobs
+   * @param {number | string} iterations
+   * @param {{ key?: string, signal?: AbortSignal, batch?: string | null, priority?: number, proof?: boolean, hash?: Hash }}
+   *   options
+   * @returns {Promise<string[]>}
    */
   async enqueueMany(jobs, iterations, options = {}) {
     const { batch, signal } = checked("enqueueMany", options, ["batch", "priority", "key", "proof", "hash", "signal"]);
-    if (typeof jobs === "string" || ArrayBuffer.isView(jobs) || !(jobs?.[Symbol.iterator] ?? jobs?.[Symbol.asyncIterator])) {
+    const input = /** @type {Input} */ (jobs);
+    if (typeof jobs === "string" || ArrayBuffer.isView(jobs) || !(input?.[Symbol.iterator] ?? input?.[Symbol.asyncIterator])) {
       throw new TypeError("enqueueMany takes a collection of jobs, such as an array or a Map. For one, use enqueue.");
     }
-    const items = jobs.next || jobs.pipe || jobs.getReader ? await readOnce(jobs) : jobs;
+    const items = input.next || input.pipe || input.getReader ? await readOnce(jobs) : jobs;
     const random = await newKey(), newId = await shortHash(random);
     const stopped = options.key ? undefined : this.#stoppedSenders.find(sender => sender.batch === batch);
     const key = `${options.key || `generated:${stopped?.id ?? newId}:${random}`}`;
@@ -2265,11 +2645,12 @@ export class Cluster {
     this.#stoppedSenders = this.#stoppedSenders.filter(sender => sender.batch !== batch || sender.id !== id);
     const source = id ? `enqueueMany without a key (${id})` : `enqueueMany with key ${await shortHash(key)}`;
     const limit = new Deadline({ signal });
+    /** @type {Keys} */
     const keys = id ? index => `${prefix}-${index}` : jobKeys(this.#connection, key, limit);
     const submission = new Submission(this.#connection, settingsOf(iterations, options), keys, limit);
     const sender = new SenderLease(this.#connection, batch, source);
     // A generator may change a file or a buffer once it is resumed.
-    const size = jobs.length ?? jobs.size, isStable = size !== undefined;
+    const size = input.length ?? input.size, isStable = size !== undefined;
     const addAll = async () => {
       for await (const job of items) {
         signal?.throwIfAborted();
@@ -2297,7 +2678,7 @@ export class Cluster {
     }
     await sender.stop();
     this.#unfinishedKeys.delete(key);
-    return submission.ids;
+    return submission.accepted;
   }
 
   /**
@@ -2312,6 +2693,10 @@ export class Cluster {
    * `exclude` leaves out files and directories by name, or by whole path if a pattern has a slash. Only * and ? are special.
    * Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but then
    * an EnqueueError is thrown, and the `batch` is incomplete until a call with the same paths succeeds.
+   * @param {string | URL | Uint8Array | Iterable<string | URL | Uint8Array>} paths @param {number | string} iterations
+   * @param {{ exclude?: string | Iterable<string>, replace?: boolean, batch?: string | null, priority?: number, proof?: boolean,
+   *   hash?: Hash }} options
+   * @returns {Promise<string[]>}
    */
   async enqueueFiles(paths, iterations, options = {}) {
     const optionError = findOptionError("enqueueFiles", options, [...JOB_SETTINGS, "exclude", "replace"]);
@@ -2319,7 +2704,8 @@ export class Cluster {
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
-    const { files, errors, source, listSource } = await listFiles(isOne ? [paths] : [...paths], patterns);
+    const { files, errors, source, listSource } =
+      await listFiles(isOne ? [/** @type {Input} */ (paths)] : [...paths], patterns);
     if (replace && !(batch && source)) throw new TypeError("replace needs a batch, and at least one path to send to it.");
     if (batch && files.length + errors.length === 0) warn(`there are no files to send, so batch ${batch} stays as it is.`);
     if (!source) return [];
@@ -2339,7 +2725,7 @@ export class Cluster {
       // Up to 0.17, a wildcard's sender was named after its paths.
       if (batch && listSource !== source) await this.#connection.call("DELETE", "/senders", { batch, source: listSource });
       reportRun(await sender.finish(), batch);
-      return submission.ids;
+      return submission.accepted;
     } catch (error) {
       throw new EnqueueError(error, submission.ids, errors, isAllSent);
     } finally {
@@ -2357,11 +2743,14 @@ export class Cluster {
    *
    * A failed pull without a lease may already have removed results. The next pull of the same batch returns them, as does a
    * pull from any process with the error's `key` property.
+   * @param {number} top @param {{ batch?: string, client?: string, lease?: number, wait?: number, key?: string }} options
+   * @returns {Promise<Result[]>}
    */
   async pull(top = 100, options = {}) {
     const { lease, wait = 0, key } = checked("pull", options, ["batch", "client", "lease", "wait", "key"]);
     const source = sourceOf(options);
-    if (key) return sendPull(this.#connection, top, source, lease, { key, wait });
+    const limit = consumerLimits.get(key);
+    if (key) return sendPull(this.#connection, top, source, lease, { key, wait, limit, isUpkeep: Boolean(limit) });
     for (let left = wait, end = performance.now() + 1000 * wait; ; await sleep(200)) {
       const found = lease == null ? await this.#take(top, source, left)
         : await sendPull(this.#connection, top, source, lease, { key: await newPullKey(), wait: left });
@@ -2371,7 +2760,10 @@ export class Cluster {
     }
   }
 
-  /** Pulls without a lease. The results of failed pulls come first. */
+  /**
+   * Pulls without a lease. The results of failed pulls come first.
+   * @param {number} top @param {{ batch: string, client?: string }} source @param {number} wait
+   */
   async #take(top, source, wait) {
     for (;;) {
       const index = this.#unresolvedPulls.findIndex(({ batch, client }) => batch === source.batch && client === source.client);
@@ -2383,7 +2775,7 @@ export class Cluster {
       } catch (error) {
         this.#unresolvedPulls.push({ ...source, key });
         // Concurrent requests may share an error, and each pull needs its own key.
-        throw Object.assign(copyOf(error), { key });
+        throw Object.assign(copyOf(/** @type {Error} */ (error)), { key });
       }
     }
   }
@@ -2391,11 +2783,12 @@ export class Cluster {
   /**
    * Acknowledges leased results, so that they are not redelivered. Returns the IDs, omitting those that are unknown or were
    * already acknowledged.
+   * @param {string | string[]} ids @returns {Promise<string[]>}
    */
   async ack(ids) {
-    const left = [ids].flat();
+    const left = [ids].flat(), limit = consumerLimits.get(ids);
     const done = [];
-    while (left.length > 0) done.push(...await ack(this.#connection, left.splice(0, 4096)));
+    while (left.length > 0) done.push(...await settle(this.#connection, "/ack", {}, left.splice(0, 4096), { limit }));
     return done;
   }
 
@@ -2407,7 +2800,7 @@ export class Cluster {
    *
    * If the handler throws, `onFailure(result, error)` is called, or else a warning is printed. The result is delivered again
    * after `retryDelay` seconds, and after twice as long each time. An error from `onFailure` ends the call.
-   * @param {import("./jobnode.mjs").Handler} handler @param {import("./jobnode.mjs").ProcessOptions} options
+   * @param {Handler} handler @param {ProcessOptions} options
    */
   async process(handler, options = {}) {
     const known = ["concurrency", "count", "batch", "client", "lease", "retryDelay", "onFailure", "signal"];
@@ -2416,7 +2809,7 @@ export class Cluster {
     const { concurrency = 1, lease = 60, retryDelay = 1, onFailure } = options;
     const count = options.count ?? Infinity, signal = options.signal ?? new AbortController().signal;
     if (typeof handler !== "function") throw new TypeError("process takes a function, which it calls with each result.");
-    if (/GeneratorFunction$/.test(handler[Symbol.toStringTag])) throw new TypeError(NOT_A_PLAIN_FUNCTION);
+    if (/GeneratorFunction$/.test(Object(handler)[Symbol.toStringTag])) throw new TypeError(NOT_A_PLAIN_FUNCTION);
     if (onFailure != null && typeof onFailure !== "function") throw new TypeError("onFailure must be a function.");
     if (!(Number.isInteger(concurrency) && concurrency >= 1)) {
       throw new RangeError("concurrency must be a whole number, and at least 1.");
@@ -2440,6 +2833,7 @@ export class Cluster {
    * A result counts as processed when the loop asks for the next one. If the loop ends otherwise, the current result counts as
    * failed, so `ack` it before a `break`. But the last of `count` results is acknowledged however the loop ends, unless it has
    * been delivered before. Leases, retries and warnings are those of `process`.
+   * @param {number} count @param {{ batch?: string, client?: string, lease?: number }} options @returns {AsyncGenerator<Result>}
    */
   async * results(count, options = {}) {
     const { lease = 60 } = checked("results", options, ["batch", "client", "lease"]);
@@ -2471,9 +2865,9 @@ export class Cluster {
     }
   }
 
-  /** @param {{ batch: string, client?: string }} source */
+  /** @param {{ batch: string, client?: string }} source @param {ConsumerSettings} settings */
   #consumer(source, settings) {
-    return new Consumer(this.#connection, source, limit => this.#findStall(source, limit), settings);
+    return new Consumer(this, this.#connection, source, limit => this.#findStall(source, limit), settings);
   }
 
   /**
@@ -2481,12 +2875,14 @@ export class Cluster {
    * @param {{ batch: string, client?: string }} source @param {Deadline} limit
    */
   async #findStall({ batch, client }, limit) {
+    /** @type {Record<string, string>} */
     const owner = client ? { client } : {};
     const batches = batch ? [await this.#batch(batch, owner, scopeOf({ allClients: true }), limit)]
       : await this.#listBatches({ unfinished: true }, owner, scopeOf(owner), limit);
     if (batch && batches[0].state === "paused") return `batch ${batch} is paused. Waiting until it is resumed.`;
     const incomplete = batches.find(({ state }) => state === "incomplete");
     if (incomplete) return `${describeIncomplete(incomplete)} Still waiting for results.`;
+    /** @param {Record<string, string>} filter @returns {Promise<Job | undefined>} */
     const findJob = async filter => {
       const query = { ...owner, ...batch && { batch }, ...filter, limit: 1 };
       return (await this.#connection.call("GET", "/jobs", query, { ownJobs: !batch, limit })).jobs[0];
@@ -2495,21 +2891,33 @@ export class Cluster {
     return job && `job ${job.name ?? job.id} was cancelled, and no job is unfinished. Waiting for new jobs.`;
   }
 
-  /** Returns a job's state without pulling its result. */
+  /** Returns a job's state without pulling its result. @param {string} job @returns {Promise<Job>} */
   read(job) {
     return this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}`, {});
   }
 
-  /** Waits until the job is finished, and warns if it is paused. After `timeout` seconds, throws a TimeoutError. */
+  /**
+   * Waits until the job is finished, and warns if it is paused. After `timeout` seconds, throws a DOMException named
+   * TimeoutError. Once `signal` aborts, ends its request, and throws the signal's reason.
+   * @param {string} job @param {{ timeout?: number, signal?: AbortSignal }} options @returns {Promise<Job>}
+   */
   async wait(job, options = {}) {
-    const { timeout = Infinity } = checked("wait", options, ["timeout"]);
-    const end = performance.now() + 1000 * timeout;
-    // The first poll is short, so that a pause is reported early.
-    for (let poll = 2, last; ; poll = 20) {
-      // While more waits are open than there are slots, they take turns.
-      const wait = Math.min(longPollSlots.isFull ? 1 : poll, Math.max(0, end - performance.now()) / 1000);
-      const read = limit => this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}`, {}, { wait, limit });
-      const { found, cause } = await look(read, end, last);
+    const { timeout = Infinity, signal } = checked("wait", options, ["timeout", "signal"]);
+    const start = performance.now(), end = start + 1000 * timeout;
+    /** @type {Job | undefined} */
+    let last;
+    /** @param {Deadline} limit @returns {Promise<Job>} */
+    const poll = limit => {
+      /** @param {number} seconds */
+      const read = seconds => this.#connection.call(
+        "GET", `/jobs/${encodeURIComponent(job)}`, {}, { wait: Math.min(seconds, (end - performance.now()) / 1000), limit });
+      // If other waits have all places, this one looks at once, and again whenever its age has doubled.
+      const now = performance.now(), at = last ? Math.min(end, now + Math.min(now - start + 50, 10000)) : now;
+      // The first poll is short, so that a pause is reported early.
+      return waitSlots.runOr(() => read(last ? 20 : 2), new Deadline({ at, minAttemptMs: 0, signal }), () => read(0));
+    };
+    for (;;) {
+      const { found, cause } = await look(poll, end, last, signal);
       if (found.state !== "pending" && found.state !== "running") return found;
       if (found.paused && !last?.paused) warnOfPause(`job ${job}`);
       if (performance.now() >= end) throw timeoutError(`The job is still ${found.state} after ${timeout} s.`, cause);
@@ -2527,7 +2935,8 @@ export class Cluster {
 
   /**
    * Lists the caller's jobs, or those of `client` or `allClients`. The other filters are those of `cancelJobs`.
-   * @param {import("./jobnode.mjs").JobFilter} filters
+   * @param {JobFilter} filters
+   * @returns {AsyncGenerator<Job>}
    */
   async * jobs(filters = {}) {
     const query = { ...queryOf("jobs", filters, JOB_FILTERS), limit: 1000 };
@@ -2536,6 +2945,7 @@ export class Cluster {
 
   /** @param {string} path @param {Record<string, unknown>} query @param {Scope} scope */
   async * #pages(path, query, scope, limit = NO_DEADLINE) {
+    /** @type {string | undefined} */
     let cursor;
     do {
       const page = await this.#read(path, { ...query, ...cursor && { cursor } }, scope, limit);
@@ -2550,6 +2960,7 @@ export class Cluster {
    */
   async #read(path, query, scope, limit = NO_DEADLINE) {
     if (scope.isOwn) scope.client ??= (await this.#connection.call("GET", "/caller", {}, { limit })).name;
+    /** @param {Response} response */
     const onSuccess = response => {
       scope.isOwn ??= response.headers.has("Preference-Applied");
     };
@@ -2559,7 +2970,7 @@ export class Cluster {
 
   /**
    * Lists the caller's batches, or those of `client` or `allClients`, sorted by name.
-   * @param {import("./jobnode.mjs").OwnerFilter} owner
+   * @param {OwnerFilter} owner
    */
   async batches(owner = {}) {
     return this.#listBatches({}, queryOf("batches", owner, OWNER_FILTERS), scopeOf(owner));
@@ -2568,7 +2979,7 @@ export class Cluster {
   /**
    * May return more than `filters` select: nodes up to 0.16 can only list all batches at once.
    * @param {Record<string, unknown>} filters @param {Record<string, string>} query @param {Scope} scope
-   * @returns {Promise<import("./jobnode.mjs").Batch[]>}
+   * @returns {Promise<Batch[]>}
    */
   async #listBatches(filters, query, scope, limit = NO_DEADLINE) {
     const batches = [];
@@ -2577,7 +2988,7 @@ export class Cluster {
         batches.push(...page.batches);
       }
     } catch (error) {
-      if (error.kind !== "parameter-invalid") throw error;
+      if (!(error instanceof Refused) || error.kind !== "parameter-invalid") throw error;
       return this.#read("/batches", query, scope, limit);
     }
     return batches.sort((one, other) => one.name < other.name ? -1 : 1);
@@ -2585,7 +2996,7 @@ export class Cluster {
 
   /**
    * Returns the caller's part of a batch, or that of `client` or `allClients`. An unknown batch throws Refused.
-   * @param {string} name @param {import("./jobnode.mjs").OwnerFilter} owner
+   * @param {string} name @param {OwnerFilter} owner
    */
   async batch(name, owner = {}) {
     return this.#batch(name, queryOf("batch", owner, OWNER_FILTERS), scopeOf(owner));
@@ -2595,16 +3006,19 @@ export class Cluster {
    * Waits until `batch(name)` has no unfinished jobs and no senders. Check its `cancelled`: those jobs have no result.
    *
    * Throws IncompleteBatch if a sender has stopped, and a TimeoutError after `timeout` seconds. Warns if the batch is paused.
-   * `onProgress` is called with the batch at least every two seconds; an error from it ends the wait.
-   * @param {string} name @param {import("./jobnode.mjs").WaitBatchOptions} options
+   * `onProgress` is called with the batch at least every two seconds; an error from it ends the wait, as does `signal`.
+   * @param {string} name @param {WaitBatchOptions} options
+   * @returns {Promise<Batch>}
    */
   async waitBatch(name, options = {}) {
-    const query = queryOf("waitBatch", options, [...OWNER_FILTERS, "timeout", "onProgress"]);
-    const { timeout = Infinity, onProgress } = options;
+    const query = queryOf("waitBatch", options, [...OWNER_FILTERS, "timeout", "onProgress", "signal"]);
+    const { timeout = Infinity, onProgress, signal } = options;
     const scope = scopeOf(options);
     const end = performance.now() + 1000 * timeout;
-    for (let delayMs = 50, last; ; delayMs = Math.min(2000, 1.5 * delayMs)) {
-      const { found, cause } = await look(limit => this.#batch(name, query, scope, limit), end, last);
+    /** @type {Batch | undefined} */
+    let last;
+    for (let delayMs = 50; ; delayMs = Math.min(2000, 1.5 * delayMs)) {
+      const { found, cause } = await look(limit => this.#batch(name, query, scope, limit), end, last, signal);
       await onProgress?.(found);
       if (found.state === "incomplete") throw new IncompleteBatch(describeIncomplete(found));
       if (found.pending === 0 && found.senders.length === 0) return found;
@@ -2612,7 +3026,7 @@ export class Cluster {
       last = found;
       const left = end - performance.now();
       if (left <= 0) throw timeoutError(`Batch ${name} is still ${found.state} after ${timeout} s.`, cause);
-      await sleep(Math.min(delayMs, left));
+      await sleep(Math.min(delayMs, left), signal);
     }
   }
 
@@ -2622,7 +3036,8 @@ export class Cluster {
    * Throws IncompleteBatch unless the list is complete. Otherwise, `pull` also takes the results out of the queue, and the
    * superseded ones with them. Warns if a name has different results or was shortened, if the list has more than its last run
    * sent, and if other clients have jobs in the batch.
-   * @param {string} name @param {import("./jobnode.mjs").OwnerFilter & { pull?: boolean }} options
+   * @param {string} name @param {OwnerFilter & { pull?: boolean }} options
+   * @returns {Promise<BatchResult[]>}
    */
   async batchResults(name, options = {}) {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
@@ -2667,7 +3082,9 @@ export class Cluster {
    */
   async #pullSuperseded(query, scope) {
     let unfinished = 0;
-    for await (const { jobs } of this.#pages("/jobs", { ...query, state: "superseded", limit: 1000 }, scope)) {
+    for await (const page of this.#pages("/jobs", { ...query, state: "superseded", limit: 1000 }, scope)) {
+      /** @type {Job[]} */
+      const jobs = page.jobs;
       await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
       unfinished += jobs.filter(job => !["completed", "pulled", "cancelled"].includes(job.state)).length;
     }
@@ -2685,7 +3102,7 @@ export class Cluster {
     await this.#connection.call("DELETE", "/senders", { batch: required("batch", batch) });
   }
 
-  /** @param {string} name @param {Record<string, string>} query @param {Scope} scope */
+  /** @param {string} name @param {Record<string, string>} query @param {Scope} scope @returns {Promise<Batch>} */
   async #batch(name, query, scope, limit = NO_DEADLINE) {
     // A URL path cannot hold these two names.
     if (![".", ".."].includes(required("name", name))) {
@@ -2696,9 +3113,9 @@ export class Cluster {
     return found;
   }
 
-  /** Cancels an unfinished job. */
+  /** Cancels an unfinished job. @param {string} job @param {unknown} [options] It has none. */
   async cancel(job, options) {
-    if (options?.dryRun) throw new TypeError("cancel has no dry run: use cancelJobs({ ids, dryRun: true }).");
+    if (Object(options).dryRun) throw new TypeError("cancel has no dry run: use cancelJobs({ ids, dryRun: true }).");
     await this.#connection.call("DELETE", `/jobs/${encodeURIComponent(job)}`, {});
   }
 
@@ -2707,7 +3124,7 @@ export class Cluster {
    *
    * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, a caller
    * that has jobs selects only its own. `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
-   * @param {import("./jobnode.mjs").Selection} selection
+   * @param {Selection} selection
    */
   cancelJobs(selection) {
     return this.#change("cancelJobs", "/jobs/cancel", selection);
@@ -2715,7 +3132,7 @@ export class Cluster {
 
   /**
    * Pauses jobs, selected as for `cancelJobs`. Selecting only by batch or client also pauses jobs enqueued later.
-   * @param {import("./jobnode.mjs").Selection} selection
+   * @param {Selection} selection
    */
   pauseJobs(selection) {
     return this.#change("pauseJobs", "/jobs/pause", selection);
@@ -2723,7 +3140,7 @@ export class Cluster {
 
   /**
    * Resumes paused jobs, selected as for `cancelJobs`.
-   * @param {import("./jobnode.mjs").Selection} selection
+   * @param {Selection} selection
    */
   resumeJobs(selection) {
     return this.#change("resumeJobs", "/jobs/resume", selection);
@@ -2731,15 +3148,15 @@ export class Cluster {
 
   /**
    * Sets the priority of jobs, selected as for `cancelJobs`: from 0 to 9, and higher runs first.
-   * @param {number} priority @param {import("./jobnode.mjs").Selection} selection
+   * @param {number} priority @param {Selection} selection
    */
   async prioritizeJobs(priority, selection) {
     return this.#change("prioritizeJobs", "/jobs/priority", selection, { priority: required("priority", priority) });
   }
 
   /**
-   * @param {string} method @param {string} path @param {import("./jobnode.mjs").Selection} selection
-   * @param {Record<string, string>} [settings] @returns {Promise<import("./jobnode.mjs").Change>}
+   * @param {string} method @param {string} path @param {Selection} selection
+   * @param {Record<string, string>} [settings] @returns {Promise<Change>}
    */
   async #change(method, path, selection, settings) {
     const query = { ...queryOf(method, selection, SELECTION), ...settings };
@@ -2765,17 +3182,20 @@ export class Cluster {
     };
   }
 
-  /** @param {string} path @param {Record<string, string>} query @param {boolean} [allClients] */
+  /** @param {string} path @param {Record<string, unknown>} query @param {boolean} [allClients] */
   #sendChange(path, query, allClients) {
     return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs: true });
   }
 
-  /** Returns the name by which the cluster knows this caller: its token's name, or else its address. */
+  /**
+   * Returns the name by which the cluster knows this caller: its token's name, or else its address.
+   * @returns {Promise<string>}
+   */
   async clientName() {
     return (await this.#connection.call("GET", "/caller", {})).name;
   }
 
-  /** Returns the response of GET /status. Its `verdict` is a human-readable health summary. */
+  /** Returns the response of GET /status. Its `verdict` is a human-readable health summary. @returns {Promise<Status>} */
   status() {
     return this.#connection.status();
   }
@@ -2784,39 +3204,63 @@ export class Cluster {
 /**
  * One look of a wait that ends at `end`. If its time runs out, the `last` answer stands.
  * @template T @param {(limit: Deadline) => Promise<T>} read @param {number} end @param {T | undefined} last
- * @returns {Promise<{ found: T, cause?: Error }>}
+ * @param {AbortSignal} [signal] @returns {Promise<{ found: T, cause?: Error }>}
  */
-async function look(read, end, last) {
-  const limit = Deadline.ofWait(end, Boolean(last));
+async function look(read, end, last, signal) {
+  const limit = Deadline.ofWait(end, Boolean(last), signal);
   try {
     return { found: await read(limit) };
   } catch (error) {
-    if (!last || error.name !== "TimeoutError") throw error;
+    // The reason of AbortSignal.timeout is a TimeoutError too.
+    signal?.throwIfAborted();
+    if (!last || !(error instanceof DOMException) || error.name !== "TimeoutError") throw error;
     return { found: last, cause: error };
   }
 }
 
+// ---- Consuming ----
+
 /**
  * @param {Connection} connection @param {number} top @param {{ batch: string, client?: string }} source
- * @param {number | null | undefined} lease @param {{ key: string }} settings @returns {Promise<import("./jobnode.mjs").Result[]>}
+ * @param {number | null | undefined} lease @param {CallSettings} settings @returns {Promise<Result[]>}
  */
 const sendPull = (connection, top, source, lease, settings) =>
   connection.call("POST", "/pullCompleted", { top, ...source, ...lease != null && { lease: time(lease) } }, settings);
 
-/** @param {Connection} connection @param {string[]} ids @param {Deadline} [limit] @returns {Promise<string[]>} */
-async function ack(connection, ids, limit) {
-  const request = { key: newKey(), body: JSON.stringify(ids), type: "application/json", limit, isUpkeep: true };
+/**
+ * Sends an acknowledgement or a nack.
+ * @param {Connection} connection @param {string} path @param {Record<string, unknown>} query @param {string[]} ids
+ * @param {{ key?: string, limit?: Deadline }} settings @returns {Promise<string[]>}
+ */
+async function settle(connection, path, query, ids, settings) {
+  const request = { key: newKey(), body: JSON.stringify(ids), type: "application/json", isUpkeep: true, ...settings };
   try {
-    return await connection.call("POST", "/ack", {}, request);
+    return await connection.call("POST", path, query, request);
   } catch (error) {
-    // A proxy may limit the request size.
-    if (error.status !== 413 || ids.length === 1) throw error;
-    const half = ids.length >> 1;
-    return [...await ack(connection, ids.slice(0, half), limit), ...await ack(connection, ids.slice(half), limit)];
+    if (!isTooLarge(error) || ids.length === 1) throw error;
+    const first = await settle(connection, path, query, ids.slice(0, ids.length >> 1), settings);
+    return [...first, ...await settle(connection, path, query, ids.slice(ids.length >> 1), settings)];
   }
 }
 
-/** @param {import("./jobnode.mjs").Result} result */
+/**
+ * A consumer calls `pull` and `ack`, which a subclass may override, and so cannot pass them more arguments. They find the limit
+ * of its request here, by the pull's key or the array of IDs.
+ * @type {Map<unknown, Deadline>}
+ */
+const consumerLimits = new Map();
+
+/** @template T @param {unknown} argument @param {Deadline} limit @param {() => Promise<T>} call */
+async function withLimit(argument, limit, call) {
+  consumerLimits.set(argument, limit);
+  try {
+    return await call();
+  } finally {
+    consumerLimits.delete(argument);
+  }
+}
+
+/** @param {Result} result */
 const describeResult = ({ id, name }) => `the result of ${name || "a job"} (${id})`;
 
 /** @param {string} reason */
@@ -2827,18 +3271,20 @@ const NOT_A_PLAIN_FUNCTION = "process cannot take a generator: its body would no
 
 /**
  * One of the concurrent loops of `process`. Whatever ends it stops the others too.
- * @param {Consumer} consumer @param {import("./jobnode.mjs").Handler} handler
- * @param {import("./jobnode.mjs").ProcessOptions["onFailure"]} onFailure @param {AbortSignal} signal
+ * @param {Consumer} consumer @param {Handler} handler
+ * @param {ProcessOptions["onFailure"]} onFailure @param {AbortSignal} signal
  */
 async function runHandlers(consumer, handler, onFailure, signal) {
   for (let result; (result = await consumer.next());) {
+    /** @type {number | undefined} */
     let delay = consumer.backoff(result);
     try {
       const returned = await handler(result, signal);
-      if (/Generator$/.test(returned?.[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
+      if (Array.isArray(returned)) await Promise.all(returned);
+      if (/Generator$/.test(Object(returned)[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
       else delay = undefined;
     } catch (error) {
-      if (signal.aborted && (error === signal.reason || error?.name === "AbortError")) {
+      if (signal.aborted && (error === signal.reason || Object(error).name === "AbortError")) {
         delay = MIN_LEASE;
       } else if (onFailure) {
         await (async () => onFailure(result, error))().catch(fatal => consumer.stop(fatal ?? error));
@@ -2856,19 +3302,31 @@ async function runHandlers(consumer, handler, onFailure, signal) {
 class Pull {
   key = "";
   top = 1;
-  /** The results that are waiting or running. @type {Set<import("./jobnode.mjs").Result>} */
-  unfinished = new Set();
+  lease = 0;
+  /** Whether the cluster is older than 0.28, so that only the end of the lease can return its single result. */
+  returnsByLease = false;
+  /** The IDs of all its results. @type {string[]} */
+  ids = [];
+  /** For each of them, a state such as WAITING. @type {Int32Array} */
+  states = new Int32Array();
+  /** How many are waiting or running. */
+  unfinished = 0;
   /** The IDs that are still to be acknowledged. @type {string[]} */
   succeeded = [];
-  /** For each result that has ended otherwise, the seconds until it should be delivered again. @type {number[]} */
-  delays = [];
-  /** Ends the pause between two updates. */
+  /** Ends the pause between two updates. @type {(value?: unknown) => void} */
   wake = () => {};
   /** Settles when the update in progress has ended, or has had a second. @type {Promise<unknown> | undefined} */
   updating;
   /** Settles once nothing is left to tell the node. @type {Promise<void> | undefined} */
   settled;
 }
+
+/** @typedef {{ pull: Pull, index: number, result: Result }} Delivery */
+
+/**
+ * @typedef {{ count: number, lease: number, retryDelay?: number, signal?: AbortSignal, outlastsOutages?: boolean }}
+ *   ConsumerSettings
+ */
 
 /**
  * Leases results for `process` and `results`, which take each with `next`, and report its end with `finish`.
@@ -2877,6 +3335,7 @@ class Pull {
  * request that fails while its pull is still open is only worth a warning.
  */
 class Consumer {
+  #cluster;
   #connection;
   #source;
   #findStall;
@@ -2885,8 +3344,11 @@ class Consumer {
   #signal;
   #outlastsOutages;
   #needed;
+  /** @type {string | undefined} */
   #warning;
+  /** @type {import("node:worker_threads").Worker | null | undefined} */
   #renewer;
+  /** @type {unknown} */
   #error;
   #yieldAt = 0;
   // The first ends the search for results, and the second all other requests.
@@ -2895,22 +3357,24 @@ class Consumer {
   /** @type {Set<Pull>} */
   #pulls = new Set();
   #isPulling = false;
-  /** @type {{ pull: Pull, result: import("./jobnode.mjs").Result }[]} */
+  #canNack = false;
+  /** @type {Delivery[]} */
   #waiting = [];
-  /** @type {Map<import("./jobnode.mjs").Result, Pull>} */
+  /** @type {Map<Result, Delivery>} */
   #running = new Map();
-  /** The calls of `next` that wait for a change. @type {(() => void)[]} */
+  /** The calls of `next` that wait for a change. @type {((value?: unknown) => void)[]} */
   #idle = [];
   /** @type {number[]} */
   #successTimes = [];
   #onAbort = () => this.stop();
 
   /**
-   * @param {Connection} connection @param {{ batch: string, client?: string }} source
+   * @param {Cluster} cluster @param {Connection} connection @param {{ batch: string, client?: string }} source
    * @param {(limit: Deadline) => Promise<string | undefined>} findStall
-   * @param {{ count: number, lease: number, retryDelay?: number, signal?: AbortSignal, outlastsOutages?: boolean }} settings
+   * @param {ConsumerSettings} settings
    */
-  constructor(connection, source, findStall, { count, lease, retryDelay = 1, signal, outlastsOutages = false }) {
+  constructor(cluster, connection, source, findStall, { count, lease, retryDelay = 1, signal, outlastsOutages = false }) {
+    this.#cluster = cluster;
     this.#connection = connection;
     this.#source = source;
     this.#findStall = findStall;
@@ -2943,21 +3407,27 @@ class Consumer {
         await this.#awaitUpdates();
         this.#yieldAt = performance.now() + 100;
       }
-      const { pull, result } = this.#waiting.shift() ?? {};
-      if (result) {
-        this.#running.set(result, pull);
-        return result;
+      const entry = this.#waiting.shift();
+      if (!entry) continue;
+      if (Atomics.compareExchange(entry.pull.states, entry.index, WAITING, NOTHING_TO_RETURN) === WAITING) {
+        this.#running.set(entry.result, entry);
+        return entry.result;
       }
+      // The worker thread has given it up while a handler blocked this one.
+      this.#end(entry);
     }
   }
 
   /**
    * Without a `delay`, the result has succeeded. Otherwise it should be delivered again after that many seconds.
-   * @param {import("./jobnode.mjs").Result} result @param {number} [delay]
+   * @param {Result} result @param {number} [delay]
    */
   finish(result, delay) {
-    this.#end(this.#running.get(result), result, delay);
+    const entry = /** @type {Delivery} */ (this.#running.get(result)), { pull, index } = entry;
+    if (delay === undefined) pull.succeeded.push(pull.ids[index]);
+    else Atomics.store(pull.states, index, Math.round(1000 * delay));
     this.#running.delete(result);
+    this.#end(entry);
     if (delay !== undefined) return;
     if (this.#successTimes.push(performance.now()) > 1000) this.#successTimes.shift();
     if (--this.#needed <= 0) this.#wakeIdle();
@@ -2967,7 +3437,7 @@ class Consumer {
   stop(error) {
     this.#error ??= error;
     this.#stopped.abort();
-    for (const { pull, result } of this.#waiting.splice(0)) this.#end(pull, result, MIN_LEASE);
+    this.#returnWaiting(() => true);
     this.#wakeIdle();
   }
 
@@ -2996,12 +3466,18 @@ class Consumer {
     return Promise.all(Array.from(this.#pulls, pull => pull.updating));
   }
 
-  /** @param {Pull} pull @param {import("./jobnode.mjs").Result} result @param {number} [delay] */
-  #end(pull, result, delay) {
-    pull.unfinished.delete(result);
-    if (delay === undefined) pull.succeeded.push(result.id);
-    else pull.delays.push(delay);
-    if (pull.unfinished.size === 0) pull.wake();
+  /** @param {(entry: Delivery) => boolean} isChosen */
+  #returnWaiting(isChosen) {
+    for (const entry of this.#waiting.filter(isChosen)) {
+      Atomics.store(entry.pull.states, entry.index, UNSTARTED);
+      this.#end(entry);
+    }
+    this.#waiting = this.#waiting.filter(entry => !isChosen(entry));
+  }
+
+  /** @param {Delivery} entry */
+  #end({ pull }) {
+    if (--pull.unfinished === 0) pull.wake();
   }
 
   #startPull() {
@@ -3019,23 +3495,33 @@ class Consumer {
   /** Waits for results, and offers them to `next`. @param {Pull} pull */
   async #open(pull) {
     const { signal } = this.#stopped, limit = new Deadline({ signal });
-    let found = [];
+    let found;
     try {
-      const polled = await this.#poll(pull, limit), shortest = Math.min(...polled.map(result => this.backoff(result)));
-      // A result may kill the process, which then cannot set its backoff.
-      found = polled.length > 0 && shortest > this.#lease ? await this.#setLease(pull, shortest, limit) : polled;
+      found = await this.#poll(pull, limit);
+      // A result may kill the process, which then cannot set its backoff. A new process pulls it alone.
+      pull.lease = Math.max(this.#lease, found.length === 1 ? this.backoff(found[0]) : 0);
+      if (pull.lease > this.#lease) found = await this.#setLease(pull, pull.lease, limit);
     } catch (error) {
       if (error !== signal.reason) throw error;
       // The node may have leased results whose response was not read.
       pull.top = 1;
-      pull.delays.push(MIN_LEASE);
+      pull.lease = RELEASE_MS / 1000;
+      found = await this.#setLease(pull, pull.lease, new Deadline({ signal: this.#closed.signal }));
     }
     if (found.length > 0 && this.#renewer === undefined) this.#renewer = await startRenewer();
     // For the same reason as above, earlier successes should be acknowledged first.
     await this.#awaitUpdates();
-    pull.unfinished = new Set(found);
+    this.#canNack = found.some(result => result.canNack);
+    pull.returnsByLease = found.length === 1 && !this.#canNack;
+    pull.ids = found.map(result => result.id);
+    pull.states = new Int32Array(new (this.#renewer ? SharedArrayBuffer : ArrayBuffer)(4 * found.length));
+    pull.unfinished = found.length;
     if (found.length > 0) this.#delegateRenewal(pull);
-    this.#waiting.push(...found.map(result => ({ pull, result })));
+    if (this.#canNack) {
+      const everyMs = MAX_WAITING_MS + 1000;
+      this.#delegate(pull, { name: `nack ${pull.key}`, path: "/nack", everyMs, jobs: pull.ids, states: pull.states });
+    }
+    this.#waiting.push(...found.map((result, index) => ({ pull, index, result })));
     this.#isPulling = false;
     if (signal.aborted) this.stop();
     this.#wakeIdle();
@@ -3044,12 +3530,12 @@ class Consumer {
   /** @param {Pull} pull @param {Deadline} limit */
   async #poll(pull, limit) {
     // The first poll is short, so that an obstacle is reported early.
-    for (let checkAt = performance.now() + 1000, wait = 2; !limit.signal.aborted; await sleep(200, limit.signal)) {
-      // About a second of work: a slow or failing result gets a lease of its own, and other consumers get their share.
+    for (let checkAt = performance.now() + 1000, wait = 2; !limit.signal?.aborted; await sleep(200, limit.signal)) {
+      // About a second of work. A cluster before 0.28 cannot take single results back, so there each has its own pull.
       const since = performance.now() - 1000, recent = this.#successTimes.filter(at => at >= since).length;
-      pull.top = Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size)));
+      pull.top = this.#canNack ? Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size))) : 1;
       pull.key = await newPullKey();
-      const found = await sendPull(this.#connection, pull.top, this.#source, this.#lease, { key: pull.key, wait, limit });
+      const found = await this.#setLease(pull, this.#lease, limit, wait);
       if (found.length > 0) return found;
       if (performance.now() > checkAt) {
         await this.#warnIfStalled();
@@ -3059,10 +3545,10 @@ class Consumer {
     return [];
   }
 
-  /** Acknowledges once a second and renews every third of the lease, until every result has ended. @param {Pull} pull */
+  /** Settles results once a second and renews every third of the lease, until every result has ended. @param {Pull} pull */
   async #keep(pull) {
-    const interval = 1000 * this.#lease / 3;
-    for (let renewAt = performance.now() + interval; pull.unfinished.size > 0;) {
+    const interval = 1000 * this.#lease / 3, returnAt = performance.now() + MAX_WAITING_MS;
+    for (let renewAt = performance.now() + interval; pull.unfinished > 0;) {
       let timer;
       await new Promise(wake => {
         pull.wake = wake;
@@ -3071,7 +3557,8 @@ class Consumer {
         timer.unref?.();
       });
       clearTimeout(timer);
-      if (pull.unfinished.size === 0) break;
+      if (performance.now() >= returnAt) this.#returnWaiting(entry => entry.pull === pull);
+      if (pull.unfinished === 0) break;
       const isLeaseDue = performance.now() >= renewAt;
       if (isLeaseDue) renewAt = performance.now() + interval;
       await this.#update(pull, isLeaseDue).catch(error => {
@@ -3083,7 +3570,7 @@ class Consumer {
       });
     }
     this.#renewer?.postMessage({ name: pull.key });
-    await this.#update(pull, true);
+    await this.#update(pull, false).finally(() => this.#renewer?.postMessage({ name: `nack ${pull.key}` }));
   }
 
   /** @param {Pull} pull @param {boolean} isLeaseDue */
@@ -3094,42 +3581,52 @@ class Consumer {
     return update;
   }
 
-  /** Acknowledges the successes, and sets the lease of the other results. @param {Pull} pull @param {boolean} isLeaseDue */
+  /** Settles the results that have ended, and renews the lease of the others. @param {Pull} pull @param {boolean} isLeaseDue */
   async #sendUpdate(pull, isLeaseDue) {
-    const limit = new Deadline({ signal: this.#closed.signal }), ids = [...pull.succeeded];
-    if (ids.length > 0) await ack(this.#connection, ids, limit);
-    pull.succeeded.splice(0, ids.length);
-    if (!isLeaseDue || pull.unfinished.size + pull.delays.length === 0) return;
-    const held = new Set((await this.#setLease(pull, this.#leaseOf(pull), limit)).map(({ id }) => id));
-    if (pull.unfinished.size > 0) this.#delegateRenewal(pull);
+    const limit = new Deadline({ signal: this.#closed.signal }), ids = [...pull.succeeded], successes = ids.length;
+    if (successes > 0) await withLimit(ids, limit, () => this.#cluster.ack(ids));
+    pull.succeeded.splice(0, successes);
+    const states = [...pull.states];
+    for (const state of new Set(states.filter(state => state !== WAITING && state !== NOTHING_TO_RETURN))) {
+      await this.#handBack(pull, pull.ids.filter((_, index) => states[index] === state), state, limit);
+      states.forEach((each, index) => each === state && Atomics.store(pull.states, index, NOTHING_TO_RETURN));
+    }
+    if (!isLeaseDue || pull.unfinished === 0) return;
+    const held = new Set((await this.#setLease(pull, pull.lease, limit)).map(({ id }) => id));
+    if (pull.unfinished > 0) this.#delegateRenewal(pull);
     // If the lease had already expired, another consumer may hold the results now.
-    const isLost = entry => entry.pull === pull && !held.has(entry.result.id);
-    for (const { result } of this.#waiting.filter(isLost)) this.#end(pull, result, MIN_LEASE);
-    this.#waiting = this.#waiting.filter(entry => !isLost(entry));
+    this.#returnWaiting(entry => entry.pull === pull && !held.has(entry.result.id));
   }
 
-  /** @param {Pull} pull */
-  #leaseOf({ unfinished, delays }) {
-    const shortest = Math.min(...delays, ...Array.from(unfinished, result => this.backoff(result)));
-    return unfinished.size > 0 ? Math.max(this.#lease, shortest) : shortest;
+  /** @param {Pull} pull @param {string[]} ids @param {number} state @param {Deadline} limit */
+  async #handBack(pull, ids, state, limit) {
+    if (pull.returnsByLease) {
+      await this.#setLease(pull, state === UNSTARTED ? MIN_LEASE : state / 1000, limit);
+      return;
+    }
+    const query = state === UNSTARTED ? { unstarted: true } : { delay: `${state}ms` };
+    await settle(this.#connection, "/nack", query, ids, { key: pull.key, limit }).catch(error => {
+      // A failover has led to an older node.
+      if (error.status !== 501 && !isUnknownToNode(error)) throw error;
+      warn(`results could not be handed back, so they return when their lease ends: ${error.message}`);
+    });
   }
 
-  /** @param {Pull} pull @param {number} seconds @param {Deadline} limit */
-  #setLease({ top, key }, seconds, limit) {
-    return sendPull(this.#connection, top, this.#source, seconds, { key, limit, isUpkeep: true });
+  /** @param {Pull} pull @param {number} lease @param {Deadline} limit */
+  #setLease({ top, key }, lease, limit, wait = 0) {
+    return withLimit(key, limit, () => this.#cluster.pull(top, { ...this.#source, lease, wait, key }));
   }
 
   /** Has the worker thread renew the lease, unless this thread does so first. @param {Pull} pull */
   #delegateRenewal(pull) {
+    const path = `/pullCompleted?${toQuery({ top: pull.top, ...this.#source, lease: time(pull.lease) })}`;
+    this.#delegate(pull, { name: pull.key, path, everyMs: Math.ceil(500 * this.#lease) });
+  }
+
+  /** @param {Pull} pull @param {{ name: string, path: string, everyMs: number, jobs?: string[], states?: Int32Array }} task */
+  #delegate({ key }, task) {
     const target = this.#connection.getTarget();
-    this.#renewer?.postMessage({
-      ...target,
-      name: pull.key,
-      method: "POST",
-      path: `/pullCompleted?${new URLSearchParams({ top: pull.top, ...this.#source, lease: time(this.#leaseOf(pull)) })}`,
-      headers: [...target.headers, ["Idempotency-Key", pull.key]],
-      everyMs: Math.ceil(500 * this.#lease),
-    });
+    this.#renewer?.postMessage({ ...target, ...task, method: "POST", headers: [...target.headers, ["Idempotency-Key", key]] });
   }
 
   async #warnIfStalled() {

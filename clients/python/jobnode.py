@@ -8,6 +8,20 @@
 
 If a node fails, the client retries on another one with the same idempotency key, so every job is enqueued exactly once
 and no result is lost. `process` uses leases: whatever a crashed consumer left unacknowledged is redelivered.
+
+The parts of this file, in order:
+
+    Constants
+    Public types            the errors, Result, Job, Sender, Batch and Change
+    Deadlines               timeouts, cancellation, and the connections that threads share
+    Logins                  finding a saved login
+    Requests                HTTP, failover and retries
+    Cluster                 the public calls
+    Sending                 hashing and submitting jobs and files
+    Consuming               leases, for `process` and `results`
+    Fields and messages     converting arguments and responses, and warnings
+    Addresses and sockets   variables, URLs, redirects, connecting, and error responses
+    Names and streams       escaping names, and reading an input only once
 """
 
 from __future__ import annotations
@@ -15,6 +29,7 @@ from __future__ import annotations
 import base64
 import collections
 import contextlib
+import contextvars
 import copy
 import email.utils
 import errno
@@ -58,6 +73,8 @@ __all__ = ["Batch", "Change", "Cluster", "Data", "EnqueueError", "IncompleteBatc
 Data = Union[bytes, bytearray, memoryview, str, os.PathLike[str], IO[Any], Iterator[bytes]]
 _AnyPath = Union[str, bytes, os.PathLike[str]]
 _State = TypeVar("_State")
+
+# ---- Constants ----
 
 # Up to this size, handing data to a thread costs more than hashing it, and `enqueue` sends text and bytes as they are.
 _TINY_BYTES = 16 << 10
@@ -109,6 +126,12 @@ _MAX_LEASE_SECONDS = 12 * 3600
 # How long a consumer that is stopped tries to acknowledge and release its results.
 _RELEASE_SECONDS = 5
 
+# A pull is about a second of work. What has not been started after this long is left to other consumers.
+_MAX_WAITING_SECONDS = 2
+
+# A failover or an election takes less, and is not worth a warning.
+_MIN_OUTAGE_SECONDS = 3
+
 # The key of an `enqueue_many` call that was given none. It names the call's sender, and the prefix of its jobs' keys.
 _GENERATED_KEY = re.compile(r"generated:([\da-f]{12}):([\da-f]{32})")
 
@@ -144,6 +167,8 @@ _CREDENTIALS = re.compile(r"(?:[^/]*|[^/\[]*:(?!\d+/).*)@")
 _ADDRESS = re.compile(
     r"(\[.+]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-f]*:[^/]*)(?::(\d+))?(/.*)?", re.IGNORECASE)
 
+
+# ---- Public types ----
 
 class Refused(Exception):
     """The cluster rejected a request. `kind` is the stable problem type ("iterations-invalid"); the message says what to do."""
@@ -191,7 +216,7 @@ class IncompleteBatch(Exception):
 class Result:
     """A job's result. `result` has 128 hexadecimal digits if `hash` is sha512, and 64 if it is sha256.
 
-    `deliveries` is the number of leased deliveries, including this one, or None if this pull had no lease.
+    `deliveries` counts the attempts, including this one, and the pulls of consumers that died. It is None without a lease.
     """
 
     id: str
@@ -273,6 +298,8 @@ class Change:
     dry_run_id: str | None = None
 
 
+# ---- Deadlines ----
+
 class _Aborted(Exception):
     """A request was abandoned, because its `_Abort` was set."""
 
@@ -314,9 +341,9 @@ class _Deadline:
     abort: _Abort | None = None
 
     @staticmethod
-    def of_wait(end: float, has_answer: bool) -> _Deadline:
+    def of_wait(end: float, has_answer: bool, abort: _Abort | None) -> _Deadline:
         """However short a wait is, a slow node gets the time to answer it once."""
-        return _Deadline(end + 1, 0.1 if has_answer else 5)
+        return _Deadline(end + 1, 0.1 if has_answer else 5, abort)
 
     @property
     def has_passed(self) -> bool:
@@ -325,6 +352,17 @@ class _Deadline:
     def allowance(self) -> float:
         """The seconds that a step may take if it begins now."""
         return min(max(self.at - time.monotonic(), self.min_attempt), threading.TIMEOUT_MAX / 2)
+
+    def wait(self, attempt: Callable[[float], object]) -> bool:
+        """Waits for something that other threads control. `attempt` gets a timeout, and returns whether it has succeeded."""
+        if not self.abort:
+            return bool(attempt(self.allowance()))
+        end = time.monotonic() + self.allowance()
+        while not attempt(max(0, min(0.1, end - time.monotonic()))):
+            self.abort.check()
+            if time.monotonic() >= end:
+                return False
+        return True
 
     def sleep(self, seconds: float) -> None:
         seconds = max(0, min(seconds, self.at - time.monotonic()))
@@ -335,6 +373,31 @@ class _Deadline:
 
 
 _NO_DEADLINE = _Deadline()
+
+
+@contextlib.contextmanager
+def _stoppable(stop: threading.Event | None) -> Iterator[_Abort | None]:
+    """Yields what ends the requests of a wait once `stop` is set. The wait then raises CancelledError."""
+    def watch(event: threading.Event) -> None:
+        while not abort.is_set():
+            if event.wait(0.1):
+                abort.set()
+
+    if stop is None:
+        yield None
+        return
+    if inspect.iscoroutinefunction(stop.wait):
+        raise TypeError("stop must be a threading.Event: that of asyncio does not work across threads.")
+    abort = _Abort()
+    try:
+        if stop.is_set():
+            raise _Aborted
+        threading.Thread(target=watch, args=[stop], name="jobnode stop", daemon=True).start()
+        yield abort
+    except _Aborted:
+        raise futures.CancelledError("The wait was stopped. That cancels no job.") from None
+    finally:
+        abort.set()
 
 
 class _Shared:
@@ -350,14 +413,10 @@ class _Shared:
         self.requests = threading.Semaphore(100)
         self.long_polls = threading.Semaphore(300)
         self.upkeep = threading.Semaphore(50)
+        # Waits for jobs leave some long polls to pulls.
+        self.waits = threading.Semaphore(250)
         # A discovery's result is False if its own caller gave up.
         self.discoveries: dict[_Connection, futures.Future[bool]] = {}
-
-    def has_free_long_poll(self) -> bool:
-        is_free = self.long_polls.acquire(blocking=False)
-        if is_free:
-            self.long_polls.release()
-        return is_free
 
 
 _shared = _Shared()
@@ -377,6 +436,8 @@ class _Unreachable(urllib.error.URLError):
 class _ComputeOnlyError(ssl.SSLError):
     """A compute-only node has answered at an address that the user has not named."""
 
+
+# ---- Logins ----
 
 class _Login:
     """A cluster's addresses, CA and token, as `jobnode login` saves them for a user, and a node keeps them in its data."""
@@ -425,7 +486,7 @@ class _Login:
         reached = [node for node in self.nodes + voters if node and _url(node, "https") == reporter]
         # A new leader may not know every address yet, and those that it knows may be out of reach.
         kept = [] if reached and all(voters) else self.nodes
-        nodes: list[str] = list(dict.fromkeys(filter(None, reached + self._via + voters + kept)))[:_MAX_SAVED_NODES]
+        nodes = [node for node in dict.fromkeys(reached + self._via + voters + kept) if node][:_MAX_SAVED_NODES]
         if nodes[0] == self.nodes[0] and set(nodes) == set(self.nodes):
             return
         self.nodes = nodes
@@ -635,6 +696,8 @@ def _is_node_at_default() -> bool:
     return False
 
 
+# ---- Requests ----
+
 class _Http:
     """Sends single requests with the client's token and CA.
 
@@ -837,6 +900,27 @@ class _Nodes:
         answers.put(node if is_usable else None)
 
 
+class _OutageReport:
+    """Reports each outage once, however many requests meet it, and then its end."""
+
+    def __init__(self) -> None:
+        self._began_at = math.inf
+        self._is_reported = False
+
+    def add(self, failure: str, is_urgent: bool) -> None:
+        now = time.monotonic()
+        self._began_at = min(self._began_at, now)
+        if (is_urgent or now - self._began_at >= _MIN_OUTAGE_SECONDS) and not self._is_reported:
+            self._is_reported = True
+            _warn(f"{failure} Retrying.")
+
+    def end(self) -> None:
+        self._began_at = math.inf
+        if self._is_reported:
+            self._is_reported = False
+            _warn("the cluster answers again.")
+
+
 class _Connection:
     """The transport of a `Cluster`: it repeats each request, on one node or another, until there is a final answer."""
 
@@ -855,13 +939,13 @@ class _Connection:
         self._retry_timeout = retry_timeout
         self._discover_at = 0.0
         self._is_supported = False
-        self._has_warned = False
+        self._report = _OutageReport()
         # The time of the first failure since any request last succeeded, and the latest error.
         self._outage: tuple[float, Exception] | None = None
 
     def __getstate__(self) -> dict[str, Any]:
         """Monotonic time is not comparable across machines."""
-        return {**vars(self), "_discover_at": 0.0, "_outage": None}
+        return {**vars(self), "_discover_at": 0.0, "_outage": None, "_report": _OutageReport()}
 
     def status(self, limit: _Deadline) -> dict[str, Any]:
         return dict(self.call("GET", "/status", {}, limit=limit))
@@ -906,6 +990,9 @@ class _Connection:
                         found = read(parse(response))
                 if is_status:
                     self._learn(nodes, node, found)
+                else:
+                    # A node without a leader has a status too.
+                    self._report.end()
                 nodes.succeed(node)
                 self._hint = ""
                 self._outage = None
@@ -932,8 +1019,7 @@ class _Connection:
                 limit.abort.check()
             if limit.has_passed or not node:
                 raise TimeoutError(f"The timeout passed before the cluster had answered: {error}")
-            if not isinstance(error, Refused):
-                self._warn_if_never_reached(node, error)
+            self._report_failure(node, error)
             # Backpressure is no fault of the address.
             is_backpressure = isinstance(error, Refused) and error.status == 429
             if not is_backpressure:
@@ -1012,7 +1098,7 @@ class _Connection:
             if discovery is own:
                 self._lead_discovery(own, limit)
                 return
-            if not futures.wait([discovery], limit.allowance()).done:
+            if not limit.wait(lambda seconds: futures.wait([discovery], seconds).done):
                 raise TimeoutError("The timeout passed before the cluster had answered.")
             if error := discovery.exception():
                 # A caller may add its key to the error.
@@ -1051,10 +1137,12 @@ class _Connection:
         versions = [(int(version[1]), int(version[2])) for version in found if version]
         return bool(versions) and 2 * versions.count(min(versions)) <= len(versions)
 
-    def _warn_if_never_reached(self, node: str, error: Exception) -> None:
-        if not self._nodes.has_answered and not self._has_warned:
-            self._has_warned = True
-            _warn(f"{self._describe_unreachable(node, error)} Retrying.")
+    def _report_failure(self, node: str, error: Exception) -> None:
+        """An address that has never answered may be wrong, so it is named at once. A full queue is no outage."""
+        if not isinstance(error, Refused):
+            self._report.add(self._describe_unreachable(node, error), is_urgent=not self._nodes.has_answered)
+        elif error.status not in (429, 507):
+            self._report.add(f"{node}: {error}", is_urgent=False)
 
 
 class _Scope:
@@ -1077,6 +1165,8 @@ class _Scope:
         query = {**query, **self._client}
         return self._connection.call("GET", path, query, limit=limit, own_jobs=self.is_own is None, parse=parse)
 
+
+# ---- Cluster ----
 
 class Cluster:
     """A client for one cluster.
@@ -1289,7 +1379,7 @@ class Cluster:
         ids = [ids] if isinstance(ids, str) else list(ids)
         done: list[str] = []
         for begin in range(0, len(ids), 4096):
-            done += _ack(self._connection, ids[begin:begin + 4096])
+            done += _settle(self._connection, "/ack", {}, ids[begin:begin + 4096])
         return done
 
     def process(
@@ -1297,7 +1387,7 @@ class Cluster:
         client: str = _UNSET, lease: float = 60, retry_delay: float = 1,
         on_failure: Callable[[Result, Exception], object] | None = None, stop: threading.Event | None = None,
     ) -> None:
-        """Calls `handler` for each result, and acknowledges the result once it has returned.
+        """Calls `handler` for each result, and acknowledges the result once it has returned. A Future is waited for.
 
         Returns after `count` successes, or once `stop` is set and the running handlers have ended. Up to `concurrency` handlers
         run at once: one on the calling thread, and the others on threads of their own. Leases are renewed meanwhile.
@@ -1371,27 +1461,38 @@ class Cluster:
         """Returns a job's state without pulling its result."""
         return self._job(job, 0)
 
-    def wait(self, job: str, timeout: float | None = None) -> Job:
+    def wait(self, job: str, timeout: float | None = None, *, stop: threading.Event | None = None) -> Job:
         """Waits until the job is finished. If that takes longer than `timeout` seconds, raises TimeoutError.
 
-        Logs a warning if the job is paused.
+        Logs a warning if the job is paused. Once `stop` is set, ends its request, and raises concurrent.futures.CancelledError.
         """
-        end = time.monotonic() + (math.inf if timeout is None else timeout)
-        # The first poll is short, so that a pause is reported early.
-        poll = 2
+        start = time.monotonic()
+        end = start + (math.inf if timeout is None else timeout)
         last: Job | None = None
-        while True:
-            # While more waits are open than there are slots, they take turns.
-            wait = min(poll if _shared.has_free_long_poll() else 1, max(0, end - time.monotonic()))
-            found, cause = _look(functools.partial(self._job, job, wait), end, last)
-            if found.state not in ("pending", "running"):
-                return found
-            if found.paused and not (last and last.paused):
-                _warn_of_pause(f"job {job}")
-            if time.monotonic() >= end:
-                raise TimeoutError(
-                    f"The job is still {found.state} after {timeout} s. Wait for it again, or cancel it.") from cause
-            poll, last = 20, found
+
+        def poll(limit: _Deadline) -> Job:
+            # If other waits have all places, this one looks at once, and again whenever its age has doubled.
+            now, places = time.monotonic(), _shared.waits
+            turn = _Deadline(min(end, now + min(now - start + 0.05, 10)) if last else now, 0, limit.abort)
+            if not turn.wait(lambda seconds: places.acquire(timeout=seconds)):
+                return self._job(job, 0, limit)
+            try:
+                # The first poll is short, so that a pause is reported early.
+                return self._job(job, min(20 if last else 2, max(0, end - time.monotonic())), limit)
+            finally:
+                places.release()
+
+        with _stoppable(stop) as abort:
+            while True:
+                found, cause = _look(poll, end, last, abort)
+                if found.state not in ("pending", "running"):
+                    return found
+                if found.paused and not (last and last.paused):
+                    _warn_of_pause(f"job {job}")
+                if time.monotonic() >= end:
+                    raise TimeoutError(
+                        f"The job is still {found.state} after {timeout} s. Wait for it again, or cancel it.") from cause
+                last = found
 
     def proof(self, job: str) -> str:
         """Returns the proof of a completed job that was enqueued with `proof=True`, as `jobnode verify --proof-file` reads it."""
@@ -1416,32 +1517,34 @@ class Cluster:
 
     def wait_batch(
         self, name: str, timeout: float | None = None, *, on_progress: Callable[[Batch], object] | None = None,
-        client: str = _UNSET, all_clients: bool = False,
+        client: str = _UNSET, all_clients: bool = False, stop: threading.Event | None = None,
     ) -> Batch:
         """Waits until `batch(name)` has no unfinished jobs and no senders. Check its `cancelled`: those jobs have no result.
 
         Raises IncompleteBatch if a sender has stopped, and TimeoutError after `timeout` seconds. Logs a warning if the batch is
         paused. `on_progress` is called with the batch at least every two seconds; an exception from it ends the wait.
+        `stop` works as in `wait`.
         """
         end = time.monotonic() + (math.inf if timeout is None else timeout)
         delay, scope = 0.05, _Scope(self._connection, client, all_clients)
         last: Batch | None = None
-        while True:
-            found, cause = _look(functools.partial(self._batch, name, scope), end, last)
-            if on_progress:
-                on_progress(found)
-            if found.state == "incomplete":
-                raise IncompleteBatch(_describe_incomplete(found))
-            if found.pending == 0 and not found.senders:
-                return found
-            if found.state == "paused" and not (last and last.state == "paused"):
-                _warn_of_pause(f"batch {name}")
-            left = end - time.monotonic()
-            if left <= 0:
-                raise TimeoutError(
-                    f"Batch {name} is still {found.state} after {timeout} s. Wait for it again, or cancel it.") from cause
-            time.sleep(min(delay, left))
-            delay, last = min(2, 1.5 * delay), found
+        with _stoppable(stop) as abort:
+            while True:
+                found, cause = _look(functools.partial(self._batch, name, scope), end, last, abort)
+                if on_progress:
+                    on_progress(found)
+                if found.state == "incomplete":
+                    raise IncompleteBatch(_describe_incomplete(found))
+                if found.pending == 0 and not found.senders:
+                    return found
+                if found.state == "paused" and not (last and last.state == "paused"):
+                    _warn_of_pause(f"batch {name}")
+                left = end - time.monotonic()
+                if left <= 0:
+                    raise TimeoutError(
+                        f"Batch {name} is still {found.state} after {timeout} s. Wait for it again, or cancel it.") from cause
+                _Deadline(end, abort=abort).sleep(delay)
+                delay, last = min(2, 1.5 * delay), found
 
     def batch_results(self, name: str, *, pull: bool = False, client: str = _UNSET, all_clients: bool = False) -> list[Result]:
         """Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
@@ -1589,6 +1692,21 @@ class Cluster:
     def _job(self, job: str, wait: float, limit: _Deadline = _NO_DEADLINE) -> Job:
         return _to_job(self._connection.call("GET", f"/jobs/{urllib.parse.quote(job)}", {}, wait=wait, limit=limit))
 
+
+def _look(
+    read: Callable[[_Deadline], _State], end: float, last: _State | None, abort: _Abort | None,
+) -> tuple[_State, TimeoutError | None]:
+    """Reads a state for a wait that lasts until `end`. If that passes first, returns the last state and the timeout."""
+    limit = _Deadline.of_wait(end, last is not None, abort)
+    try:
+        return read(limit), None
+    except TimeoutError as error:
+        if not (last and limit.has_passed):
+            raise
+        return last, error
+
+
+# ---- Sending ----
 
 @dataclass(eq=False)
 class _NewJob:
@@ -2004,6 +2122,22 @@ class _RawPath:
         return os.fsdecode(self.path)
 
 
+def _upload(connection: _Connection, data: Any, query: dict[str, Any], key: str) -> str:
+    with contextlib.ExitStack() as files:
+        body, media_type = _stream(data, files), "application/octet-stream"
+        if "\0" in key:
+            # A header cannot hold this key, but a form can. Only small jobs have such keys.
+            boundary = uuid.uuid4().hex
+            part = f'--{boundary}\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'.encode()
+            form = part % (b"idempotencyKey", key.encode()) + part % (b"data", body.read()) + f"--{boundary}--\r\n".encode()
+            body, media_type, key = io.BytesIO(form), f"multipart/form-data; boundary={boundary}", ""
+        response = connection.call("PUT", "/enqueue", query, body, key, media_type=media_type)
+    _warn_of_unlisted([response])
+    return str(response["id"])
+
+
+# ---- Consuming ----
+
 @dataclass(eq=False)
 class _Pull:
     """One leased pull. The node leases its results together, and a repeat with its key sets that lease anew."""
@@ -2014,11 +2148,30 @@ class _Pull:
     unfinished: dict[str, Result] = field(default_factory=dict)
     # The IDs that are still to be acknowledged.
     succeeded: list[str] = field(default_factory=list)
-    # For each result that has ended otherwise, the seconds until it should be delivered again.
-    delays: list[float] = field(default_factory=list)
+    # The IDs that are still to be handed back, by their delay in seconds. That is None for those that were not started.
+    returned: dict[float | None, list[str]] = field(default_factory=dict)
+    lease: float = 0
+    # What the node has answered.
+    size: int = 0
+    can_nack: bool = False
+    # Of the request in progress.
+    limit: _Deadline = _NO_DEADLINE
     # Set once no result is unfinished, and once nothing is left to tell the node.
     ended: threading.Event = field(default_factory=threading.Event)
     settled: threading.Event = field(default_factory=threading.Event)
+
+    @contextlib.contextmanager
+    def sending(self, limit: _Deadline) -> Iterator[None]:
+        self.limit = limit
+        outer = _current_pull.set(self)
+        try:
+            yield
+        finally:
+            _current_pull.reset(outer)
+
+
+# A consumer calls `Cluster.pull` and `Cluster.ack`, which a subclass may override. So it cannot pass them more arguments.
+_current_pull: contextvars.ContextVar[_Pull | None] = contextvars.ContextVar("jobnode pull", default=None)
 
 
 class _Consumer:
@@ -2049,6 +2202,7 @@ class _Consumer:
         self._needed = count
         self._pulls: list[_Pull] = []
         self._is_pulling = False
+        self._can_nack = False
         self._waiting: collections.deque[tuple[_Pull, Result]] = collections.deque()
         # By the object's identity: after a lost lease, two deliveries of one job can run at once.
         self._running: dict[int, _Pull] = {}
@@ -2084,7 +2238,8 @@ class _Consumer:
         if self._is_forked:
             return
         with self._changed:
-            self._end(self._running.pop(id(result)), result, delay)
+            pull = self._running.pop(id(result))
+            self._end(pull, result, pull.succeeded if delay is None else pull.returned.setdefault(delay, []))
             if delay is None:
                 self._needed -= 1
                 self._success_times.append(time.monotonic())
@@ -2100,8 +2255,7 @@ class _Consumer:
         with self._changed:
             self._error = self._error or error
             self._stopped.set()
-            while self._waiting:
-                self._end(*self._waiting.popleft(), _MIN_LEASE_SECONDS)
+            self._return_waiting(lambda pull, result: True)
             self._changed.notify_all()
 
     def close(self, workers: Iterable[threading.Thread] = ()) -> None:
@@ -2132,7 +2286,7 @@ class _Consumer:
         for pull in list(self._pulls):
             if sys.is_finalizing() and pull.ended.is_set():
                 # A loop that was left suspended is closed only after the other threads have been frozen.
-                self._update(pull, _Deadline(time.monotonic() + _RELEASE_SECONDS), is_lease_due=True)
+                self._update(pull, _Deadline(time.monotonic() + _RELEASE_SECONDS))
                 continue
             while not pull.settled.wait(0.1):
                 if not self._is_complete:
@@ -2141,17 +2295,23 @@ class _Consumer:
                     _warn_of_release(f"no answer within {_RELEASE_SECONDS} s")
                     return
 
-    def _end(self, pull: _Pull, result: Result, delay: float | None) -> None:
+    def _return_waiting(self, is_chosen: Callable[[_Pull, Result], bool]) -> None:
+        with self._changed:
+            for _ in range(len(self._waiting)):
+                pull, result = self._waiting.popleft()
+                if is_chosen(pull, result):
+                    self._end(pull, result, pull.returned.setdefault(None, []))
+                else:
+                    self._waiting.append((pull, result))
+
+    def _end(self, pull: _Pull, result: Result, outcome: list[str]) -> None:
         del pull.unfinished[result.id]
-        if delay is None:
-            pull.succeeded.append(result.id)
-        else:
-            pull.delays.append(delay)
+        outcome.append(result.id)
         if not pull.unfinished:
             pull.ended.set()
 
     def _start_pull(self) -> None:
-        pull = _Pull()
+        pull = _Pull(lease=self._lease)
         self._is_pulling = True
         self._pulls.append(pull)
         threading.Thread(target=self._run, args=[pull], name="jobnode pull", daemon=True).start()
@@ -2177,15 +2337,14 @@ class _Consumer:
         """Waits for results, and offers them to `next`."""
         try:
             found = self._poll(pull)
-            if (shortest := min(map(self.backoff, found), default=0)) > self._lease:
-                # A result may kill the process, which then cannot set its backoff.
-                found = self._set_lease(pull, shortest, _Deadline(abort=self._stopped))
+            if len(found) == 1 and self.backoff(found[0]) > self._lease:
+                # A result may kill the process, which then cannot set its backoff. A new process pulls it alone.
+                pull.lease = self.backoff(found[0])
+                found = self._set_lease(pull, pull.lease, _Deadline(abort=self._stopped))
         except _Aborted:
-            found = []
-            if pull.key:
-                # The node may have leased results whose response was not read.
-                pull.top = 1
-                pull.delays.append(_MIN_LEASE_SECONDS)
+            # The node may have leased results whose response was not read.
+            pull.top = 1
+            found = self._set_lease(pull, _RELEASE_SECONDS, _Deadline(abort=self._closed)) if pull.key else []
         # For the same reason as above, earlier successes should be acknowledged first.
         end = time.monotonic() + 1
         for earlier in list(self._pulls):
@@ -2193,6 +2352,7 @@ class _Consumer:
                 earlier.settled.wait(max(0, end - time.monotonic()))
         with self._changed:
             pull.unfinished = {result.id: result for result in found}
+            self._can_nack = pull.can_nack
             if not found:
                 pull.ended.set()
             self._waiting.extend((pull, result) for result in found)
@@ -2206,13 +2366,12 @@ class _Consumer:
         check_at, wait = time.monotonic() + 1, 2
         while not self._stopped.is_set():
             with self._changed:
-                # About a second of work: a slow or failing result gets a lease of its own, and other consumers get their share.
+                # About a second of work. A cluster before 0.28 cannot take single results back, so there each has its own pull.
                 since = time.monotonic() - 1
                 recent = sum(at >= since for at in self._success_times)
-                pull.top = max(1, int(min(recent, self._needed - len(self._running))))
+                pull.top = max(1, int(min(recent, self._needed - len(self._running)))) if self._can_nack else 1
             pull.key = _new_pull_key()
-            limit = _Deadline(abort=self._stopped)
-            if found := _pull(self._connection, pull.top, self._source, self._lease, pull.key, wait=wait, limit=limit):
+            if found := self._set_lease(pull, self._lease, _Deadline(abort=self._stopped), wait):
                 return found
             pull.key = ""
             if time.monotonic() > check_at:
@@ -2222,46 +2381,65 @@ class _Consumer:
         return []
 
     def _keep(self, pull: _Pull) -> None:
-        """Acknowledges once a second and renews every third of the lease, until every result has ended."""
+        """Settles results once a second and renews every third of the lease, until every result has ended."""
         limit = _Deadline(abort=self._closed)
         renew_at = time.monotonic() + self._lease / 3
+        return_at = time.monotonic() + _MAX_WAITING_SECONDS
         while not pull.ended.wait(max(0, min(1, renew_at - time.monotonic()))):
             self._closed.check()
+            if time.monotonic() >= return_at:
+                self._return_waiting(lambda owner, result: owner is pull)
             is_lease_due = time.monotonic() >= renew_at
             if is_lease_due:
                 renew_at = time.monotonic() + self._lease / 3
             try:
-                self._update(pull, limit, is_lease_due)
+                self._update(pull, limit)
+                if is_lease_due and not pull.ended.is_set():
+                    self._renew(pull, limit)
             except (Refused, *_TRANSPORT_ERRORS) as error:
                 if self._outlasts_outages:
                     _warn(f"could not acknowledge results or renew their lease: {error}")
                 else:
                     self.stop(error)
-        self._update(pull, limit, is_lease_due=True)
+        self._update(pull, limit)
 
-    def _update(self, pull: _Pull, limit: _Deadline, is_lease_due: bool) -> None:
-        """Acknowledges the successes, and sets the lease of the other results."""
+    def _update(self, pull: _Pull, limit: _Deadline) -> None:
+        """Acknowledges the successes, and hands back the other results that have ended."""
         with self._changed:
-            ids = list(pull.succeeded)
-            is_open = bool(pull.unfinished)
-            delays = [*pull.delays, *map(self.backoff, pull.unfinished.values())]
-        if ids:
-            _ack(self._connection, ids, limit)
+            succeeded = list(pull.succeeded)
+            returned = {delay: list(ids) for delay, ids in pull.returned.items() if ids}
+        if succeeded:
+            with pull.sending(limit):
+                self._cluster.ack(list(succeeded))
             with self._changed:
-                del pull.succeeded[:len(ids)]
-        if not is_lease_due or not delays:
-            return
-        held = {result.id for result in self._set_lease(pull, max(min(delays), self._lease if is_open else 0), limit)}
-        with self._changed:
-            if not is_open:
-                pull.delays.clear()
-            # If the lease had already expired, another consumer may hold the results now.
-            for lost in [entry for entry in self._waiting if entry[0] is pull and entry[1].id not in held]:
-                self._waiting.remove(lost)
-                self._end(*lost, _MIN_LEASE_SECONDS)
+                del pull.succeeded[:len(succeeded)]
+        for delay, ids in returned.items():
+            self._hand_back(pull, ids, delay, limit)
+            with self._changed:
+                del pull.returned[delay][:len(ids)]
 
-    def _set_lease(self, pull: _Pull, seconds: float, limit: _Deadline) -> list[Result]:
-        return _pull(self._connection, pull.top, self._source, seconds, pull.key, limit=limit, is_upkeep=True)
+    def _hand_back(self, pull: _Pull, ids: list[str], delay: float | None, limit: _Deadline) -> None:
+        if pull.size == 1 and not pull.can_nack:
+            self._set_lease(pull, delay or _MIN_LEASE_SECONDS, limit)
+            return
+        query = {"unstarted": "true"} if delay is None else {"delay": _to_time(delay)}
+        try:
+            with pull.sending(limit):
+                _settle(self._connection, "/nack", query, ids, pull.key)
+        except Refused as rejection:
+            # A failover has led to an older node.
+            if rejection.status != 501 and not _is_unknown_to_node(rejection):
+                raise
+            _warn(f"results could not be handed back, so they return when their lease ends: {rejection}")
+
+    def _renew(self, pull: _Pull, limit: _Deadline) -> None:
+        held = {result.id for result in self._set_lease(pull, pull.lease, limit)}
+        # If the lease had already expired, another consumer may hold the results now.
+        self._return_waiting(lambda owner, result: owner is pull and result.id not in held)
+
+    def _set_lease(self, pull: _Pull, seconds: float, limit: _Deadline, wait: float = 0) -> list[Result]:
+        with pull.sending(limit):
+            return self._cluster.pull(pull.top, lease=seconds, wait=wait, key=pull.key, **self._source)
 
     def _warn_if_stalled(self) -> None:
         # The batch may have no jobs yet.
@@ -2300,13 +2478,13 @@ def _run_handlers(
         while result := consumer.next():
             delay: float | None = consumer.backoff(result)
             try:
-                returned = handler(result)
+                returned = _await_futures(handler(result))
             except KeyboardInterrupt:
                 delay = _MIN_LEASE_SECONDS
                 raise
             except Exception as error:
                 if on_failure:
-                    _require_finished(on_failure(result, error))
+                    _require_finished(_await_futures(on_failure(result, error)))
                 else:
                     _warn(f"{_describe_result(result)} failed in delivery {result.deliveries}: {type(error).__name__}: {error}. "
                           f"It is retried in {delay:g} s.")
@@ -2330,10 +2508,26 @@ def _require_plain_function(function: Any) -> None:
             raise TypeError(_NOT_A_PLAIN_FUNCTION)
 
 
+def _await_futures(returned: Any) -> object:
+    """Waits for the work that a handler has passed to an executor or a pool, and raises its error."""
+    # A program that has a pool has imported this module.
+    pools = sys.modules.get("multiprocessing.pool")
+    if isinstance(returned, futures.Future):
+        return _await_futures(returned.result())
+    if pools and isinstance(returned, pools.AsyncResult):
+        return returned.get()
+    if isinstance(returned, (list, tuple, set)):
+        return list(map(_await_futures, returned))
+    return returned
+
+
 def _require_finished(returned: object) -> None:
     """A lambda or a decorator hides the kind of its function until it is called."""
     if returned is None:
         return
+    if isinstance(returned, list):
+        for item in returned:
+            _require_finished(item)
     if inspect.iscoroutine(returned):
         returned.close()
     if inspect.isawaitable(returned) or inspect.isasyncgen(returned) or inspect.isgenerator(returned):
@@ -2348,38 +2542,34 @@ def _warn_of_release(reason: object) -> None:
     _warn(f"could not acknowledge or release the last results ({reason}). Any that are left return when their lease expires.")
 
 
-def _pull(
-    connection: _Connection, top: int, source: dict[str, str], lease: float | None, key: str, **settings: Any,
-) -> list[Result]:
+def _pull(connection: _Connection, top: int, source: dict[str, str], lease: float | None, key: str, wait: float) -> list[Result]:
     query: dict[str, Any] = {"top": top, **source, **({} if lease is None else {"lease": _to_time(lease)})}
-    return list(map(_to_result, connection.call("POST", "/pullCompleted", query, io.BytesIO(), key, **settings)))
+    pull = _current_pull.get()
+    found = connection.call(
+        "POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait, limit=pull.limit if pull else _NO_DEADLINE,
+        is_upkeep=bool(pull))
+    if pull and found and not pull.size:
+        pull.size = len(found)
+        pull.can_nack = "canNack" in found[0]
+    return list(map(_to_result, found))
 
 
-def _ack(connection: _Connection, ids: list[str], limit: _Deadline = _NO_DEADLINE) -> list[str]:
-    body = io.BytesIO(json.dumps(ids).encode())
+def _settle(connection: _Connection, path: str, query: dict[str, str], ids: list[str], key: str = "") -> list[str]:
+    """Sends an acknowledgement or a nack."""
+    body, pull = io.BytesIO(json.dumps(ids).encode()), _current_pull.get()
     try:
         return list(connection.call(
-            "POST", "/ack", {}, body, str(uuid.uuid4()), media_type="application/json", limit=limit, is_upkeep=True))
+            "POST", path, query, body, key or str(uuid.uuid4()), media_type="application/json",
+            limit=pull.limit if pull else _NO_DEADLINE, is_upkeep=True))
     except Refused as rejection:
         # A proxy may limit the request size.
         if rejection.status != 413 or len(ids) == 1:
             raise
-    return _ack(connection, ids[:len(ids) // 2], limit) + _ack(connection, ids[len(ids) // 2:], limit)
+    half = len(ids) // 2
+    return _settle(connection, path, query, ids[:half], key) + _settle(connection, path, query, ids[half:], key)
 
 
-def _upload(connection: _Connection, data: Any, query: dict[str, Any], key: str) -> str:
-    with contextlib.ExitStack() as files:
-        body, media_type = _stream(data, files), "application/octet-stream"
-        if "\0" in key:
-            # A header cannot hold this key, but a form can. Only small jobs have such keys.
-            boundary = uuid.uuid4().hex
-            part = f'--{boundary}\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'.encode()
-            form = part % (b"idempotencyKey", key.encode()) + part % (b"data", body.read()) + f"--{boundary}--\r\n".encode()
-            body, media_type, key = io.BytesIO(form), f"multipart/form-data; boundary={boundary}", ""
-        response = connection.call("PUT", "/enqueue", query, body, key, media_type=media_type)
-    _warn_of_unlisted([response])
-    return str(response["id"])
-
+# ---- Fields and messages ----
 
 def _require(name: str, value: object) -> str:
     if value is None or not str(value).strip():
@@ -2531,6 +2721,8 @@ def _new_pull_key() -> str:
     return f"once:{uuid.uuid4()}"
 
 
+# ---- Addresses and sockets ----
+
 def _variable(name: str) -> str:
     return _unwrap(os.environ.get(name, ""))
 
@@ -2578,17 +2770,6 @@ def _find_token(file: str) -> str | None:
     if not found:
         raise ValueError(f"{file or 'JOBNODE_TOKEN'} holds no token: a token has only letters, digits and -._~+/=.")
     return found[1]
-
-
-def _look(read: Callable[[_Deadline], _State], end: float, last: _State | None) -> tuple[_State, TimeoutError | None]:
-    """Reads a state for a wait that lasts until `end`. If that passes first, returns the last state and the timeout."""
-    limit = _Deadline.of_wait(end, last is not None)
-    try:
-        return read(limit), None
-    except TimeoutError as error:
-        if not (last and limit.has_passed):
-            raise
-        return last, error
 
 
 def _split_addresses(node: str | Iterable[str]) -> list[str]:
@@ -2741,7 +2922,7 @@ def _opener(ca: str | None, checks_name: bool, bypass_proxy: bool) -> urllib.req
 
 @contextlib.contextmanager
 def _hold(slots: threading.Semaphore, limit: _Deadline) -> Iterator[None]:
-    if not slots.acquire(timeout=limit.allowance()):
+    if not limit.wait(lambda seconds: slots.acquire(timeout=seconds)):
         raise TimeoutError("this program's other requests used all connections")
     try:
         yield
@@ -2819,6 +3000,8 @@ def _parse_error(rejection: urllib.error.HTTPError) -> Refused:
 def _to_refused(status: int, problem: dict[str, Any]) -> Refused:
     return Refused(status, problem["type"].rsplit("/", 1)[-1], problem["detail"])
 
+
+# ---- Names and streams ----
 
 def _short_hash(text: str) -> str:
     return hashlib.sha512(text.encode()).hexdigest()[24:32]

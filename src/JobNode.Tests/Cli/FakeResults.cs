@@ -32,6 +32,9 @@ internal sealed class FakeResults(int count)
         private set;
     }
 
+    /// <summary>The number of results that were handed back.</summary>
+    public int Nacks { get; private set; }
+
     /// <summary>In request order.</summary>
     public IReadOnlyList<string> Acknowledged
     {
@@ -48,10 +51,15 @@ internal sealed class FakeResults(int count)
     {
         if (http.Request.Path == "/ack")
         {
-            return Acknowledge(JsonSerializer.Deserialize<string[]>(new StreamReader(http.Request.Body).ReadToEnd())!);
+            return Acknowledge(ReadIds(http));
         }
 
         string key = http.Request.Headers["Idempotency-Key"]!;
+        if (http.Request.Path == "/nack")
+        {
+            return Nack(ReadIds(http), key, TimeOf(http, "delay"));
+        }
+
         int top = int.Parse(http.Request.Query["top"]!);
         TimeSpan? lease = HasLeases ? TimeOf(http, "lease") : null;
         TimeSpan wait = HasLeases ? TimeOf(http, "wait") ?? default : default;
@@ -65,7 +73,7 @@ internal sealed class FakeResults(int count)
 
         return $"[{string.Join(',', found.Select(result =>
             $"{{\"id\":\"{result.Id}\",\"result\":\"ab\",\"iterations\":3,\"completedAt\":\"now\",\"name\":\"it's {result.Id}\""
-            + $"{(lease is null ? "" : $",\"deliveries\":{result.Deliveries}")}}}"))}]";
+            + $"{(lease is null ? "" : $",\"deliveries\":{result.Deliveries},\"canNack\":true")}}}"))}]";
     }
 
     /// <summary>Without a lease, consumes the results permanently.</summary>
@@ -101,6 +109,26 @@ internal sealed class FakeResults(int count)
             return JsonSerializer.Serialize(done.Select(result => result.Id));
         }
     }
+
+    private string Nack(string[] ids, string key, TimeSpan? delay)
+    {
+        lock (_all)
+        {
+            Result[] held = [.. _all.Where(result => ids.Contains(result.Id) && result.Key == key && !result.IsGone)];
+            foreach (Result result in held)
+            {
+                result.Key = null;
+                result.LeasedUntil = (Time.GetUtcNow() + delay.GetValueOrDefault()).ToUnixTimeMilliseconds();
+                result.Deliveries -= delay is null ? 1 : 0;
+            }
+
+            Nacks += held.Length;
+            return JsonSerializer.Serialize(held.Select(result => result.Id));
+        }
+    }
+
+    private static string[] ReadIds(HttpContext http) =>
+        JsonSerializer.Deserialize<string[]>(new StreamReader(http.Request.Body).ReadToEnd())!;
 
     private static TimeSpan? TimeOf(HttpContext http, string parameter) =>
         InputParser.TryParseDuration(http.Request.Query[parameter].ToString(), needsUnit: false, out TimeSpan time, out _)

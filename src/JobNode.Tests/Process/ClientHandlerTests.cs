@@ -1,4 +1,5 @@
 using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Processes.ClientProgram;
 
@@ -88,7 +89,8 @@ public sealed class ClientHandlerTests
         results.Time.Advance(TimeSpan.FromSeconds(1));
         IReadOnlyList<FakeResults.Result> rest = results.Pull(20, "another", lease: null);
         Assert.Equal(20 - successes, rest.Count);
-        Assert.Contains(rest, result => result is { Id: "8", Deliveries: 2 });
+        Assert.Contains(node.Calls, call => call.Contains("unstarted=true"));
+        Assert.All(rest, result => Assert.Equal(result.Id == "5" ? 2 : 1, result.Deliveries));
     }
 
     /// <summary>The node holds each long poll for as long as the client does. It stops the program through a file.</summary>
@@ -121,8 +123,7 @@ public sealed class ClientHandlerTests
 
         Assert.Equal("", await RunAsync(program, node.Address, code.Replace("FILE", file)));
 
-        results.Time.Advance(TimeSpan.FromSeconds(1));
-        Assert.Single(results.Pull(1, "another", lease: null));
+        Assert.Equal(1, Assert.Single(results.Pull(1, "another", lease: null)).Deliveries);
     }
 
     [Theory]
@@ -140,7 +141,7 @@ public sealed class ClientHandlerTests
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == "/ack" ? null : results.Answer(http));
 
-        Assert.StartsWith("jobnode: could not acknowledge or release", await RunAsync(program, node.Address, code));
+        Assert.Contains("jobnode: could not acknowledge or release", await RunAsync(program, node.Address, code));
     }
 
     [Theory]
@@ -213,11 +214,11 @@ public sealed class ClientHandlerTests
     /// <summary>On a frozen clock, results 3 and 4 are pulled together. Another consumer takes them while 3 is handled.</summary>
     [Theory]
     [InlineData(Python, """
-        running, time.monotonic = time.monotonic, lambda: 0
+        real, start, time.monotonic = time.monotonic, time.monotonic(), lambda: 0
         def handle(result):
             print(result.id)
             while result.id == "3" and os.path.exists("FILE"):
-                time.monotonic = running
+                time.monotonic = lambda: real() - start
                 time.sleep(0.05)
         cluster.process(handle, count=4, lease=1)
         """)]
@@ -256,6 +257,56 @@ public sealed class ClientHandlerTests
         });
 
         Assert.Equal("1\n2\n3\n5\n", await RunAsync(program, node.Address, code.Replace("FILE", file)));
+    }
+
+    [Theory]
+    [InlineData(Python, """
+        from concurrent.futures import ThreadPoolExecutor
+        from multiprocessing.pool import ThreadPool
+        executor, pool = ThreadPoolExecutor(), ThreadPool(1)
+        ways = [lambda: executor.submit(int, "x"), lambda: [executor.submit(int, "x")], lambda: pool.apply_async(int, "x"),
+                lambda: executor.submit(int, "1")]
+        cluster.process(lambda result: ways[int(result.id) - 1](), count=1)
+        """)]
+    [InlineData(JavaScript, """
+        await cluster.process(({ id }) => [id < "4" ? Promise.reject(new Error()) : Promise.resolve()], { count: 1 });
+        """)]
+    public async Task Work_that_a_handler_returns_unfinished_is_waited_for(string program, string code)
+    {
+        var results = new FakeResults(4);
+        await using FakeNode node = await FakeNode.StartAsync(results.Answer);
+
+        await RunAsync(program, node.Address, code);
+
+        Assert.Equal(["4"], results.Acknowledged);
+    }
+
+    /// <summary>On a frozen clock, results 5 to 8 are pulled together. The first of them fails, and the second blocks.</summary>
+    [Fact]
+    public async Task A_javascript_handler_that_blocks_its_thread_holds_only_its_own_result()
+    {
+        var results = new FakeResults(10);
+        await using FakeNode node = await FakeNode.StartAsync(results.Answer);
+        string file = Path.GetTempFileName();
+        Task<string> run = RunAsync(JavaScript, node.Address, $$"""
+            performance.now = () => 0;
+            await cluster.process(({ id, deliveries }) => {
+              process.stdout.write(`${id}:${deliveries} `);
+              if (id === "5") throw new Error();
+              while (id === "6" && fs.existsSync("{{file}}")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+            }, { count: 8, onFailure() {} });
+            """);
+        try
+        {
+            await ClusterUnderTest.UntilAsync(() => results.Nacks == 3, "the other three are handed back");
+            Assert.Equal("7", Assert.Single(results.Pull(1, "another", lease: null)).Id);
+        }
+        finally
+        {
+            File.Delete(file);
+        }
+
+        Assert.Equal("1:1 2:1 3:1 4:1 5:1 6:1 8:1 9:1 10:1", (await run).TrimEnd());
     }
 
     /// <summary>A connection of sqlite3, for example, works only on the thread that has opened it.</summary>

@@ -300,7 +300,7 @@ public sealed class ClientUseTests
             if os.getpid() == parent: os.wait()
             """);
         Assert.Equal(Enumerable.Range(1, 15), output.Trim().Split('\n').Select(int.Parse).Order());
-        Assert.DoesNotContain(node.Calls, call => call.Contains("lease=1000ms"));
+        Assert.DoesNotContain(node.Calls, call => call.Contains("delay="));
     }
 
     /// <summary>

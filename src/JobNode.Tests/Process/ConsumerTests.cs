@@ -71,7 +71,7 @@ public sealed class ConsumerTests
 
         await Shell.TryAsync(Fill(program, node, "1", failing));
         Assert.Empty(results.Acknowledged);
-        Assert.Contains("lease=2000ms", node.Calls[^1]);
+        Assert.Contains("delay=2000ms", node.Calls[^1]);
         results.Time.Advance(TimeSpan.FromSeconds(2));
         await Shell.RunAsync(Fill(program, node, "1", finishing));
 
@@ -140,6 +140,34 @@ public sealed class ConsumerTests
         });
 
         Assert.Equal("1 2 3 4 5\n", await ClientProgram.RunAsync(program, node.Address, code));
+    }
+
+    [Theory]
+    [InlineData(ClientProgram.Python, """
+        class Logged(jobnode.Cluster):
+            def pull(self, top, *, batch, lease, wait, key):
+                print("pull")
+                return super().pull(top, batch=batch, lease=lease, wait=wait, key=key)
+            def ack(self, ids):
+                print("ack", *ids)
+                return super().ack(ids)
+        cluster.__class__ = Logged
+        list(cluster.results(1))
+        cluster.process(id, count=1)
+        """)]
+    [InlineData(ClientProgram.JavaScript, """
+        process.noDeprecation = true;
+        const { pull, ack } = cluster;
+        cluster.pull = (top, options) => console.log("pull") ?? pull.call(cluster, top, { ...options });
+        cluster.ack = ids => console.log("ack", ...ids) ?? ack.call(cluster, ids);
+        for await (const _ of cluster.results(1));
+        await cluster.process(() => {}, { count: 1 });
+        """)]
+    public async Task A_consumer_calls_the_pull_and_ack_of_a_subclass(string program, string code)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(new FakeResults(2).Answer);
+
+        Assert.Contains("pull\nack 1\npull\nack 2\n", await ClientProgram.RunAsync(program, node.Address, code));
     }
 
     /// <summary>The loop body freezes the client's clock, so the loop counts as fast on any machine.</summary>
