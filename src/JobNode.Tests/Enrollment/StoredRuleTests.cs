@@ -159,6 +159,24 @@ public sealed class StoredRuleTests
         Assert.Equal(["0", "2"], _rules.Current.Nodes.Take(2).Select(node => node.Identity));
     }
 
+    [Fact]
+    public void Many_removals_share_one_copy_and_end_as_single_ones_do()
+    {
+        Grant[] tokens = [.. Enumerable.Range(0, 300).Select(number => GrantOf($"{number}"))];
+        var rules = new ClusterRules { Tokens = { tokens }, Invitations = { GrantOf("expired") } };
+        RuleChange[] changes =
+            [.. tokens[1..].Select(token => new RuleChange { RemoveGrant = token.Hash }), new() { AddToken = tokens[1] }];
+        _rules.Restore(rules);
+        long before = GC.GetAllocatedBytesForCurrentThread();
+
+        // The clock is rewound after the first.
+        Array.ForEach(changes, change => _rules.Apply(change, nowMs: ReferenceEquals(change, changes[0]) ? 9 * Day : 0));
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 2_000 * tokens.Length);
+        Assert.Equal(RuleStore.ChecksumOf(new() { Tokens = { tokens[..2] }, RequiresTokens = true }), _rules.Checksum);
+        Assert.Equal(tokens, rules.Tokens);
+    }
+
     private static Grant GrantOf(string secret) => new() { Hash = Secrets.Hash(secret), ExpiresMs = Day };
 
     private static Task<CliRun> RunAsync(ClusterUnderTest cluster, int node, string line, string token = "") =>

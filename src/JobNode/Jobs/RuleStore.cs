@@ -14,11 +14,19 @@ internal sealed class RuleStore
     /// <summary>An expired invitation stays this long, so that whoever presents it learns why it is refused.</summary>
     private const long ExpiredInvitationMs = 7 * 86_400_000L;
 
+    /// <summary>
+    /// The grants that were removed at <see cref="_removedAtMs"/>, but are still in <see cref="_state"/>. Removing a client takes
+    /// a command for each of its tokens, and those share one copy.
+    /// </summary>
+    private readonly HashSet<ByteString> _removed = [];
+    private long _removedAtMs;
+    private (ClusterRules Rules, UInt128 Checksum) _state = (new(), 0);
+
     /// <summary>The message is never modified, so a snapshot or a reader may keep it.</summary>
-    public ClusterRules Current { get; private set; } = new();
+    public ClusterRules Current => FlushRemovals().Rules;
 
     /// <summary>It is 0 without rules, as in the versions that have none.</summary>
-    public UInt128 Checksum { get; private set; }
+    public UInt128 Checksum => FlushRemovals().Checksum;
 
     public bool IsEmpty => Checksum == 0;
 
@@ -27,17 +35,25 @@ internal sealed class RuleStore
 
     public void Restore(ClusterRules rules)
     {
-        Current = rules;
-        Checksum = ChecksumOf(rules);
+        _state = (rules, ChecksumOf(rules));
+        _removed.Clear();
     }
 
     public Code Apply(RuleChange change, long nowMs)
     {
-        ClusterRules rules = Current.Clone();
-        RemoveAll(rules.Invitations, invitation => invitation.ExpiresMs < nowMs - ExpiredInvitationMs);
+        if (change is { KindCase: RuleChange.KindOneofCase.RemoveGrant, Invitation.IsEmpty: true })
+        {
+            if (nowMs != _removedAtMs)
+            {
+                FlushRemovals();
+            }
 
-        // A voter has the signing key, and so can renew its own certificate long after its revocation.
-        RemoveAll(rules.Nodes, node => node.ExpiresMs < nowMs && (!node.IsRevoked || node.IsComputeOnly));
+            _removed.Add(change.RemoveGrant);
+            _removedAtMs = nowMs;
+            return Code.Ok;
+        }
+
+        ClusterRules rules = CopyUnexpired(Current, nowMs);
         bool isInvited = change.Invitation.IsEmpty || rules.Invitations.Any(known => known.Hash == change.Invitation);
         Code code = isInvited ? Apply(change, rules) : Code.Stale;
         if (code == Code.Ok)
@@ -46,6 +62,34 @@ internal sealed class RuleStore
         }
 
         return code;
+    }
+
+    private (ClusterRules Rules, UInt128 Checksum) FlushRemovals()
+    {
+        if (_removed.Count > 0)
+        {
+            ClusterRules rules = CopyUnexpired(_state.Rules, _removedAtMs);
+            RemoveGrants(rules, _removed);
+            Restore(rules);
+        }
+
+        return _state;
+    }
+
+    private static ClusterRules CopyUnexpired(ClusterRules original, long nowMs)
+    {
+        ClusterRules rules = original.Clone();
+        RemoveAll(rules.Invitations, invitation => invitation.ExpiresMs < nowMs - ExpiredInvitationMs);
+
+        // A voter has the signing key, and so can renew its own certificate long after its revocation.
+        RemoveAll(rules.Nodes, node => node.ExpiresMs < nowMs && (!node.IsRevoked || node.IsComputeOnly));
+        return rules;
+    }
+
+    private static void RemoveGrants(ClusterRules rules, HashSet<ByteString> hashes)
+    {
+        RemoveAll(rules.Tokens, token => hashes.Contains(token.Hash));
+        RemoveAll(rules.Invitations, invitation => hashes.Contains(invitation.Hash));
     }
 
     private static Code Apply(RuleChange change, ClusterRules rules)
@@ -58,8 +102,7 @@ internal sealed class RuleStore
             case RuleChange.KindOneofCase.AddInvitation:
                 return Add(rules.Invitations, change.AddInvitation);
             case RuleChange.KindOneofCase.RemoveGrant:
-                RemoveAll(rules.Tokens, token => token.Hash == change.RemoveGrant);
-                RemoveAll(rules.Invitations, invitation => invitation.Hash == change.RemoveGrant);
+                RemoveGrants(rules, [change.RemoveGrant]);
                 return Code.Ok;
             case RuleChange.KindOneofCase.Setting:
                 RemoveAll(rules.Settings, setting => setting.Flag == change.Setting.Flag);
