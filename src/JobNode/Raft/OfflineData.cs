@@ -6,6 +6,7 @@ using JobNode.Client.Http;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Platform;
+using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
@@ -76,21 +77,19 @@ internal static class OfflineData
         }
 
         using var data = new DataDirectory(directory);
+        string access = DescribeAccess(tables.Rules.Current, directory);
         SaveRules(data, tables);
         DurableFile.CreateDirectory(data.Snapshots);
         WriteSnapshot(data.Snapshots, tables);
         MarkVersion(data, tables);
         if (!tables.Rules.Current.Authority.IsEmpty && NodeCredentials.Find(directory) is null)
         {
-            return (choice.Length > 0 ? choice + "\n" : "")
+            return (choice.Length > 0 ? choice + "\n" : "") + access
                 + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. A backup has no signing key, so found "
                 + $"its cluster anew with: jobnode init --data-dir {Shell.Quote(directory)}";
         }
 
-        string rules = tables.Rules.Current.RequiresTokens
-            ? "Tokens, invitations and nodes that were revoked after this backup are valid again: revoke them once more.\n"
-            : "";
-        return (choice.Length > 0 ? choice + "\n" : "") + rules
+        return (choice.Length > 0 ? choice + "\n" : "") + access
             + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. Its node bootstraps a new cluster, which "
             + "nodes with empty data directories can join. Start it with its usual flags: "
             + $"jobnode serve --data-dir {Shell.Quote(directory)}";
@@ -106,11 +105,15 @@ internal static class OfflineData
         using DataDirectory data = Open(directory);
         (JobTables tables, _, string? corruption) = await ReadAsync(data, salvage: true, token);
         string jobs = Describe(tables) + (corruption is null ? "" : $", which may not be all, because {corruption}");
+        string access = tables.Rules.Current.Tokens.Equals(KnownRules.Load(data).Tokens)
+            ? ""
+            : " Its log has other tokens than this node last knew, and without any, the cluster may be open: check "
+                + "'jobnode tokens list' once it runs.";
         if (!apply)
         {
             return $"{directory} holds {jobs}. With --yes, this node becomes a new cluster of one. Do this only if a majority of "
                 + "the voters is lost for good, on the node with the most jobs, and never on two nodes. Jobs that only the lost "
-                + "voters had will be missing, and if those voters come back, there will be two clusters.";
+                + $"voters had will be missing, and if those voters come back, there will be two clusters.{access}";
         }
 
         string? archive = data.Archive(
@@ -121,13 +124,37 @@ internal static class OfflineData
             ? "the others with empty data directories"
             : "add the others with 'jobnode join' and empty data directories";
         return $"{directory} is now a cluster of one, with {jobs}. Start this node as usual, and {others}. The old log is in "
-            + $"{archive}.";
+            + $"{archive}.{access}";
     }
 
     /// <summary>Counts the jobs of a directory that the caller has locked, including the history that it retains.</summary>
     /// <exception cref="InvalidDataException">The data is corrupt.</exception>
     public static async Task<int> CountJobsAsync(DataDirectory data, CancellationToken token) =>
         (await ReadAsync(data, salvage: false, token)).Tables.Jobs.Count;
+
+    /// <summary>Returns a line that says who can use a cluster with the rules of a backup.</summary>
+    private static string DescribeAccess(ClusterRules rules, string directory)
+    {
+        const string Renew = "Log in again, and give programs new ones with 'jobnode tokens add'.";
+        NodeCredentials? credentials = NodeCredentials.Find(directory);
+        if (!rules.RequiresTokens)
+        {
+            return credentials is null
+                ? "This backup has no stored tokens, so the cluster will be open to anyone who can connect, unless its nodes "
+                    + "have --api-token-file. 'jobnode init' or 'jobnode tokens add' closes it.\n"
+                : $"This backup is from before 'jobnode init', so all stored tokens and invitations are dropped. {Renew}\n";
+        }
+
+        bool keepsCa = credentials is not null && NodeCredentials.FingerprintOf(credentials.ReadCa()) == rules.Authority;
+        if (!rules.Authority.IsEmpty && !keepsCa)
+        {
+            return $"{directory} lacks this backup's CA. With another one, all its stored tokens and invitations are "
+                + $"dropped. {Renew}\n";
+        }
+
+        return "Tokens, invitations and nodes that were revoked after this backup are valid again: revoke them once more. Tokens "
+            + "and invitations that were added after it are dropped.\n";
+    }
 
     /// <summary>The node must not serve the jobs without their tokens, even for the moment until it leads.</summary>
     private static void SaveRules(DataDirectory data, JobTables tables)

@@ -79,7 +79,7 @@ internal sealed class KnownRules
     }
 
     /// <summary>A corrupt copy admits no stored token, and no caller without one, until a leader replaces it.</summary>
-    private static ClusterRules Load(DataDirectory directory)
+    public static ClusterRules Load(DataDirectory directory)
     {
         if (!File.Exists(directory.Rules))
         {
