@@ -12,12 +12,14 @@ internal static class HaltedNode
     public static RouteGroupBuilder MapJobGroup(this IEndpointRouteBuilder routes) =>
         routes.MapGroup("").WithMetadata(new JobRoute());
 
+    public static bool IsJobRoute(this HttpContext http) => http.GetEndpoint()?.Metadata.GetMetadata<JobRoute>() is not null;
+
     public static void UseHaltCheck(this WebApplication app)
     {
         var conditions = app.Services.GetRequiredService<NodeConditions>();
         app.Use((http, next) =>
         {
-            if (conditions.Halt is { } halt && http.GetEndpoint()?.Metadata.GetMetadata<JobRoute>() is not null)
+            if (conditions.Halt is { } halt && http.IsJobRoute())
             {
                 return Problems.NotReady(halt.Reason).ExecuteAsync(http);
             }

@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Runtime;
+using JobNode.Settings;
 using JobNode.Storage;
 
 namespace JobNode.Api;
@@ -26,7 +27,7 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
             if (problem is null && !isAborted)
             {
                 var logger = http.RequestServices.GetRequiredService<ILogger<ProblemException>>();
-                LogBug(logger, error, http.Request.Path.ToUriComponent());
+                LogBug(logger, error, Printable.WithoutSecrets(http.Request.Path.ToUriComponent()));
                 problem = Problems.Internal();
             }
 

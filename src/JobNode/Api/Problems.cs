@@ -39,7 +39,7 @@ internal sealed class Problem(string name, int status, string title, string deta
     public string ToJson(HttpResponse response)
     {
         string node = response.Headers[ClusterHeaders.Node].ToString();
-        var view = new ProblemView($"/problems/{name}", title, status, Printable.Of(detail), node);
+        var view = new ProblemView($"/problems/{name}", title, status, Printable.WithoutInvitations(Printable.Of(detail)), node);
         return JsonSerializer.Serialize(view, Json.ProblemView);
     }
 
@@ -141,7 +141,7 @@ internal static class Problems
         new("batch-unknown", 404, "Batch unknown", $"{reason} 'jobnode batches' and GET /batches list them all.");
 
     public static Problem MemberUnknown(string id) => new("member-unknown", 404, "Member unknown",
-        $"No node has the ID {id}: GET /status lists the nodes.");
+        $"No node has the ID {Printable.WithoutSecrets(id)}: GET /status lists the nodes.");
 
     public static Problem PathUnknown() => new("path-unknown", 404, "Path unknown",
         "There is nothing at this path: GET /openapi.json lists the endpoints.");

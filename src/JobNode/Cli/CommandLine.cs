@@ -45,7 +45,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         }
         catch (Exception error)
         {
-            await WriteMessageAsync(MessageOf(error));
+            await WriteMessageAsync(HideSecrets(MessageOf(error), arguments));
             return error.Code;
         }
     }
@@ -58,6 +58,20 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         _ => $"this should not have happened: {error.Message.TrimEnd('.')}. "
             + "Please report it with the command and the output of 'jobnode version'.",
     };
+
+    /// <summary>Hides a secret that was pasted in place of a name or a file. Commands for jobs must still show digests.</summary>
+    private static string HideSecrets(string message, IReadOnlyList<string> arguments)
+    {
+        if (arguments is ["tokens" or "invite" or "members" or "transfer" or "config" or "login" or "join", ..])
+        {
+            foreach (string word in arguments.Where(word => word.Length > 0 && word.All(char.IsAsciiHexDigit)))
+            {
+                message = message.Replace(word, Printable.WithoutSecrets(word), StringComparison.Ordinal);
+            }
+        }
+
+        return Printable.WithoutInvitations(message);
+    }
 
     private async Task<int> RunVerbAsync(ParsedArguments arguments, CancellationToken cancellation)
     {

@@ -67,7 +67,7 @@ internal static class UsageErrors
             yield return Suggestions.ForFlag(flag, parsed.CommandResult.Command);
         }
 
-        if (parsed.UnmatchedTokens is [var only] && IsPositional(only))
+        if (parsed.UnmatchedTokens is [var only] && IsPositional(only) && Printable.WithoutSecrets(only) == only)
         {
             yield return Suggestions.ForBatch(only, parsed);
         }
@@ -81,10 +81,10 @@ internal static class UsageErrors
             message = message.Replace($"'{word}'", $"'{Echo(word)}'", StringComparison.Ordinal);
         }
 
-        return message;
+        return Printable.WithoutSecrets(message);
     }
 
-    /// <summary>Quotes a word without what may be a secret: the password of an address, or the value of a flag.</summary>
+    /// <summary>Quotes a word without what may be a secret: a token, an address's password, or a flag's value.</summary>
     private static string Echo(string word)
     {
         if (word.StartsWith("--", StringComparison.Ordinal) && word.Split('=', 2) is [var flag, _])
@@ -92,7 +92,7 @@ internal static class UsageErrors
             return $"{flag}=...";
         }
 
-        return Printable.WithoutPassword(word);
+        return Printable.WithoutSecrets(Printable.WithoutPassword(word));
     }
 
     private static string HelpHint(Command command) => $"Run '{CommandTree.PathOf(command)} --help' for usage.";

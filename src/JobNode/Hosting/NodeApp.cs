@@ -169,11 +169,15 @@ internal static class NodeApp
         return next(connection);
     });
 
-    /// <summary>Adds the status code to the span. ASP.NET Core itself records only the request.</summary>
+    /// <summary>Adds the status code to the span, which ASP.NET Core omits, and hides a secret in its path.</summary>
     private static async Task TraceStatusAsync(System.Diagnostics.Activity trace, HttpContext http, RequestDelegate next)
     {
         await next(http);
         trace.SetTag("http.response.status_code", http.Response.StatusCode);
+        if (!http.IsJobRoute() && trace.GetTagItem("url.path") is string path)
+        {
+            trace.SetTag("url.path", Printable.WithoutSecrets(path));
+        }
     }
 
     /// <summary>

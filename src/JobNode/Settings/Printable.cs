@@ -15,6 +15,19 @@ internal static partial class Printable
     /// <summary>Hides the user and password of an address. It may be malformed, so they extend to the last @.</summary>
     public static string WithoutPassword(string address) => UserInfoRegex().Replace(address, "${scheme}***@");
 
+    /// <summary>Hides invitations, even damaged ones. Nothing else looks like one, so this suits any message.</summary>
+    public static string WithoutInvitations(string text) => InvitationRegex().Replace(text, "${start}***");
+
+    /// <summary>Also hides what looks like a token. So does a digest, or a file that is named after one.</summary>
+    public static string WithoutSecrets(string text) => TokenRegex().Replace(WithoutInvitations(text), "${start}***");
+
+    [GeneratedRegex(
+        @"(?<start>jobnode-(node|compute-only|client)-)[\w-]{44,}", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
+    private static partial Regex InvitationRegex();
+
+    [GeneratedRegex("(?<start>[0-9a-fA-F]{4})[0-9a-fA-F]{28,}", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
+    private static partial Regex TokenRegex();
+
     [GeneratedRegex(@"[\p{Cc}\u061C\u200E\u200F\u202A-\u202E\u2066-\u2069]", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex ControlRegex();
 

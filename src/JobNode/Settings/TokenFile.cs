@@ -11,6 +11,8 @@ namespace JobNode.Settings;
 /// </summary>
 internal sealed class TokenFile
 {
+    public const int MinTokenLength = 16;
+
     private const string Anonymous = "*";
 
     private static readonly string[] KnownScopes = ["enqueue", "pull", "priority", "own", "admin"];
@@ -22,6 +24,12 @@ internal sealed class TokenFile
     /// <exception cref="IOException">The file is invalid. The message names the line but never includes a token.</exception>
     public TokenFile(string path, bool hasScopes)
     {
+        string name = Path.GetFileName(path);
+        if (name.All(char.IsAsciiHexDigit) && name.Length >= MinTokenLength && !Path.Exists(path))
+        {
+            throw new IOException("the token file does not exist, and its name looks like a token: name a file that holds it");
+        }
+
         string[] lines = TextFile.Read(path, FileLimit.Tokens).ReplaceLineEndings("\n").Split('\n');
         for (int i = 0; i < lines.Length; i++)
         {
@@ -92,7 +100,7 @@ internal sealed class TokenFile
     {
         string token = line.Groups["token"].Value;
         bool isAnonymous = token == Anonymous;
-        bool isWellFormed = token.Length is >= 16 and <= 256 && TokenText.IsToken(token);
+        bool isWellFormed = token.Length is >= MinTokenLength and <= 256 && TokenText.IsToken(token);
         if (!isAnonymous && !isWellFormed)
         {
             throw new IOException(
@@ -149,6 +157,9 @@ internal sealed class TokenFile
     {
         /// <summary>The client's name. Without a label it derives from the secret, so all nodes agree on it.</summary>
         public string Name { get; } = Label.Length > 0 ? Label : $"token-{Hash(Secret).ToString()[..12]}";
+
+        /// <summary>Whether it is from the cluster's rules, and not from a file.</summary>
+        public bool IsStored { get; init; }
 
         public bool IsAnonymous => Secret.Length == 0;
 

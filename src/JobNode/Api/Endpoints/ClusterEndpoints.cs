@@ -139,6 +139,8 @@ internal static class ClusterEndpoints
     private static async Task<IResult> ReleaseAsync(
         HttpContext http, string id, Func<Command, Task<Outcome>> propose, EventLog log)
     {
+        // The command is logged even if it names no node.
+        id = Printable.WithoutSecrets(id);
         Outcome outcome = await propose(new Command { Release = id });
         if (outcome.Code != Code.Ok)
         {
