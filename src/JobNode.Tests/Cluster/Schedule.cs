@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using JobNode.Api;
 using JobNode.Harness;
 using JobNode.Membership;
+using JobNode.Membership.Rules;
 using JobNode.Raft;
 using JobNode.Runtime;
 
@@ -18,6 +19,7 @@ internal enum Fault
     RestartDuringJoin,
     ForeignCluster,
     Resize,
+    MissedRemoval,
 }
 
 /// <summary>A cluster under load, and a sequence of faults derived from a seed.</summary>
@@ -26,11 +28,14 @@ internal sealed class Schedule : IAsyncDisposable
     private const int Clients = 6;
 
     private static readonly Fault[] s_faults =
-        [Fault.PowerFailure, Fault.PowerFailure, .. Enum.GetValues<Fault>().Except([Fault.Resize])];
+        [Fault.PowerFailure, Fault.PowerFailure, .. Enum.GetValues<Fault>().Except([Fault.Resize, Fault.MissedRemoval])];
 
     private readonly Random _random;
     private readonly Fault? _only;
     private readonly ClusterUnderTest _cluster;
+
+    /// <summary>Null if the cluster is open.</summary>
+    private readonly TokenRemovals? _removals;
     private readonly CancellationTokenSource _end = new();
     private readonly ConcurrentBag<string> _accepted = [];
     private readonly List<PulledJob> _pulled = [];
@@ -48,6 +53,8 @@ internal sealed class Schedule : IAsyncDisposable
             nodes,
             seed,
             (options, _) => nodes == 3 ? options : options with { EntriesPerSnapshot = 40, JournalSegmentBytes = 2_000 });
+        bool hasTokens = only is null ? seed % 3 == 0 : only == Fault.MissedRemoval;
+        _removals = hasTokens ? new TokenRemovals(_cluster) : null;
     }
 
     public List<Fault> Injected { get; } = [];
@@ -67,7 +74,16 @@ internal sealed class Schedule : IAsyncDisposable
         _cluster.UseRealTimeouts();
         await _cluster.StartAsync();
         await _cluster.WaitForLeaderAsync();
-        Task[] clients = [.. Enumerable.Range(0, Clients).Select(EnqueueAsync)];
+        await (_removals?.CloseClusterAsync() ?? Task.CompletedTask);
+        List<Task> clients = [.. Enumerable.Range(0, Clients).Select(EnqueueAsync)];
+        if (_removals is not null)
+        {
+            // The removed token is then tried throughout the other faults.
+            Injected.Add(Fault.MissedRemoval);
+            await InjectAsync(Fault.MissedRemoval);
+            clients.AddRange(_cluster.Running.Select(node => _removals.KeepTryingAsync(node, _end.Token)));
+        }
+
         for (int left = _random.Next(1, 4); left > 0; left--)
         {
             await RealTime.DelayAsync(_random.Next(100, 800));
@@ -123,6 +139,7 @@ internal sealed class Schedule : IAsyncDisposable
             Fault.LateDelivery => DelayRequestsAsync(),
             Fault.RestartDuringJoin => RestartDuringJoinAsync(AnyNode),
             Fault.Resize => ResizeAsync(LeaderOrAnyNode),
+            Fault.MissedRemoval => MissRemovalAsync(LeaderOrAnyNode),
             _ => ReplaceByForeignClusterAsync(LeaderOrAnyNode),
         });
         _cluster.Network.Heal();
@@ -142,6 +159,22 @@ internal sealed class Schedule : IAsyncDisposable
         Log.Note($"cuts off node {leader}");
         _cluster.Network.Cut(_cluster.PortOf(leader));
         return HoldFaultAsync();
+    }
+
+    /// <summary>A token is removed while a node is down or cut off. Requests with it then wait there for the leader.</summary>
+    private async Task MissRemovalAsync(int node)
+    {
+        await UntilAllVoteAsync();
+        string token = await _removals!.AddAsync();
+        bool isDown = IsHeads();
+        _cluster.Network.Cut(_cluster.PortOf(node));
+        await (isDown ? _cluster.CrashAsync(node) : Task.CompletedTask);
+        await _removals.RemoveAsync(token, absent: node);
+        await (isDown ? _cluster.StartAsync(node) : RealTime.DelayAsync(RulesSync.Lease));
+        Task refused = _removals.AssertRefusedAsync(node, CancellationToken.None);
+        await HoldFaultAsync();
+        _cluster.Network.Heal();
+        await refused;
     }
 
     private Task LoseMessagesAsync()
@@ -306,6 +339,8 @@ internal sealed class Schedule : IAsyncDisposable
             }
             catch (Exception error) when (error is HttpRequestException or OperationCanceledException or IOException)
             {
+                Assert.DoesNotContain("token-needed", error.Message);
+
                 // Rejected, or the response was lost and the outcome is unknown. Back off, because a stopped node fails at once.
                 await RealTime.DelayAsync(10, CancellationToken.None);
             }

@@ -5,7 +5,8 @@ namespace JobNode.Tests.Cluster;
 
 /// <summary>
 /// Injects random faults into a loaded cluster: three nodes, or five that snapshot constantly. Afterward, every node must hold
-/// every accepted job exactly once. FAULT=HungDisk injects only that <see cref="Fault"/>.
+/// every accepted job exactly once. Every third cluster has tokens: no fault may revive a removed one, or refuse a valid one.
+/// FAULT=HungDisk injects only that <see cref="Fault"/>.
 /// </summary>
 [Collection(nameof(ManyClusters))]
 public sealed class ScheduleTests

@@ -49,6 +49,7 @@ public sealed class WaitingPullTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
         Task<List<PulledJob>>[] waiting = [.. Enumerable.Range(0, 6).Select(i => PullAsync(cluster, i % 3, "wait=1m"))];
         await cluster.UntilPullsWaitAsync(6);
         await cluster.Http.PostAsync(cluster.Api(0, "/jobs"), new StringContent(

@@ -402,7 +402,7 @@ public sealed class TokenTests : IDisposable
         using var directory = new DataDirectory(_data.FullName);
         var rules = new KnownRules(directory, new EffectiveSettings(options), new BackgroundWriter());
         var accepted = new AcceptedTokens(options, new ApiTokenFile(options, _time, _log.For<ApiTokenFile>()), rules);
-        return new(options, accepted, _ => Task.CompletedTask, () => nodes, _time);
+        return new(options, accepted, _ => Task.FromResult(true), () => nodes, _time);
     }
 
     private Task<WebApplication> StartAsync(NodeOptions options) => LocalServer.StartAsync(app =>

@@ -51,13 +51,14 @@ internal static class ApiRegistration
             .AddSingleton(provider => new ApiTokens(
                 options,
                 provider.GetRequiredService<AcceptedTokens>(),
-                provider.GetRequiredService<RulesSync>().RefreshAsync,
+                provider.GetRequiredService<RulesSync>().TryRefreshAsync,
                 () => provider.GetRequiredService<ClusterMonitor>().Nodes,
                 provider.GetRequiredService<TimeProvider>()))
             .AddSingleton(provider =>
                 new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
+            .AddSingleton<RuleGate>()
             .AddSingleton<LegacyFields>()
             .AddSingleton<CheapChains>()
             .AddSingleton<CheapChainChecks>()
@@ -101,6 +102,7 @@ internal static class ApiRegistration
         app.Use(RequestLimits.CheckAsync);
         app.UseRouting();
         app.UseRevocationCheck();
+        app.Use(app.Services.GetRequiredService<RuleGate>().UpdateAsync);
         app.Use(app.Services.GetRequiredService<ApiTokens>().CheckAsync);
         app.Use(FieldNames.ValidateQueryAsync);
         app.UseHaltCheck();

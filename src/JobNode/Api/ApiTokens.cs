@@ -18,11 +18,14 @@ namespace JobNode.Api;
 internal sealed class ApiTokens(
     NodeOptions options,
     AcceptedTokens tokens,
-    Func<CancellationToken, Task> refreshRules,
+    Func<CancellationToken, Task<bool>> tryRefreshRules,
     Func<IEnumerable<NodeInfo>> listNodes,
     TimeProvider time)
 {
     private const string Bearer = "Bearer ";
+
+    private const string UnverifiedToken =
+        "It does not know this token, and cannot ask a leader whether it is new. Check the token.";
 
     private static readonly TimeSpan RevocationCheckInterval = TimeSpan.FromSeconds(2);
 
@@ -88,6 +91,31 @@ internal sealed class ApiTokens(
         return next(http);
     }
 
+    /// <summary>Checks an admitted request against the rules that this node has now. A stored token's scopes never change.
+    /// </summary>
+    /// <exception cref="ProblemException">Its token was removed, or the cluster has begun to require one.</exception>
+    public void Recheck(HttpContext http)
+    {
+        TokenFile.Token? admitted = Caller.Of(http).Token;
+        if (!tokens.AreRequired || !tokens.DependsOnRules(admitted))
+        {
+            return;
+        }
+
+        string presented = admitted?.Secret ?? BearerOf(http);
+        if (tokens.Find(presented) is null)
+        {
+            throw new ProblemException(presented.Length == 0 ? RefuseMissingToken(http) : RefuseUnknownToken(http));
+        }
+
+        if (admitted is null)
+        {
+            // So far, it has run under another name, and without its token's limits.
+            throw new ProblemException(
+                Problems.NotReady("This node has only just learned the cluster's tokens: send the request again."));
+        }
+    }
+
     /// <summary>Maps <c>GET /caller</c>, which lets the dashboard hide actions that the caller may not perform.</summary>
     public void MapCaller(IEndpointRouteBuilder routes) =>
         routes.MapGet("/caller", (HttpContext http) => TypedResults.Json(Describe(http), ApiJson.Default.CallerView))
@@ -143,8 +171,13 @@ internal sealed class ApiTokens(
         if (token is null && presented.Length > 0)
         {
             // It may have been added a moment ago, through another node.
-            await refreshRules(http.RequestAborted);
+            bool isCertain = await tryRefreshRules(http.RequestAborted);
             token = tokens.Find(presented);
+            if (token is null && !isCertain)
+            {
+                await Problems.NoQuorum(UnverifiedToken).ExecuteAsync(http);
+                return;
+            }
         }
 
         if (CheckToken(http, required, presented, token) is { } refusal)
@@ -246,12 +279,9 @@ internal sealed class ApiTokens(
             return CheckAnonymous(http, required, token);
         }
 
-        bool hasFile = options.ApiTokenFile is not null;
         if (token is null)
         {
-            http.Response.Headers.WWWAuthenticate = "Bearer error=\"invalid_token\"";
-            string problem = hasFile ? "is not in the node's --api-token-file" : "is unknown, or has been removed";
-            return Problems.TokenNeeded($"This token {problem}: ask the cluster's operator for a valid one.");
+            return RefuseUnknownToken(http);
         }
 
         // Of the tokens that are presented, only a local user's has no name.
@@ -263,7 +293,9 @@ internal sealed class ApiTokens(
         }
 
         http.Response.Headers.WWWAuthenticate = $"Bearer error=\"insufficient_scope\", scope=\"{scope}\"";
-        string remedy = hasFile ? ", or add it to the token's line in the node's --api-token-file" : "";
+        string remedy = options.ApiTokenFile is not null && !token.IsStored
+            ? ", or add it to the token's line in the node's --api-token-file"
+            : "";
         return Problems.Forbidden($"This token lacks the scope {scope}: use one that has it{remedy}.");
     }
 
@@ -272,11 +304,7 @@ internal sealed class ApiTokens(
     {
         if (anonymous is null || !IsGranted(anonymous))
         {
-            http.Response.Headers.WWWAuthenticate = "Bearer";
-            string login = options.IsEnrolled ? " To get one, run 'jobnode login' with an invitation." : "";
-            return Problems.TokenNeeded(
-                "This request needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file "
-                + $"FILE or JOBNODE_TOKEN.{login}");
+            return RefuseMissingToken(http);
         }
 
         Caller caller = Caller.Of(http);
@@ -284,5 +312,31 @@ internal sealed class ApiTokens(
         return caller.IsForwarded ? null : CheckOrigin(http.Request);
 
         bool IsGranted(TokenFile.Token line) => required is null || (!required.NeedsToken && line.HasScope(required.Name));
+    }
+
+    private Problem RefuseMissingToken(HttpContext http)
+    {
+        Challenge(http.Response, "Bearer");
+        string login = options.IsEnrolled ? " To get one, run 'jobnode login' with an invitation." : "";
+        return Problems.TokenNeeded(
+            "This request needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file "
+            + $"FILE or JOBNODE_TOKEN.{login}");
+    }
+
+    private Problem RefuseUnknownToken(HttpContext http)
+    {
+        Challenge(http.Response, "Bearer error=\"invalid_token\"");
+        string problem =
+            options.ApiTokenFile is null ? "is unknown, or has been removed" : "is not in the node's --api-token-file";
+        return Problems.TokenNeeded($"This token {problem}: ask the cluster's operator for a valid one.");
+    }
+
+    /// <summary>A stream may be refused after its headers were sent.</summary>
+    private static void Challenge(HttpResponse response, string challenge)
+    {
+        if (!response.HasStarted)
+        {
+            response.Headers.WWWAuthenticate = challenge;
+        }
     }
 }

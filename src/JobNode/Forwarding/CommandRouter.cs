@@ -49,10 +49,18 @@ internal sealed class CommandRouter : IDisposable
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token) => (await SendAsync([command], token))[0];
 
+    /// <summary>Sends commands of this node's own, which need no authorization.</summary>
+    public ValueTask<IReadOnlyList<Outcome>> SendAsync(Command[] commands, CancellationToken token) =>
+        SendAsync(commands, authorize: null, token);
+
     /// <summary>Sends commands that enter the log in this order. A pull must be sent by itself.</summary>
+    /// <param name="commands">The commands.</param>
+    /// <param name="authorize">Runs before each attempt. It throws to refuse, and returns false if the leader is lost.</param>
+    /// <param name="token">The caller's cancellation.</param>
     /// <exception cref="NoQuorumException">They were not all committed in time.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<IReadOnlyList<Outcome>> SendAsync(Command[] commands, CancellationToken token)
+    public async ValueTask<IReadOnlyList<Outcome>> SendAsync(
+        Command[] commands, Func<CancellationToken, ValueTask<bool>>? authorize, CancellationToken token)
     {
         CancellationToken deadline = _timeout.TokenAt(_time.GetTimestamp());
         bool isPull = (commands[0].Pull ?? commands[0].Lease?.Pull) is not null;
@@ -83,6 +91,11 @@ internal sealed class CommandRouter : IDisposable
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
         async ValueTask<IReadOnlyList<Outcome>> AttemptAsync(Leader leader, CancellationToken abort)
         {
+            if (authorize is not null)
+            {
+                await RequireAsync(authorize(abort), leader);
+            }
+
             token.ThrowIfCancellationRequested();
             Command[] sent = isPull ? [CopyPull(commands[0], isRetry: attempts > 0)] : commands;
             attempts++;
@@ -117,6 +130,16 @@ internal sealed class CommandRouter : IDisposable
         }
 
         return command;
+    }
+
+    /// <summary>An authorization that had to wait may have outlasted the leader of its attempt.</summary>
+    private async ValueTask RequireAsync(ValueTask<bool> authorization, Leader leader)
+    {
+        bool hasWaited = !authorization.IsCompleted;
+        if (!await authorization || (hasWaited && _leader.Address != leader.Address))
+        {
+            throw new LeaderLostException(mayBeLogged: false);
+        }
     }
 
     private void CloseStreams()

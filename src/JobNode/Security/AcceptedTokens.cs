@@ -12,13 +12,18 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
     private readonly ByteString? _localHash =
         NodeCredentials.Of(options) is { } credentials ? Secrets.Hash(credentials.ReadLocalToken()) : null;
 
+    private readonly ByteString? _authority =
+        NodeCredentials.Of(options) is { } enrolled ? NodeCredentials.FingerprintOf(enrolled.ReadCa()) : null;
+
     /// <summary>If not, the API is open.</summary>
-    public bool AreRequired => file.Watched is not null || _localHash is not null || rules.Current.Rules.RequiresTokens;
+    public bool AreRequired => HasOwnTokens || rules.Current.Rules.RequiresTokens;
 
     /// <summary>Whether somebody could administer this node without any stored token.</summary>
     public bool HasOwnAdmin => _localHash is not null || FileTokens.Any(token => token.HasScope("admin"));
 
     public IEnumerable<TokenFile.Token> FileTokens => file.Watched?.Current.Tokens ?? [];
+
+    private bool HasOwnTokens => file.Watched is not null || _localHash is not null;
 
     /// <summary>
     /// What the token in a node's credentials grants: all that the node itself may do. Like an anonymous caller, its user is
@@ -30,6 +35,9 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
     /// <summary>Whether this is the token in the node's credentials.</summary>
     public bool IsLocal(string presented) => Secrets.Hash(presented) == _localHash;
 
+    /// <summary>Whether a change of the cluster's rules could shut out a caller with this token, or without one.</summary>
+    public bool DependsOnRules(TokenFile.Token? token) => token?.IsStored ?? !HasOwnTokens;
+
     /// <summary>Looks up a token, or returns null if it is unknown. An empty string denotes an anonymous caller.</summary>
     public TokenFile.Token? Find(string presented)
     {
@@ -39,9 +47,12 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
             return listed;
         }
 
-        if (rules.Current.FindToken(presented) is { } stored)
+        // The tokens of a replaced CA are void, even before a leader has logged the new one.
+        RulesView known = rules.Current;
+        bool isOfOldCa = _authority is not null && !known.Rules.Authority.IsEmpty && known.Rules.Authority != _authority;
+        if (!isOfOldCa && known.FindToken(presented) is { } stored)
         {
-            return new TokenFile.Token(presented, [.. stored.Scopes], stored.Name);
+            return new TokenFile.Token(presented, [.. stored.Scopes], stored.Name) { IsStored = true };
         }
 
         // A request that reaches the leader is checked there again, against this node's certificate.

@@ -179,7 +179,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         {
             results = await enqueuer.EnqueueAsync(commands, http);
         }
-        catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
+        catch (Exception error) when (
+            ProblemException.ToProblem(error, http) is { Status: not StatusCodes.Status401Unauthorized } problem)
         {
             results = Array.ConvertAll(chunk, _ => new Enqueued(problem));
         }

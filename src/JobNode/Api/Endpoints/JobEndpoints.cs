@@ -139,7 +139,7 @@ internal static class JobEndpoints
         JobId job = Query.ParseJobId(id);
         Command command = Caller.Of(http).Sign(new Command { Cancel = job.ToBytes() });
         await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
-        Outcome outcome = await router.SendAsync(command, http.RequestAborted);
+        Outcome outcome = await router.SendAsync(command, http);
         return outcome.Code switch
         {
             Code.UnknownJob => Problems.JobUnknown(id),
@@ -233,6 +233,7 @@ internal static class JobEndpoints
         string? wait,
         ReplicatedJobs jobs,
         JobWaiters waiters,
+        RuleGate rules,
         SchedulerService scheduler,
         EtaService eta,
         [FromServices] EffectiveSettings settings)
@@ -254,6 +255,11 @@ internal static class JobEndpoints
         if (timeout > TimeSpan.Zero && jobs.Read(tables => caller.Find(tables, job)) is not null)
         {
             await waiters.WaitAsync(job, timeout, http.RequestAborted);
+            bool hasFinished = jobs.Read(tables => caller.Find(tables, job)) is { State: not JobState.Pending };
+            if (hasFinished && !await rules.TryReauthorizeAsync(http, http.RequestAborted))
+            {
+                return ProblemException.NoQuorum(http);
+            }
         }
 
         (LabeledJob? found, long? expiresMs) = jobs.Read<(LabeledJob?, long?)>(tables => caller.Find(tables, job) is { } record

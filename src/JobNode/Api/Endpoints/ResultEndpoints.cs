@@ -101,7 +101,7 @@ internal static class ResultEndpoints
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
             await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
             http.ThrowIfDisconnected();
-            Outcome outcome = await router.SendAsync(command, http.RequestAborted);
+            Outcome outcome = await router.SendAsync(command, http);
             switch (call.Handle(outcome))
             {
                 case PullStep.Respond:
@@ -225,7 +225,7 @@ internal static class ResultEndpoints
     private static async Task<IResult> SettleAsync(Command command, CommandRouter router, ProtocolGate gate, HttpContext http)
     {
         await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
-        Outcome outcome = await router.SendAsync(command, http.RequestAborted);
+        Outcome outcome = await router.SendAsync(command, http);
         return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
     }
 

@@ -70,7 +70,7 @@ internal static class SenderEndpoints
             warning = await runs.PrepareAsync(http, sender, options);
         }
 
-        Outcome outcome = await router.SendAsync(ToBegin(sender, voters), http.RequestAborted);
+        Outcome outcome = await router.SendAsync(ToBegin(sender, voters), http);
         if (outcome.Code == Code.TooManySenders)
         {
             return Problems.TooManySenders();
@@ -171,7 +171,7 @@ internal static class SenderEndpoints
 
         foreach (Sender[] chunk in senders.Chunk(Limits.MaxSendersPerClient))
         {
-            await router.SendAsync([.. chunk.Select(sender => new Command { RemoveSender = sender })], http.RequestAborted);
+            await router.SendAsync([.. chunk.Select(sender => new Command { RemoveSender = sender })], http);
             WriteProgress.Of(http).Add(chunk.Length, "sender", "removed");
         }
 

@@ -48,7 +48,7 @@ internal sealed class Enqueuer(
     {
         await RequireSupportAsync(job.Settings, http);
         Command[] commands = await ToCommandsAsync([job], http);
-        IReadOnlyList<Outcome> outcomes = await router.SendAsync(commands, http.RequestAborted);
+        IReadOnlyList<Outcome> outcomes = await router.SendAsync(commands, http);
         Enqueued enqueued = ToResult(commands[0], outcomes[0], index: 0);
         if (enqueued.Problem is { } problem)
         {
@@ -67,7 +67,7 @@ internal sealed class Enqueuer(
             return [];
         }
 
-        IReadOnlyList<Outcome> outcomes = await router.SendAsync(commands, http.RequestAborted);
+        IReadOnlyList<Outcome> outcomes = await router.SendAsync(commands, http);
         var results = new Enqueued[Command.WeightOf(commands)];
         int next = 0;
         for (int i = 0; i < commands.Length; i++)

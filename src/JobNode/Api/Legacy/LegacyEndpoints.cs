@@ -61,6 +61,7 @@ internal static partial class LegacyEndpoints
         while (!cts.IsCancellationRequested)
         {
             string status = JsonSerializer.Serialize(await view.DescribeAllAsync(cts.Token), ApiJson.Default.ClusterStatus);
+            http.RequestServices.GetRequiredService<ApiTokens>().Recheck(http);
             if (status != last)
             {
                 last = status;

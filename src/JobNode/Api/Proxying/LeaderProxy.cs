@@ -18,7 +18,12 @@ namespace JobNode.Api.Proxying;
 /// so a write carries its <see cref="WriteProgress"/> from attempt to attempt.
 /// </summary>
 internal sealed class LeaderProxy(
-    RaftNode raft, LeaderClient leaderClient, ClusterIdentity identity, IHostApplicationLifetime node, TimeProvider time)
+    RaftNode raft,
+    LeaderClient leaderClient,
+    RuleGate rules,
+    ClusterIdentity identity,
+    IHostApplicationLifetime node,
+    TimeProvider time)
 {
     /// <summary>The path prefix of the API on the cluster port.</summary>
     public const string Prefix = "/api";
@@ -150,7 +155,7 @@ internal sealed class LeaderProxy(
 
             if (leader.IsSelf)
             {
-                bool isStillLeader = await raft.ReadBarrierAsync(token);
+                bool isStillLeader = await raft.ReadBarrierAsync(token) && await rules.TryReauthorizeAsync(http, token);
                 if (!isStillLeader)
                 {
                     throw new LeaderLostException(mayBeLogged: false);
@@ -299,6 +304,7 @@ internal sealed class LeaderProxy(
 
     private static bool IsRelayed(string header) =>
         header.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+        || header.Equals(HeaderNames.WWWAuthenticate, StringComparison.OrdinalIgnoreCase)
         || header.Equals(HeaderNames.RetryAfter, StringComparison.OrdinalIgnoreCase)
         || header.Equals(ApiHeaders.PreferenceApplied, StringComparison.OrdinalIgnoreCase)
         || header.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase);

@@ -63,7 +63,7 @@ internal sealed class RunService(
         bool isReplaceRefused = false;
         if (FindRun(sender) is { Replaces: true, HasSentAll: true, HasEnded: false } replacing && IsRunOf(replacing, sender))
         {
-            isReplaceRefused = !await TryReplaceAsync(sender, token);
+            isReplaceRefused = !await TryReplaceAsync(sender, http);
         }
 
         List<Run> unrelated = [];
@@ -81,7 +81,7 @@ internal sealed class RunService(
             command.FinishSending = new RunEnd { Sender = sender, Unrelated = { spared } };
         }
 
-        Outcome outcome = await router.SendAsync(command, token);
+        Outcome outcome = await router.SendAsync(command, http);
         RunReport report = outcome.Report ?? throw new ProblemException(Problems.RunEnded());
         RunState run = report.Run;
         if (!run.IsFinished)
@@ -95,7 +95,7 @@ internal sealed class RunService(
             return new RunView("A later run has already replaced this one.", Warning: "a later run has replaced this one.");
         }
 
-        long leftovers = await SupersedeLeftoverFilesAsync(run, token);
+        long leftovers = await SupersedeLeftoverFilesAsync(run, http);
         RequireNoLostJobs(report);
         if (isReplaceRefused)
         {
@@ -163,17 +163,17 @@ internal sealed class RunService(
 
     /// <summary>Supersedes all else that a run's client has in the batch, and dismisses its senders that have stopped.</summary>
     /// <returns>False if the state machine has refused, because the run has no jobs or has ended.</returns>
-    private async Task<bool> TryReplaceAsync(Sender sender, CancellationToken token)
+    private async Task<bool> TryReplaceAsync(Sender sender, HttpContext http)
     {
         foreach (Leftovers page in ReadLeftovers((tables, from) => LeftoverJobs.Find(tables, sender.Run, from, _ => true)))
         {
-            await router.SendAsync(new Command { Replace = page }, token);
+            await router.SendAsync(new Command { Replace = page }, http);
         }
 
         Outcome step;
         do
         {
-            step = await router.SendAsync(new Command { Replace = new Leftovers { Run = sender.Run } }, token);
+            step = await router.SendAsync(new Command { Replace = new Leftovers { Run = sender.Run } }, http);
         }
         while (step.Changed > 0);
 
@@ -186,18 +186,18 @@ internal sealed class RunService(
         Sender[] senders = jobs.Read(tables => tables.Senders.Of(sender.BatchKey.ToUInt128(), sender.Client).ToArray());
         foreach (Sender stopped in senders.Where(other => other.Run.IsEmpty && leases.HasStopped(other)))
         {
-            await router.SendAsync(new Command { RemoveSender = stopped }, token);
+            await router.SendAsync(new Command { RemoveSender = stopped }, http);
         }
 
         return true;
     }
 
-    private async Task<long> SupersedeLeftoverFilesAsync(RunState run, CancellationToken token)
+    private async Task<long> SupersedeLeftoverFilesAsync(RunState run, HttpContext http)
     {
         long count = 0;
         foreach (Leftovers page in ReadLeftovers((tables, from) => LeftoverFiles.Find(tables, run, from)))
         {
-            Outcome outcome = await router.SendAsync(new Command { Supersede = page }, token);
+            Outcome outcome = await router.SendAsync(new Command { Supersede = page }, http);
             count += outcome.Changed;
         }
 

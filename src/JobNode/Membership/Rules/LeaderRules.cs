@@ -27,21 +27,24 @@ internal sealed class LeaderRules(
     private readonly Lock _lock = new();
     private (ClusterRules Stored, RulesView View)? _adopted;
 
-    /// <summary>Whether this leader has applied the entries of earlier terms. Until then, its rules may be outdated.</summary>
-    private volatile bool _hasCaughtUp;
+    /// <summary>The term in which this node leads, once it has applied the entries of earlier terms; otherwise -1.</summary>
+    private long _caughtUpTerm = -1;
+
+    /// <summary>Whether this node leads, and goes by the rules in the log.</summary>
+    public bool IsLeading => Volatile.Read(ref _caughtUpTerm) == raft.Term;
 
     private ClusterRules Stored => jobs.Read(tables => tables.Rules.Current);
 
     /// <summary>Makes this node use the rules in its state.</summary>
     /// <returns>Null unless this node leads and has caught up.</returns>
-    public RulesView? AdoptIfCaughtUp() => _hasCaughtUp ? Adopt() : null;
+    public RulesView? AdoptIfCaughtUp() => IsLeading ? Adopt() : null;
 
     /// <summary>Returns what every node needs, as of now.</summary>
     /// <exception cref="LeaderLostException">This node does not lead.</exception>
     public async Task<RulesView> ReadViewAsync(CancellationToken token)
     {
-        await RequireLeadershipAsync(token);
-        return Adopt();
+        bool isLeader = await raft.ReadBarrierAsync(token);
+        return isLeader ? Adopt() : throw new LeaderLostException(mayBeLogged: false);
     }
 
     /// <summary>Returns all rules. The caller has passed a read barrier, and the voters support rules.</summary>
@@ -65,9 +68,9 @@ internal sealed class LeaderRules(
     {
         try
         {
-            await RequireLeadershipAsync(leading);
-            _hasCaughtUp = true;
-            Adopt();
+            long term = raft.Term;
+            await ReadViewAsync(leading);
+            Volatile.Write(ref _caughtUpTerm, term);
             while (_credentials is not null && !voters.Supports(LogProtocol.Rules))
             {
                 await Task.Delay(NegotiationPollInterval, time, leading);
@@ -78,15 +81,7 @@ internal sealed class LeaderRules(
         }
         finally
         {
-            _hasCaughtUp = false;
-        }
-    }
-
-    private async Task RequireLeadershipAsync(CancellationToken token)
-    {
-        if (!await raft.ReadBarrierAsync(token))
-        {
-            throw new LeaderLostException(mayBeLogged: false);
+            Volatile.Write(ref _caughtUpTerm, -1);
         }
     }
 

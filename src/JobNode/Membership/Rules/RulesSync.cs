@@ -1,33 +1,57 @@
 using System.Threading.Channels;
+using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Security;
+using JobNode.Transport;
 
 namespace JobNode.Membership.Rules;
 
 /// <summary>Fetches the rules from the leader when its report shows that they have changed, or when a caller needs them now.
 /// </summary>
+/// <remarks>
+/// A fetch also confirms the rules, for a lease that counts from its start, because the leader answers after a read barrier. A
+/// report confirms nothing: it may come from a deposed leader, or have waited in a buffer while this process was suspended.
+/// </remarks>
 internal sealed class RulesSync(
     LeaderClient leader,
+    ClusterNetwork network,
     LeaderRules leaderRules,
     KnownRules known,
     TimeProvider time,
     [FailureClock] TimeProvider failureClock) : BackgroundService
 {
+    /// <summary>How long a removed token may still work on a node that has not heard of its removal.</summary>
+    public static readonly TimeSpan Lease = TimeSpan.FromSeconds(3);
+
     /// <summary>Reports come once a second.</summary>
     private const int ReportsBeforeWarning = 10;
 
-    private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(5);
+    /// <summary>After this many reports without a request, the lease lapses: an idle node costs the leader nothing.</summary>
+    private const int IdleRenewals = 30;
+
+    private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>This is long enough for an election, or for a starting node to find its leader.</summary>
+    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>Each fetch costs the leader a round with its quorum, and anybody can cause one with a wrong token.</summary>
-    private static readonly TimeSpan FetchInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan FetchInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly Channel<bool> _wakeUps =
         Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
-    /// <summary>Completes when the next fetch that begins has ended.</summary>
-    private TaskCompletionSource _nextFetch = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    /// <summary>Completes when a fetch next ends.</summary>
+    private TaskCompletionSource _fetchEnded = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>When the last fetch that has ended began.</summary>
+    private long _attemptedAt = long.MinValue;
+
+    /// <summary>When the last successful fetch began.</summary>
+    private long _confirmedAt = long.MinValue;
+
+    private int _renewalsLeft;
 
     /// <summary>How many reports in a row have shown other rules, although no fetch has succeeded in between.</summary>
     private int _reportsBehind;
@@ -35,8 +59,14 @@ internal sealed class RulesSync(
     /// <summary>Says that this node does not go by the cluster's rules; null if it does.</summary>
     public string? Warning => Volatile.Read(ref _reportsBehind) < ReportsBeforeWarning
         ? known.Warning
-        : "This node cannot fetch the cluster's rules from the leader, so it may accept a token that was removed. Check the "
-            + "network between them, or restart this node.";
+        : "This node cannot fetch the cluster's rules from the leader, so it refuses requests that depend on them. Check "
+            + "the network between them, or restart this node.";
+
+    /// <summary>Whether this node leads, or has a lease on its rules. A deposed leader that has not noticed yet can neither
+    /// commit nor pass a read barrier.</summary>
+    public bool IsCurrent => leaderRules.IsLeading || Volatile.Read(ref _confirmedAt) >= OldestLease;
+
+    private long OldestLease => time.GetTimestamp() - (long)(Lease.TotalSeconds * time.TimestampFrequency);
 
     public void OnReport(Report report)
     {
@@ -50,14 +80,38 @@ internal sealed class RulesSync(
         {
             Volatile.Write(ref _reportsBehind, 0);
         }
+
+        if (Volatile.Read(ref _renewalsLeft) > 0 && !leaderRules.IsLeading)
+        {
+            Interlocked.Decrement(ref _renewalsLeft);
+            _wakeUps.Writer.TryWrite(true);
+        }
     }
 
-    /// <summary>Returns once this node has the rules as they were at the call, or has failed to get them.</summary>
-    public Task RefreshAsync(CancellationToken token)
+    /// <summary>Renews the lease in the background for a while, so that the next requests need not wait for it.</summary>
+    public void KeepCurrent() => Volatile.Write(ref _renewalsLeft, IdleRenewals);
+
+    /// <summary>Makes one attempt to get a lease, if a leader is known.</summary>
+    public Task<bool> TryConfirmAsync(CancellationToken token) => TryConfirmAsync(OldestLease, token);
+
+    /// <summary>Gets the rules as they are at the call, and waits a few seconds for a leader if necessary.</summary>
+    public async Task<bool> TryRefreshAsync(CancellationToken token)
     {
-        Task fetched = Volatile.Read(ref _nextFetch).Task;
-        _wakeUps.Writer.TryWrite(true);
-        return fetched.WaitAsync(token);
+        long askedAt = time.GetTimestamp();
+        using var timeout = new TimeoutTokenSource(LeaderTimeout, failureClock, token);
+        try
+        {
+            while (!await TryConfirmAsync(askedAt, timeout.Token) && time.GetElapsedTime(askedAt) < LeaderTimeout)
+            {
+                await Task.Delay(FetchInterval, time, token);
+            }
+        }
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
+        {
+            // The leader is silent.
+        }
+
+        return Volatile.Read(ref _confirmedAt) >= askedAt;
     }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -66,36 +120,84 @@ internal sealed class RulesSync(
         {
             await foreach (bool _ in _wakeUps.Reader.ReadAllAsync(stoppingToken))
             {
-                TaskCompletionSource fetch =
-                    Interlocked.Exchange(ref _nextFetch, new(TaskCreationOptions.RunContinuationsAsynchronously));
-                await TryFetchAsync(stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                fetch.SetResult();
+                long startedAt = time.GetTimestamp();
+                if (leader.Address is { } address && await TryFetchAsync(address, stoppingToken))
+                {
+                    Volatile.Write(ref _confirmedAt, startedAt);
+                    Volatile.Write(ref _reportsBehind, 0);
+                }
+
+                EndFetch(startedAt);
                 await Task.Delay(FetchInterval, time, stoppingToken);
             }
         }
         finally
         {
-            _nextFetch.TrySetResult();
+            // Nobody must wait for another one.
+            EndFetch(long.MaxValue);
         }
     }
 
-    /// <summary>A failure needs no handling: the next report causes another attempt, and in the end the warning.</summary>
-    private async Task TryFetchAsync(CancellationToken token)
+    private void EndFetch(long startedAt)
     {
-        if (leader.IsSelf)
+        Volatile.Write(ref _attemptedAt, startedAt);
+        Interlocked.Exchange(ref _fetchEnded, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+    }
+
+    /// <summary>Waits for a successful fetch that began at a timestamp or later. Gives up if one fails that began after the call.
+    /// </summary>
+    private async Task<bool> TryConfirmAsync(long since, CancellationToken token)
+    {
+        long askedAt = time.GetTimestamp();
+        while (true)
         {
-            using var timeout = new TimeoutTokenSource(FetchTimeout, failureClock, token);
-            await leaderRules.ReadViewAsync(timeout.Token);
-            return;
+            Task ended = Volatile.Read(ref _fetchEnded).Task;
+            bool wasAttempted = Volatile.Read(ref _attemptedAt) >= askedAt;
+            bool isConfirmed = Volatile.Read(ref _confirmedAt) >= since;
+            if (isConfirmed || wasAttempted || leader.Address is null)
+            {
+                return isConfirmed;
+            }
+
+            _wakeUps.Writer.TryWrite(true);
+            await ended.WaitAsync(token);
+        }
+    }
+
+    /// <summary>A failure needs no handling: callers and reports cause further attempts, and in the end the warning.</summary>
+    private async Task<bool> TryFetchAsync(string address, CancellationToken token)
+    {
+        using var timeout = new TimeoutTokenSource(FetchTimeout, failureClock, token);
+        Task fetch = leader.IsSelf ? leaderRules.ReadViewAsync(timeout.Token) : FetchAsync(address, timeout.Token);
+        while (!fetch.IsCompleted)
+        {
+            // A silent leader must not hold up the requests for its successor.
+            if (leader.Address is { } current && current != address)
+            {
+                await timeout.CancelAsync();
+            }
+
+            await fetch.WaitAsync(FetchInterval, time, CancellationToken.None)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        var request = new RulesRequest { KnownDigest = known.Current.Digest };
-        RulesReply? reply =
-            await leader.TryCallAsync((rpc, abort) => rpc.ReadRulesAsync(request, cancellationToken: abort), FetchTimeout, token);
-        if (reply?.Rules is { } rules)
+        return fetch.IsCompletedSuccessfully;
+    }
+
+    private async Task FetchAsync(string address, CancellationToken token)
+    {
+        try
         {
-            known.Adopt(rules);
-            Volatile.Write(ref _reportsBehind, 0);
+            var request = new RulesRequest { KnownDigest = known.Current.Digest };
+            RulesReply reply = await network.ClientOf(address).ReadRulesAsync(request, cancellationToken: token);
+            if (reply.Rules is { } rules && !leaderRules.IsLeading)
+            {
+                known.Adopt(rules);
+            }
+        }
+        catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
+        {
+            // The leader runs a version before 0.26, and a cluster with such a voter stores no rules.
         }
     }
 }
