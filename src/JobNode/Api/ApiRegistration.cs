@@ -59,6 +59,7 @@ internal static class ApiRegistration
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
             .AddSingleton<RuleGate>()
+            .AddSingleton<GrantIssuer>()
             .AddSingleton<LegacyFields>()
             .AddSingleton<CheapChains>()
             .AddSingleton<CheapChainChecks>()

@@ -16,10 +16,16 @@ internal static class Secrets
 
     public static string Create() => Convert.ToHexStringLower(Crypto.GetRandomBytes(Bytes));
 
+    /// <summary>Only the holder of the seed can compute the result. Truncation rules out length extension.</summary>
+    public static string Derive(string seed, string context) =>
+        Convert.ToHexStringLower(Hash($"{seed}\0{context}").Span[..Bytes]);
+
     public static ByteString Hash(string secret) => Hash(Encoding.UTF8.GetBytes(secret));
 
     public static ByteString Hash(ReadOnlySpan<byte> bytes) => ByteString.CopyFrom(FixedHash.Of(bytes));
 
     /// <summary>What lists and events call a token or an invitation. It reveals nothing of the secret.</summary>
     public static string IdOf(Grant grant) => Convert.ToHexStringLower(grant.Hash.Span[..IdBytes]);
+
+    public static string IdOf(string secret) => IdOf(new Grant { Hash = Hash(secret) });
 }

@@ -12,7 +12,7 @@ namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Orders, on the leader, the requests whose delayed duplicate could undo a later request or affect newer jobs: pause, resume,
-/// reprioritize, cancel by selection, and release from quarantine. They append only to this leader's log.
+/// reprioritize, cancel by selection, release from quarantine, and changes of rules. They append only to this leader's log.
 /// <list type="bullet">
 /// <item>A forwarded request needs one of the <see cref="ChangeTickets"/>, which it gets with a rejected first attempt.</item>
 /// <item>Each client's requests run one after another. Those of different clients run side by side.</item>
@@ -32,8 +32,10 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
 
     /// <param name="http">A request that has passed <see cref="LeaderProxy.RunOnLeaderAsync"/>.</param>
     /// <param name="change">Performs the change with the propose function passed to it, unless told of a replay.</param>
+    /// <param name="isOneCommand">Whether to record the key in that command's entry, so that no failure separates them.</param>
     /// <exception cref="LeaderLostException">The request must be retried on the next leader.</exception>
-    public async Task<IResult> RunAsync(HttpContext http, Func<Func<Command, Task<Outcome>>, bool, Task<IResult>> change)
+    public async Task<IResult> RunAsync(
+        HttpContext http, Func<Func<Command, Task<Outcome>>, bool, Task<IResult>> change, bool isOneCommand = false)
     {
         CancellationToken leaderToken = raft.LeadershipToken;
         Caller caller = Caller.Of(http);
@@ -70,7 +72,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         }
 
         IResult result = await change(ProposeStepAsync, false);
-        if (key != 0 && result is not Problem)
+        if (key != 0 && !isOneCommand && result is not Problem)
         {
             await ProposeAsync([ToRecord(key)]);
         }
@@ -80,7 +82,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         async Task<Outcome> ProposeStepAsync(Command command)
         {
             http.RequestAborted.ThrowIfCancellationRequested();
-            Outcome outcome = (await ProposeAsync([command]))[0];
+            Outcome outcome = (await ProposeAsync(key != 0 && isOneCommand ? [command, ToRecord(key)] : [command]))[0];
             WriteProgress.Of(http).MayHaveEffect |= outcome.Code == Code.Ok;
             return outcome;
         }

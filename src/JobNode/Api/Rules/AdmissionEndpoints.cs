@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using Google.Protobuf;
+using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Membership;
 using JobNode.Membership.Rules;
@@ -17,6 +18,7 @@ namespace JobNode.Api.Rules;
 /// </summary>
 internal sealed class AdmissionEndpoints(
     LeaderRules rules,
+    GrantIssuer issuer,
     Registrar registrar,
     ClusterMonitor monitor,
     AddressBook addresses,
@@ -47,6 +49,7 @@ internal sealed class AdmissionEndpoints(
             .Produces<AdmissionView>();
         onLeader.MapPost("/login", (HttpContext http, AdmissionEndpoints admission) => admission.LogInAsync(http))
             .AllowAnonymous()
+            .WithMetadata(new FieldNames())
             .WithName("LogIn")
             .WithSummary("Give a token to a client that has an invitation; for 'jobnode login'")
             .Produces<LoginView>();
@@ -124,17 +127,21 @@ internal sealed class AdmissionEndpoints(
     {
         InvitationEndpoints.RequireCredentials(options);
         Grant invitation = FindInvitation(http, await rules.ReadAsync(http.RequestAborted), isForClient: true);
-        if (await TokenEndpoints.CreateAsync(invitation, invitation.Hash, http, rules) is not { } token)
+        var change = new RuleChange { AddToken = TokenEndpoints.TokenFor(invitation, time), Invitation = invitation.Hash };
+        return await issuer.IssueAsync(http, change, issued =>
         {
-            return Unknown();
-        }
+            TokenView token = TokenView.Of(issued.Grant) with { Token = issued.Secret };
+            if (issued.IsNew)
+            {
+                string id = Secrets.IdOf(invitation);
+                log.Add(http, $"was admitted as {token.Name}, with the invitation {id}, and has the token {token.Id}");
+            }
 
-        log.Add(
-            http, $"was admitted as {token.Name}, with the invitation {Secrets.IdOf(invitation)}, and has the token {token.Id}");
-        return new JsonResponse(new LoginView(token, monitor.ListVoterApis(self.Api)));
+            return new JsonResponse(new LoginView(token, monitor.ListVoterApis(self.Api)));
+        });
     }
 
-    private static Problem Unknown() => Problems.InvitationRefused(
+    public static Problem Unknown() => Problems.InvitationRefused(
         "The cluster does not know this invitation: it has been revoked, or expired long ago. Ask the operator to run "
         + "'jobnode invite' for a new one.");
 

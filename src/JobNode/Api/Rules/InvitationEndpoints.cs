@@ -1,3 +1,4 @@
+using JobNode.Api.Changes;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Membership;
@@ -52,6 +53,8 @@ internal static class InvitationEndpoints
         string? scopes,
         string? expires,
         LeaderRules rules,
+        GrantIssuer issuer,
+        AcceptedTokens accepted,
         ClusterMonitor monitor,
         OwnAddresses self,
         NodeOptions options,
@@ -60,37 +63,49 @@ internal static class InvitationEndpoints
         RequireCredentials(options);
         ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
         string[] apis = [.. monitor.ListVoterApis(self.Api).Union(self.ListApis()).Take(Invitation.MaxAddresses)];
-        var invitation = new Invitation(ParseKind(kind), stored.Authority, Secrets.Create(), apis);
+        var invitation = new Invitation(ParseKind(kind), stored.Authority, Secret: "", apis);
         Grant grant = invitation.ToGrant(http.Time.GetUtcNow(), ParseLifetime(expires));
         if (invitation.Kind == InvitationKind.Client)
         {
-            grant.WithClient(client, scopes);
+            grant.WithClient(client, scopes, accepted);
         }
         else if ((client ?? scopes) is not null)
         {
             return Problems.RuleInvalid("Only an invitation for a client has a name and scopes: omit them.");
         }
 
-        RuleRoutes.RequireRoom(
-            await rules.ChangeAsync([new RuleChange { AddInvitation = grant }], http.RequestAborted), "invitations");
-        log.Add(http, $"created the invitation {Secrets.IdOf(grant)} for {Describe(grant)}");
-        return new JsonResponse(InvitationView.Of(grant) with { Invitation = invitation.Word });
+        return await issuer.IssueAsync(http, new RuleChange { AddInvitation = grant }, issued =>
+        {
+            if (issued.IsNew)
+            {
+                log.Add(http, $"created the invitation {Secrets.IdOf(issued.Grant)} for {Describe(issued.Grant)}");
+            }
+
+            string word = (invitation with { Secret = issued.Secret }).Word;
+            return new JsonResponse(InvitationView.Of(issued.Grant) with { Invitation = word });
+        });
     }
 
-    private static async Task<IResult> RevokeAsync(HttpContext http, string id, LeaderRules rules, EventLog log)
+    private static Task<IResult> RevokeAsync(
+        HttpContext http, string id, ChangeSequencer sequencer, LeaderRules rules, EventLog log)
     {
-        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
-        if (stored.Invitations.FirstOrDefault(invitation => Secrets.IdOf(invitation) == id) is { } found)
+        id = Invitation.Parse(id) is { } pasted ? Secrets.IdOf(pasted.Secret) : Printable.WithoutSecrets(id);
+        return sequencer.RunAsync(http, async (propose, isReplay) =>
         {
-            await rules.ChangeAsync([new RuleChange { RemoveGrant = found.Hash }], http.RequestAborted);
-            log.Add(http, $"revoked the invitation {id} for {Describe(found)}");
-        }
-        else if (!WriteProgress.Of(http).MayHaveEffect)
-        {
-            return Problems.RuleUnknown("No invitation has that ID; 'jobnode invite list' shows them.");
-        }
+            ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+            if (stored.Invitations.FirstOrDefault(invitation => Secrets.IdOf(invitation) == id) is { } found)
+            {
+                await propose(new Command { ChangeRules = new() { RemoveGrant = found.Hash } });
+                log.Add(http, $"revoked the invitation {id} for {Describe(found)}");
+            }
+            else if (!isReplay && !WriteProgress.Of(http).MayHaveEffect)
+            {
+                return Problems.RuleUnknown("No invitation has that ID; 'jobnode invite list' shows them.");
+            }
 
-        return new JsonResponse(new Done($"The invitation {id} is revoked. The nodes and clients that it has admitted stay."));
+            return new JsonResponse(
+                new Done($"The invitation {id} is revoked. The nodes and clients that it has admitted stay."));
+        });
     }
 
     private static string Describe(Grant invitation) => invitation.Kind switch

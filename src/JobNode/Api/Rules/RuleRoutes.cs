@@ -1,8 +1,10 @@
+using System.Text;
+using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
-using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Api.Rules;
@@ -15,6 +17,7 @@ internal static class RuleRoutes
     public static void MapRules(this IEndpointRouteBuilder routes)
     {
         RouteGroupBuilder onLeader = routes.MapGroup("")
+            .AddEndpointFilter(RefuseBodyAsync)
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.Rules))
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync);
         TokenEndpoints.Map(onLeader);
@@ -32,7 +35,7 @@ internal static class RuleRoutes
 
     /// <summary>Gives a token or an invitation the name and the scopes of a request.</summary>
     /// <exception cref="ProblemException">Either is missing or invalid.</exception>
-    public static Grant WithClient(this Grant grant, string? name, string? scopes)
+    public static Grant WithClient(this Grant grant, string? name, string? scopes, AcceptedTokens accepted)
     {
         grant.Name = name?.Trim() ?? "";
         bool isValid = grant.Name.Length is > 0 and <= MaxNameLength && char.IsLetterOrDigit(grant.Name[0])
@@ -44,6 +47,12 @@ internal static class RuleRoutes
                 + "or a digit."));
         }
 
+        if (accepted.Find(grant.Name) is not null)
+        {
+            throw new ProblemException(
+                Problems.RuleInvalid("That is a token, and everybody can read a client's name: give a name, such as shop."));
+        }
+
         grant.Scopes.Add(TokenFile.TryParseScopes(scopes ?? "")?.Distinct() ?? throw new ProblemException(Problems.RuleInvalid(
             "The client needs scopes, separated by commas. They are enqueue, pull, priority, own and admin.")));
         return grant.Scopes.Contains("own") && grant.Scopes.Contains("admin")
@@ -52,14 +61,19 @@ internal static class RuleRoutes
             : grant;
     }
 
-    /// <exception cref="ProblemException">The change was refused because the cluster has too many rules of this kind.</exception>
-    public static void RequireRoom(Code outcome, string kind)
+    /// <summary>A lifetime or a scope in a body must not be ignored. Some HTTP libraries always send an empty object.</summary>
+    private static async ValueTask<object?> RefuseBodyAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
-        if (outcome == Code.TooManyRules)
+        const int MaxBytes = 16;
+        HttpContext http = context.HttpContext;
+        byte[]? body = await http.Request.ReadBodyAsync(MaxBytes, http.RequestServices.GetRequiredService<NodeOptions>());
+        if (body is not null && Encoding.UTF8.GetString(body).Trim() is "" or "{}" or "null")
         {
-            throw new ProblemException(
-                Problems.RuleRefused(
-                    $"The cluster has {RuleStore.MaxOfEachKind} {kind}, which is the limit. Remove some first."));
+            return await next(context);
         }
+
+        return Problems.RuleInvalid(
+            "This route reads no body, so nothing was changed. Put its fields into the query, as in "
+            + "POST /invitations?kind=node&expires=1h.");
     }
 }

@@ -1,9 +1,11 @@
 using Google.Protobuf;
+using JobNode.Api.Changes;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Membership.Rules;
 using JobNode.Protocol;
 using JobNode.Security;
+using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
 namespace JobNode.Api.Rules;
@@ -22,7 +24,7 @@ internal static class TokenEndpoints
             .WithSummary("Create an API token for a client")
             .WithDescription("Only this response has the token. From the first one on, all nodes require tokens.")
             .Produces<TokenView>();
-        routes.MapDelete("/tokens/{name}", RemoveAsync).RequireScope("admin")
+        routes.MapDelete("/tokens/{name}", RemoveOnceAsync).RequireScope("admin")
             .WithName("RemoveToken")
             .WithSummary("Remove a token by its ID, or all tokens and invitations of a client by its name")
             .Produces<Done>();
@@ -32,27 +34,9 @@ internal static class TokenEndpoints
             .Produces<Done>();
     }
 
-    /// <summary>Stores a new token.</summary>
-    /// <param name="client">Has its name and its scopes.</param>
-    /// <param name="invitation">The hash of the invitation that admits the client, or empty.</param>
-    /// <param name="http">The request.</param>
-    /// <param name="rules">The log.</param>
-    /// <returns>Null if the invitation has been revoked meanwhile.</returns>
-    public static async Task<TokenView?> CreateAsync(Grant client, ByteString invitation, HttpContext http, LeaderRules rules)
-    {
-        string secret = Secrets.Create();
-        var token = new Grant
-        {
-            Hash = Secrets.Hash(secret),
-            Name = client.Name,
-            Scopes = { client.Scopes },
-            CreatedMs = http.Time.GetUtcNow().ToUnixTimeMilliseconds(),
-        };
-        Code outcome =
-            await rules.ChangeAsync([new RuleChange { AddToken = token, Invitation = invitation }], http.RequestAborted);
-        RuleRoutes.RequireRoom(outcome, "tokens");
-        return outcome == Code.Ok ? TokenView.Of(token) with { Token = secret } : null;
-    }
+    /// <summary>Returns a token for the <see cref="GrantIssuer"/>, with the name and the scopes of a client.</summary>
+    public static Grant TokenFor(Grant client, TimeProvider time) =>
+        new() { Name = client.Name, Scopes = { client.Scopes }, CreatedMs = time.GetUtcNow().ToUnixTimeMilliseconds() };
 
     private static async Task<IResult> ListAsync(HttpContext http, LeaderRules rules) =>
         new JsonResponse((await rules.ReadAsync(http.RequestAborted)).Tokens.Select(TokenView.Of).ToList());
@@ -62,11 +46,12 @@ internal static class TokenEndpoints
         string name,
         string? scopes,
         LeaderRules rules,
+        GrantIssuer issuer,
         AcceptedTokens accepted,
         NodeOptions options,
         EventLog log)
     {
-        Grant client = new Grant().WithClient(name, scopes);
+        Grant client = new Grant().WithClient(name, scopes, accepted);
         if (options.IsClusterPortOpen)
         {
             return Problems.RuleRefused(
@@ -81,37 +66,71 @@ internal static class TokenEndpoints
         }
 
         await rules.ReadAsync(http.RequestAborted);
-        TokenView token = (await CreateAsync(client, ByteString.Empty, http, rules))!;
-        log.Add(http, $"added the token {token.Id} for {token.Name}, with {string.Join(',', token.Scopes)}");
-        return new JsonResponse(token);
+        return await issuer.IssueAsync(http, new RuleChange { AddToken = TokenFor(client, http.Time) }, issued =>
+        {
+            TokenView token = TokenView.Of(issued.Grant) with { Token = issued.Secret };
+            if (issued.IsNew)
+            {
+                log.Add(http, $"added the token {token.Id} for {token.Name}, with {string.Join(',', token.Scopes)}");
+            }
+
+            return new JsonResponse(token);
+        });
     }
 
-    private static async Task<IResult> RemoveAsync(
-        HttpContext http, string name, LeaderRules rules, AcceptedTokens accepted, EventLog log)
-    {
-        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
-        Grant[] tokens = [.. stored.Tokens.Where(token => token.Name == name || Secrets.IdOf(token) == name)];
+    /// <summary>A delayed duplicate would remove the client's next token.</summary>
+    private static Task<IResult> RemoveOnceAsync(
+        HttpContext http, string name, ChangeSequencer sequencer, LeaderRules rules, AcceptedTokens accepted, EventLog log) =>
+        sequencer.RunAsync(http, async (_, isReplay) => isReplay
+            ? new JsonResponse(new Done("An earlier request with this key has removed it."))
+            : await RemoveAsync(http, name, rules, accepted, log));
 
-        // With its invitation, the client could get a new token at once.
-        Grant[] invitations = [.. stored.Invitations.Where(invitation => invitation.Name == name)];
-        string inFile = accepted.FileTokens.Any(token => token.Name == name)
-            ? $" A token of {name} is still in --api-token-file: remove it there, on every node."
-            : "";
+    /// <summary>The text is a name or an ID, but may be the secret itself, so no message repeats it.</summary>
+    private static async Task<IResult> RemoveAsync(
+        HttpContext http, string text, LeaderRules rules, AcceptedTokens accepted, EventLog log)
+    {
+        ByteString hash = Secrets.Hash(Invitation.Parse(text)?.Secret ?? text);
+        bool IsMeant(Grant grant) => grant.Name == text || grant.Hash == hash || Secrets.IdOf(grant) == text;
+        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+        Grant[] tokens = [.. stored.Tokens.Where(IsMeant)];
+        Grant[] invitations = [.. stored.Invitations.Where(IsMeant)];
+        string inFile = DescribeInFile(text, accepted);
         if (tokens.Length + invitations.Length == 0)
         {
             return WriteProgress.Of(http).MayHaveEffect
-                ? new JsonResponse(new Done($"The token of {name} was removed.{inFile}"))
-                : Problems.RuleUnknown($"No stored token has the name or ID '{name}'; 'jobnode tokens list' shows them.{inFile}");
+                ? new JsonResponse(new Done($"No such token is stored any more.{inFile}"))
+                : Problems.RuleUnknown($"No stored token has that name, ID or secret; 'jobnode tokens list' shows them.{inFile}");
         }
 
         RequireAdminLeft(stored, tokens, accepted);
-        await rules.ChangeAsync(
-            tokens.Concat(invitations).Select(grant => new RuleChange { RemoveGrant = grant.Hash }), http.RequestAborted);
+
+        // Until its invitations are gone, the client can get further tokens.
+        await RemoveAllAsync(invitations);
+        tokens = [.. tokens.UnionBy((await rules.ReadAsync(http.RequestAborted)).Tokens.Where(IsMeant), token => token.Hash)];
+        await RemoveAllAsync(tokens);
         string removed = HumanFormat.Count(tokens.Length, "token")
             + (invitations.Length > 0 ? $" and {HumanFormat.Count(invitations.Length, "invitation")}" : "")
-            + $" of {tokens.Concat(invitations).First().Name}";
+            + (tokens.Concat(invitations).First().Name is { Length: > 0 } client ? $" of {client}" : "");
         log.Add(http, $"removed {removed}");
         return new JsonResponse(new Done($"Removed {removed}.{inFile}"));
+
+        async Task RemoveAllAsync(Grant[] grants)
+        {
+            if (grants.Length > 0)
+            {
+                await rules.ChangeAsync(grants.Select(grant => new RuleChange { RemoveGrant = grant.Hash }), http.RequestAborted);
+                WriteProgress.Of(http).MayHaveEffect = true;
+            }
+        }
+    }
+
+    /// <summary>The CLI cannot tell a long name in the file from a secret, and sends the ID of either.</summary>
+    private static string DescribeInFile(string text, AcceptedTokens accepted)
+    {
+        bool IsMeant(string word) => word == text || Secrets.IdOf(word) == text;
+        return accepted.FileTokens.FirstOrDefault(token => IsMeant(token.Name) || IsMeant(token.Secret)) is { } listed
+            ? $" A token of {listed.Name} is still in --api-token-file: remove it there, on every node."
+            : "";
     }
 
     private static async Task<IResult> LogOutAsync(HttpContext http, LeaderRules rules, AcceptedTokens accepted, EventLog log)

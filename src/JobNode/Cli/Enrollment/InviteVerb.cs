@@ -89,7 +89,7 @@ internal static class InviteVerb
             string text = parsed.GetRequiredValue(id).Trim();
             if (Invitation.Parse(text) is { } invitation)
             {
-                text = Secrets.IdOf(new Grant { Hash = Secrets.Hash(invitation.Secret) });
+                text = Secrets.IdOf(invitation.Secret);
             }
 
             // Anything else may be a mistyped invitation, whose secret must not end up in a URL.

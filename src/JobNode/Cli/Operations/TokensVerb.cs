@@ -4,6 +4,9 @@ using JobNode.Api.Rules;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
+using JobNode.Security;
+using JobNode.Security.Enrollment;
+using JobNode.Settings;
 
 namespace JobNode.Cli.Operations;
 
@@ -63,10 +66,33 @@ internal static class TokensVerb
             "Remove a client's tokens and invitations, or one token.",
             "jobnode tokens remove shop",
             "jobnode tokens remove 3f9a21c07b");
-        Argument<string> name = verb.Define(new Argument<string>("NAME") { Description = "A client's name, or a token's ID." });
+        Argument<string> name =
+            verb.Define(new Argument<string>("NAME") { Description = "A client's name, a token's ID, or the token itself." });
         verb.DefineJson();
-        return verb.WithApiAction((parsed, api, cancellation) =>
-            api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(parsed.GetRequiredValue(name)), cancellation));
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
+        {
+            string target = await ToNameOrIdAsync(parsed.GetRequiredValue(name).Trim(), api, cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(target), cancellation);
+        });
+    }
+
+    /// <summary>Replaces what may be a secret with its ID, because proxies log URLs.</summary>
+    private static async Task<string> ToNameOrIdAsync(string text, ApiClient api, CancellationToken cancellation)
+    {
+        if (text.Length < TokenFile.MinTokenLength)
+        {
+            return text;
+        }
+
+        List<TokenView> tokens = await api.GetAsync("/tokens", ApiJson.Default.ListTokenView, cancellation);
+        List<InvitationView> invitations = await api.GetAsync("/invitations", ApiJson.Default.ListInvitationView, cancellation);
+        if (tokens.Exists(token => token.Name == text) || invitations.Exists(invitation => invitation.Name == text))
+        {
+            return text;
+        }
+
+        string? secret = Invitation.Parse(text)?.Secret ?? TokenText.Parse(text);
+        return Secrets.IdOf(secret?.Length >= TokenFile.MinTokenLength ? secret : text);
     }
 
     private static string PathOf(string name) => name.Trim() is [var first, ..] && char.IsLetterOrDigit(first)
