@@ -30,8 +30,8 @@ class Laptop:
         self._use_python()
 
     def work_through_restarts(self, checks: Checks) -> None:
-        page = self._log_in_at_public_address()
-        invitation = self._cluster.invite("client colleague --scopes enqueue,pull")
+        invitation = self._cluster.invite("client operator --scopes admin")
+        page = self._log_in_at_public_address(invitation)
         with self._machine.start(f"timeout 900 python3 open_programs.py {page} {invitation} 2>programs.log") as programs:
             self._use_open(programs)
             for node in self._cluster.nodes:
@@ -42,10 +42,9 @@ class Laptop:
                 self._use_open(programs)
         step("the laptop's CLI, Python client and page have gone on through a restart of each node")
 
-    def _log_in_at_public_address(self) -> str:
+    def _log_in_at_public_address(self, invitation: str) -> str:
         """Returns the address of the page."""
         network.publish(self._cluster.servers[0].address)
-        invitation = self._cluster.invite("client operator --scopes admin")
         printed = self._machine.run(f"jobnode login {invitation} --via {network.PUBLIC}")
         self.work()
         if (self._cluster.login / "nodes").read_text().split()[0] != f"{network.PUBLIC}:5000":
