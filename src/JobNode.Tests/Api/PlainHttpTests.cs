@@ -37,7 +37,9 @@ public sealed class PlainHttpTests
             await OneNode.AssertProblemAsync(await http.SendAsync(request), 400, "https-required", $"use https://{api}");
         }
 
-        Assert.Contains("serves only HTTPS", (await CliRun.OfAsync($"status --node {api}")).Errors);
+        CliRun run = await CliRun.OfAsync($"status --node {api}");
+        Assert.Contains("serves only HTTPS", run.Errors);
+        Assert.Equal(3, run.Code);
         Assert.Contains("sent unencrypted", (await CliRun.OfAsync($"status --node {api}", ("JOBNODE_TOKEN", token))).Errors);
 
         await cluster.Nodes.StopAsync(0);
