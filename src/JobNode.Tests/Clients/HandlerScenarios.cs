@@ -23,7 +23,8 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
         string[] ids = await EnqueueToBatchAsync(QuickResults);
         await Node.PullAsync($"top=1&order=newest&lease=1s&batch={Batch}");
         Node.Cluster.Clock.Skip(TimeSpan.FromSeconds(2));
-        await using ScriptedHandler handler = await ScriptedHandler.StartAsync(id => Task.FromResult(!ids[^2..].Contains(id)));
+        string[] failing = ids[^2..];
+        await using ScriptedHandler handler = await ScriptedHandler.StartAsync(id => Task.FromResult(!failing.Contains(id)));
         Given.Script = request => request.IsPull && !canNack ? Faults.WithoutNacks : null;
 
         Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(ids.Length, Batch, handler.Url, LeaseSeconds));
