@@ -19,13 +19,14 @@ internal sealed class ProofDirectory(string path)
     public const string Extension = ".proof";
 
     private static readonly SearchValues<byte> HexDigits = SearchValues.Create("0123456789abcdef"u8);
+    private static readonly int MinDigits = 2 * HashFunction.All.Min(function => function.DigestBytes);
     private static readonly byte[] ExtensionBytes = Encoding.UTF8.GetBytes(Extension);
 
     public string Path => path;
 
     /// <summary>Whether a file is named as this class names a proof, or one that is being written.</summary>
     public static bool IsProofName(ReadOnlySpan<byte> name) =>
-        name.IndexOfAnyExcept(HexDigits) >= 2 * HashFunction.Sha256.DigestBytes && name.IndexOf(ExtensionBytes) >= 0;
+        name.IndexOfAnyExcept(HexDigits) >= MinDigits && name.IndexOf(ExtensionBytes) >= 0;
 
     /// <summary>Creates the directory and tries a write, so that a command fails before it does any work.</summary>
     /// <exception cref="CliException">The directory cannot be written.</exception>
