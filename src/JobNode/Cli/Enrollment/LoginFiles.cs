@@ -1,4 +1,5 @@
 using JobNode.Client.Http;
+using JobNode.Settings;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Enrollment;
@@ -55,5 +56,5 @@ internal sealed record LoginFiles(string Ca, string Token, string Client, string
     public override string ToString() => $"the login to the cluster at {Nodes[0]}{(Client.Length > 0 ? $" as {Client}" : "")}";
 
     private static string ReadText(string folder, string name) =>
-        Path.Combine(folder, name) is var path && File.Exists(path) ? File.ReadAllText(path).Trim() : "";
+        Path.Combine(folder, name) is var path && File.Exists(path) ? TextFile.Read(path, FileLimit.Certificates).Trim() : "";
 }
