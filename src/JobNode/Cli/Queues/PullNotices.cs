@@ -39,7 +39,7 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient api, JobScope sc
         if (left.Completed > 0)
         {
             string ending = isEmpty || isAll
-                ? ": leased by a consumer, or completed just now."
+                ? ": leased by a consumer, awaiting a retry, or completed just now."
                 : $". To get the rest, run: jobnode pull{Selection.AsFlags} --all";
             parsed.WriteNotice($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left{ending}");
         }
