@@ -2498,7 +2498,7 @@ def _run_handlers(
 
 
 _NOT_A_PLAIN_FUNCTION = (
-    "process needs plain functions: the body of an async def or of a generator would not have run when its result is "
+    "process needs plain functions: the body of an async def, a generator or a map would not have run when its result is "
     "acknowledged. For a coroutine, pass lambda result: asyncio.run(handler(result)).")
 
 
@@ -2508,16 +2508,23 @@ def _require_plain_function(function: Any) -> None:
             raise TypeError(_NOT_A_PLAIN_FUNCTION)
 
 
-def _await_futures(returned: Any) -> object:
-    """Waits for the work that a handler has passed to an executor or a pool, and raises its error."""
+def _await_futures(returned: Any, depth: int = 2) -> object:
+    """Waits for the work that a handler has passed to an executor or a pool, and raises its error.
+
+    Collections are searched only to a `depth`, since they may be large or cyclic.
+    """
     # A program that has a pool has imported this module.
     pools = sys.modules.get("multiprocessing.pool")
     if isinstance(returned, futures.Future):
-        return _await_futures(returned.result())
+        return _await_futures(returned.result(), depth)
     if pools and isinstance(returned, pools.AsyncResult):
-        return returned.get()
+        return _await_futures(returned.get(), depth)
+    if pools and isinstance(returned, pools.IMapIterator):
+        returned = list(returned)
+    if isinstance(returned, dict):
+        returned = [*returned, *returned.values()]
     if isinstance(returned, (list, tuple, set)):
-        return list(map(_await_futures, returned))
+        return [_await_futures(item, depth - 1) for item in list(returned)] if depth else None
     return returned
 
 
@@ -2530,7 +2537,7 @@ def _require_finished(returned: object) -> None:
             _require_finished(item)
     if inspect.iscoroutine(returned):
         returned.close()
-    if inspect.isawaitable(returned) or inspect.isasyncgen(returned) or inspect.isgenerator(returned):
+    if inspect.isawaitable(returned) or inspect.isasyncgen(returned) or inspect.isgenerator(returned) or type(returned) is map:
         raise TypeError(_NOT_A_PLAIN_FUNCTION)
 
 

@@ -18,7 +18,7 @@ public sealed class ClientHandlerTests
         class Callable:
             async def __call__(self, result): pass
         handlers = coroutine, generator, both, Callable(), functools.partial(coroutine), lambda result: coroutine(result), None
-        calls = [{"handler": handler} for handler in handlers]
+        calls = [{"handler": handler} for handler in (*handlers, lambda result: map(print, "x"))]
         calls += [{"handler": print, **bad} for bad in ({"concurrency": 0}, {"count": -1}, {"count": 0.5}, {"retry_delay": -1},
                                                         {"on_failure": coroutine}, {"client": ""}, {"lease": None},
                                                         {"batch": None})]
@@ -264,21 +264,23 @@ public sealed class ClientHandlerTests
         from concurrent.futures import ThreadPoolExecutor
         from multiprocessing.pool import ThreadPool
         executor, pool = ThreadPoolExecutor(), ThreadPool(1)
-        ways = [lambda: executor.submit(int, "x"), lambda: [executor.submit(int, "x")], lambda: pool.apply_async(int, "x"),
-                lambda: executor.submit(int, "1")]
+        fail, cyclic = lambda: executor.submit(int, "x"), [executor.submit(int, "1")]
+        cyclic.append(cyclic)
+        ways = [fail, lambda: [fail()], lambda: {fail(): 1}, lambda: {1: fail()}, lambda: pool.apply_async(int, "x"),
+                lambda: pool.imap(int, "x"), lambda: cyclic]
         cluster.process(lambda result: ways[int(result.id) - 1](), count=1)
         """)]
     [InlineData(JavaScript, """
-        await cluster.process(({ id }) => [id < "4" ? Promise.reject(new Error()) : Promise.resolve()], { count: 1 });
+        await cluster.process(({ id }) => [id < "7" ? Promise.reject(new Error()) : Promise.resolve()], { count: 1 });
         """)]
     public async Task Work_that_a_handler_returns_unfinished_is_waited_for(string program, string code)
     {
-        var results = new FakeResults(4);
+        var results = new FakeResults(7);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
 
         await RunAsync(program, node.Address, code);
 
-        Assert.Equal(["4"], results.Acknowledged);
+        Assert.Equal(["7"], results.Acknowledged);
     }
 
     /// <summary>On a frozen clock, results 5 to 8 are pulled together. The first of them fails, and the second blocks.</summary>
