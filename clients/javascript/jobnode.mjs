@@ -1239,6 +1239,9 @@ const waitSlots = new Semaphore(250);
 
 /** @typedef {(url: string, options: RequestInit) => Promise<Response>} Fetcher */
 
+/** A request has had its whole timeout. */
+class NoResponse extends Error {}
+
 /**
  * Sends one request. Each chunk read from `blocks` resets the timeout, so that slow uploads do not fail.
  * @param {Fetcher} fetcher @param {string} url @param {number} timeoutMs
@@ -1247,7 +1250,7 @@ const waitSlots = new Semaphore(250);
 async function send(fetcher, url, timeoutMs, { blocks, isText, signal, ...options }) {
   signal?.throwIfAborted();
   const stop = new AbortController(), abort = () => stop.abort(signal?.reason);
-  const timer = setTimeout(() => stop.abort(new Error(`no response within ${timeoutMs / 1000} s`)), timeoutMs);
+  const timer = setTimeout(() => stop.abort(new NoResponse(`no response within ${timeoutMs / 1000} s`)), timeoutMs);
   if (signal) abortListenersOf(signal).add(abort);
   async function* read() {
     for await (const block of blocks?.() ?? []) {
@@ -1835,11 +1838,12 @@ class Connection {
   }
 
   /**
-   * An address that has never answered may be wrong, so it is named at once. A full queue is no outage.
+   * A timeout is reported at once, as is an address that has never answered. A full queue is no outage.
    * @param {string} node @param {Failure} failure
    */
   #reportFailure(node, failure) {
-    if (!(failure instanceof Refused)) this.#report.add(this.#describeUnreachable(node, failure), !this.#nodes.hasAnswered);
+    const isUrgent = (failure.cause ?? failure) instanceof NoResponse || !this.#nodes.hasAnswered;
+    if (!(failure instanceof Refused)) this.#report.add(this.#describeUnreachable(node, failure), isUrgent);
     else if (![429, 507].includes(failure.status)) this.#report.add(`${node}: ${failure.message}`, false);
   }
 

@@ -1138,9 +1138,10 @@ class _Connection:
         return bool(versions) and 2 * versions.count(min(versions)) <= len(versions)
 
     def _report_failure(self, node: str, error: Exception) -> None:
-        """An address that has never answered may be wrong, so it is named at once. A full queue is no outage."""
+        """A timeout is reported at once, as is an address that has never answered. A full queue is no outage."""
         if not isinstance(error, Refused):
-            self._report.add(self._describe_unreachable(node, error), is_urgent=not self._nodes.has_answered)
+            is_timeout = isinstance(getattr(error, "reason", error), socket.timeout)
+            self._report.add(self._describe_unreachable(node, error), is_urgent=is_timeout or not self._nodes.has_answered)
         elif error.status not in (429, 507):
             self._report.add(f"{node}: {error}", is_urgent=False)
 

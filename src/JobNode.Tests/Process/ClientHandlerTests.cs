@@ -311,6 +311,33 @@ public sealed class ClientHandlerTests
         Assert.Equal("1:1 2:1 3:1 4:1 5:1 6:1 8:1 9:1 10:1", (await run).TrimEnd());
     }
 
+    /// <summary>The handler makes the next request, which is the acknowledgement, time out at once.</summary>
+    [Theory]
+    [InlineData(Python, """
+        import socket
+        from http.client import HTTPConnection
+        real = HTTPConnection.getresponse
+        def time_out(self):
+            HTTPConnection.getresponse = real
+            raise socket.timeout("timed out")
+        cluster.process(lambda result: setattr(HTTPConnection, "getresponse", time_out), count=1)
+        """)]
+    [InlineData(JavaScript, """
+        const real = setTimeout;
+        function timeOut(call, ms, ...rest) {
+          if (ms !== 30000) return real(call, ms, ...rest);
+          globalThis.setTimeout = real;
+          call();
+        }
+        await cluster.process(() => { globalThis.setTimeout = timeOut; }, { count: 1 });
+        """)]
+    public async Task A_silent_cluster_is_reported_at_the_first_timeout(string program, string code)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(new FakeResults(1).Answer);
+
+        Assert.EndsWith("Retrying.\njobnode: the cluster answers again.\n", await RunAsync(program, node.Address, code));
+    }
+
     /// <summary>A connection of sqlite3, for example, works only on the thread that has opened it.</summary>
     [Fact]
     public async Task Without_concurrency_a_python_handler_runs_on_the_calling_thread()
