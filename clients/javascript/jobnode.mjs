@@ -317,6 +317,9 @@ const RELEASE_MS = 5000;
 /** A pull is about a second of work. What has not been started after this long is left to other consumers. */
 const MAX_WAITING_MS = 2000;
 
+/** After this long, a consumer's worker thread hands results back in place of the blocked main thread. */
+const MAX_BLOCKED_MS = MAX_WAITING_MS + 1000;
+
 // The states of a leased result that a consumer shares with its worker thread. A positive one is the delay of a failure, in ms.
 const WAITING = 0;
 const UNSTARTED = -1;
@@ -1123,15 +1126,16 @@ const isUnknownToNode = ({ kind, message }) =>
 
 // A worker thread that renews leases while the program blocks the event loop. Each message resets the timer of the lease that it
 // names. Like the main thread, it uses a discovered address only if the status there has a known node ID, and it trusts
-// the same certificates. For a message with `states`, it hands back the results that wait or have failed.
+// the same certificates. For a message with `states`, it hands back the results that wait or have failed. For one with a `claim`,
+// it repeats a pull whose response the main thread cannot read, and hands back its results.
 const RENEWER_SOURCE = `
   const read = (url, options, body) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
     .request(url, options, resolve).on("error", reject).end(body))
     .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
   const timers = new Map();
   require("node:worker_threads").parentPort.on("message", message => {
-    const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs, jobs, states } = message;
-    const sendTo = async (address, query, body) => {
+    const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs, jobs, states, claim } = message;
+    const sendTo = async (address, target, body) => {
       const checkServerIdentity = (host, certificate) => {
         if (certificate.subject?.OU === "compute-only" && !named.includes(new URL(address).origin)) return new Error("untrusted");
         return checksName ? require("node:tls").checkServerIdentity(host, certificate) : undefined;
@@ -1142,24 +1146,33 @@ const RENEWER_SOURCE = `
         const { node, nodes } = JSON.parse(probe.text);
         if (![node, ...nodes].some(({ id }) => ids.has(id))) return false;
       }
-      return (await read(address + path + query, { ...options, method, signal: AbortSignal.timeout(everyMs) }, body)).isOk;
+      return read(address + target, { ...options, method, signal: AbortSignal.timeout(everyMs) }, body);
     };
-    const send = async (query = "", body) => {
-      for (const address of addresses) if (await sendTo(address, query, body).catch(() => false)) return true;
+    const send = async (target = path, body) => {
+      for (const address of addresses) {
+        const response = await sendTo(address, target, body).catch(() => false);
+        if (response.isOk) return response;
+      }
+    };
+    const abandon = async () => {
+      if (Atomics.compareExchange(claim, 0, ${WAITING}, ${UNSTARTED}) === ${NOTHING_TO_RETURN}) return;
+      const found = JSON.parse((await send())?.text ?? "[]");
+      if (found.length > 0) await send("/nack?unstarted=true", JSON.stringify(found.map(({ id }) => id)));
     };
     const handBack = async () => {
       jobs.forEach((_, index) => Atomics.compareExchange(states, index, ${WAITING}, ${UNSTARTED}));
       const seen = [...states];
       for (const state of new Set(seen.filter(state => state !== ${NOTHING_TO_RETURN}))) {
         const body = JSON.stringify(jobs.filter((_, index) => seen[index] === state));
-        if (!await send(state > 0 ? "?delay=" + state + "ms" : "?unstarted=true", body)) return;
+        if (!await send(path + (state > 0 ? "?delay=" + state + "ms" : "?unstarted=true"), body)) return;
         seen.forEach((each, index) => each === state && Atomics.store(states, index, ${NOTHING_TO_RETURN}));
       }
     };
     clearInterval(timers.get(name));
     timers.delete(name);
     if (!path) return;
-    timers.set(name, setInterval(states ? handBack : send, everyMs));
+    const keep = states ? handBack : send;
+    timers.set(name, setInterval(claim ? abandon : keep, everyMs));
   });`;
 
 async function startRenewer() {
@@ -3317,6 +3330,8 @@ class Pull {
   unfinished = 0;
   /** The IDs that are still to be acknowledged. @type {string[]} */
   succeeded = [];
+  /** Ends the worker thread's watch over the poll. Returns false if that thread has already given up its results. */
+  claim = () => true;
   /** Ends the pause between two updates. @type {(value?: unknown) => void} */
   wake = () => {};
   /** Settles when the update in progress has ended, or has had a second. @type {Promise<unknown> | undefined} */
@@ -3489,6 +3504,7 @@ class Consumer {
     this.#isPulling = true;
     this.#pulls.add(pull);
     pull.settled = this.#open(pull).then(() => this.#keep(pull)).catch(error => {
+      pull.claim();
       // If `close` has given up, it has said so.
       if (this.#closed.signal.aborted) return;
       if (this.#stopped.signal.aborted && !this.#isComplete) warnOfRelease(messageOf(error));
@@ -3522,10 +3538,11 @@ class Consumer {
     pull.unfinished = found.length;
     if (found.length > 0) this.#delegateRenewal(pull);
     if (this.#canNack) {
-      const everyMs = MAX_WAITING_MS + 1000;
-      this.#delegate(pull, { name: `nack ${pull.key}`, path: "/nack", everyMs, jobs: pull.ids, states: pull.states });
+      const { key, ids, states } = pull;
+      this.#delegate(pull, { name: `nack ${key}`, path: "/nack", everyMs: MAX_BLOCKED_MS, jobs: ids, states });
     }
     this.#waiting.push(...found.map((result, index) => ({ pull, index, result })));
+    if (!pull.claim()) this.#returnWaiting(entry => entry.pull === pull);
     this.#isPulling = false;
     if (signal.aborted) this.stop();
     this.#wakeIdle();
@@ -3539,8 +3556,10 @@ class Consumer {
       const since = performance.now() - 1000, recent = this.#successTimes.filter(at => at >= since).length;
       pull.top = this.#canNack ? Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size))) : 1;
       pull.key = await newPullKey();
+      pull.claim = this.#watchPoll(pull);
       const found = await this.#setLease(pull, this.#lease, limit, wait);
       if (found.length > 0) return found;
+      pull.claim();
       if (performance.now() > checkAt) {
         await this.#warnIfStalled();
         [checkAt, wait] = [performance.now() + 10000, 20];
@@ -3623,11 +3642,35 @@ class Consumer {
 
   /** Has the worker thread renew the lease, unless this thread does so first. @param {Pull} pull */
   #delegateRenewal(pull) {
-    const path = `/pullCompleted?${toQuery({ top: pull.top, ...this.#source, lease: time(pull.lease) })}`;
-    this.#delegate(pull, { name: pull.key, path, everyMs: Math.ceil(500 * this.#lease) });
+    this.#delegate(pull, { name: pull.key, path: this.#pathOf(pull.top, pull.lease), everyMs: Math.ceil(500 * this.#lease) });
   }
 
-  /** @param {Pull} pull @param {{ name: string, path: string, everyMs: number, jobs?: string[], states?: Int32Array }} task */
+  /**
+   * A running handler may block this thread while the node answers a poll. The worker thread then hands its results back.
+   * @param {Pull} pull @returns {Pull["claim"]}
+   */
+  #watchPoll(pull) {
+    if (!this.#renewer || !this.#canNack || this.#running.size === 0) return () => true;
+    const name = `poll ${pull.key}`, claim = new Int32Array(new SharedArrayBuffer(4));
+    const postpone = () => this.#delegate(pull, { name, path: this.#pathOf(1, this.#lease), everyMs: MAX_BLOCKED_MS, claim });
+    const timer = setInterval(postpone, 1000);
+    postpone();
+    return () => {
+      clearInterval(timer);
+      this.#renewer?.postMessage({ name });
+      return Atomics.compareExchange(claim, 0, WAITING, NOTHING_TO_RETURN) !== UNSTARTED;
+    };
+  }
+
+  /** @param {number} top @param {number} lease */
+  #pathOf(top, lease) {
+    return `/pullCompleted?${toQuery({ top, ...this.#source, lease: time(lease) })}`;
+  }
+
+  /**
+   * @param {Pull} pull
+   * @param {{ name: string, path: string, everyMs: number, jobs?: string[], states?: Int32Array, claim?: Int32Array }} task
+   */
   #delegate({ key }, task) {
     const target = this.#connection.getTarget();
     this.#renewer?.postMessage({ ...target, ...task, method: "POST", headers: [...target.headers, ["Idempotency-Key", key]] });

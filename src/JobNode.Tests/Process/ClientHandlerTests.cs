@@ -338,6 +338,40 @@ public sealed class ClientHandlerTests
         Assert.EndsWith("Retrying.\njobnode: the cluster answers again.\n", await RunAsync(program, node.Address, code));
     }
 
+    /// <summary>The first handler blocks before the response to the second one's pull is passed on.</summary>
+    [Fact]
+    public async Task A_javascript_handler_that_blocks_its_thread_does_not_hold_what_a_poll_leases_meanwhile()
+    {
+        var results = new FakeResults(3);
+        string file = Path.GetTempFileName();
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            string answer = results.Answer(http);
+            if (http.Request.Path == "/nack" && results.Pull(1, "another", lease: null) is [{ Id: "2", Deliveries: 1 }])
+            {
+                File.Delete(file);
+            }
+
+            return answer;
+        });
+
+        Assert.Equal("1\n3\n", await RunAsync(JavaScript, node.Address, $$"""
+            const pull = cluster.pull.bind(cluster);
+            let onLeased;
+            const leased = new Promise(done => { onLeased = done; });
+            cluster.pull = async (top, options) => {
+              const found = await pull(top, options);
+              if (found[0]?.id === "2") onLeased();
+              return found;
+            };
+            await cluster.process(async ({ id }) => {
+              console.log(id);
+              await leased;
+              while (fs.existsSync("{{file}}")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+            }, { count: 2, concurrency: 2 });
+            """));
+    }
+
     /// <summary>A connection of sqlite3, for example, works only on the thread that has opened it.</summary>
     [Fact]
     public async Task Without_concurrency_a_python_handler_runs_on_the_calling_thread()
