@@ -156,6 +156,9 @@ public abstract class NetworkScenarios(OneNode node) : HandlerScenarios(node)
         Assert.Equal(2, lines.Count(line => line.Contains("Retrying") || line.Contains("no answer from")));
         Assert.Equal(2, lines.Count(line => line.Contains("the cluster answers again")));
 
+        // A retry that waited for results would delay the second report.
+        Assert.Distinct(Given.Requests.Where(request => request.IsPull && request.IsLongPoll).Select(poll => poll.Key));
+
         Task UntilMorePullsAsync()
         {
             int pulls = Given.Requests.Count(request => request.IsPull);

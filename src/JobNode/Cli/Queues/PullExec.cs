@@ -55,8 +55,12 @@ internal sealed class PullExec(
         }
     }
 
-    public Task<List<PulledJob>> LeaseAsync(LeaseRequest request, CancellationToken cancellation) =>
-        _retries.RunAsync(() => PullAsync(request, cancellation), cancellation);
+    /// <summary>A retry does not long-poll, so that the end of an outage is reported at once.</summary>
+    public Task<List<PulledJob>> LeaseAsync(LeaseRequest request, CancellationToken cancellation)
+    {
+        RetryPolicy retries = _retries with { OnOutage = _ => request = request with { Wait = TimeSpan.Zero } };
+        return retries.RunAsync(() => PullAsync(request, cancellation), cancellation);
+    }
 
     /// <summary>This outlasts the first Ctrl-C, so that a command that has succeeded does not run again.</summary>
     public Task AcknowledgeAsync(List<string> ids, CancellationToken cancellation)
