@@ -358,7 +358,7 @@ class _Deadline:
         if not self.abort:
             return bool(attempt(self.allowance()))
         end = time.monotonic() + self.allowance()
-        while not attempt(max(0, min(0.1, end - time.monotonic()))):
+        while not attempt(max(0, min(0.5, end - time.monotonic()))):
             self.abort.check()
             if time.monotonic() >= end:
                 return False
@@ -375,14 +375,36 @@ class _Deadline:
 _NO_DEADLINE = _Deadline()
 
 
+class _Stops:
+    """Sets each `_Abort` once its caller's event is set. An event has no callbacks, so one thread polls them all."""
+
+    def __init__(self) -> None:
+        # Guards the events. The thread runs while there are any.
+        self._lock = threading.Lock()
+        self._events: dict[_Abort, threading.Event] = {}
+
+    def add(self, abort: _Abort, stop: threading.Event) -> None:
+        with self._lock:
+            if not self._events:
+                threading.Thread(target=self._poll, name="jobnode stop", daemon=True).start()
+            self._events[abort] = stop
+
+    def _poll(self) -> None:
+        is_needed = True
+        while is_needed:
+            time.sleep(0.1)
+            with self._lock:
+                ended = [abort for abort, stop in self._events.items() if abort.is_set() or stop.is_set()]
+                for abort in ended:
+                    del self._events[abort]
+                is_needed = bool(self._events)
+            for abort in ended:
+                abort.set()
+
+
 @contextlib.contextmanager
 def _stoppable(stop: threading.Event | None) -> Iterator[_Abort | None]:
     """Yields what ends the requests of a wait once `stop` is set. The wait then raises CancelledError."""
-    def watch(event: threading.Event) -> None:
-        while not abort.is_set():
-            if event.wait(0.1):
-                abort.set()
-
     if stop is None:
         yield None
         return
@@ -392,7 +414,7 @@ def _stoppable(stop: threading.Event | None) -> Iterator[_Abort | None]:
     try:
         if stop.is_set():
             raise _Aborted
-        threading.Thread(target=watch, args=[stop], name="jobnode stop", daemon=True).start()
+        _shared.stops.add(abort, stop)
         yield abort
     except _Aborted:
         raise futures.CancelledError("The wait was stopped. That cancels no job.") from None
@@ -415,6 +437,7 @@ class _Shared:
         self.upkeep = threading.Semaphore(50)
         # Waits for jobs leave some long polls to pulls.
         self.waits = threading.Semaphore(250)
+        self.stops = _Stops()
         # A discovery's result is False if its own caller gave up.
         self.discoveries: dict[_Connection, futures.Future[bool]] = {}
 

@@ -23,6 +23,7 @@ public sealed class ClientWaitTests(OneNode node) : IClassFixture<OneNode>
         waits.append(pool.submit(cluster.wait_batch, "b", stop=stop))
         while os.path.exists("FILE"): time.sleep(0.05)
         print(cluster.wait(cluster.enqueue("b", 1)).state)
+        assert [thread.name for thread in threading.enumerate()].count("jobnode stop") == 1
         stop.set()
         print(*{type(wait.exception()).__name__ for wait in waits})
         """, "CancelledError")]
