@@ -37,6 +37,13 @@ public sealed class InvitationTests
         Assert.Equal(Example.Addresses, read.Addresses);
     }
 
+    [Theory]
+    [InlineData("=\r\n")]
+    [InlineData("\n| ")]
+    [InlineData("\u200B")]
+    public void It_is_read_however_a_mail_has_broken_it(string gap) =>
+        Assert.Equal(Example.Word, Invitation.Parse(Example.Word.Insert(70, gap))?.Word);
+
     [Fact]
     public void Every_changed_or_missing_character_is_noticed()
     {

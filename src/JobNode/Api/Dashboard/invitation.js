@@ -45,7 +45,7 @@ const decode = (prefix, encoded) => {
 };
 
 /** A mail may have broken the lines, and quoted them. @param {string} text */
-const findWords = text => [...text.replace(/[\s>\p{Cf}]/gu, "").matchAll(words)];
+const findWords = text => [...text.replace(/[^\w-]/g, "").matchAll(words)];
 
 /** @param {string} text */
 export const resemblesInvitation = text => findWords(text).length > 0;

@@ -57,7 +57,7 @@ internal sealed record Invitation(InvitationKind Kind, ByteString Fingerprint, s
     /// <summary>Finds the intact ones in any text, even if a mail program has broken them into lines and quoted those.</summary>
     public static Invitation[] FindAll(string text)
     {
-        string compact = string.Concat(text.Where(c => !char.IsWhiteSpace(c) && c != '>'));
+        string compact = string.Concat(text.Where(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'));
         return
         [
             .. Enum.GetValues<InvitationKind>()
