@@ -19,6 +19,7 @@ public sealed class LoginTests
         string another = await cluster.SucceedAsync("invite client operator --scopes admin");
         await cluster.SucceedAsync($"login {another}");
         Assert.Equal(token, Read(cluster, "token"));
+        Assert.Equal(alias, Read(cluster, "via"));
 
         Succeed(await cluster.RunOnAsync(0, $"tokens remove {Assert.Single(await ListTokensAsync(cluster))}"));
         Assert.DoesNotContain("replaces", await cluster.SucceedAsync($"login {another}"));
@@ -42,6 +43,18 @@ public sealed class LoginTests
         string printed = await first.SucceedAsync($"login {second.ClientInvitation}");
         Assert.Contains($"replaces the login to the cluster at {first.ApiOf(0)} as operator", printed);
         Assert.Contains($"'jobnode tokens remove {Assert.Single(await ListTokensAsync(first))}'", printed);
+    }
+
+    [Fact]
+    public async Task Logins_that_run_at_once_share_one_token()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1);
+        await cluster.SucceedAsync("logout");
+
+        await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => cluster.SucceedAsync($"login {cluster.ClientInvitation}")));
+
+        Assert.Single(await ListTokensAsync(cluster));
+        await cluster.SucceedAsync("jobs");
     }
 
     private static string Read(SecureCluster cluster, string file) =>

@@ -41,6 +41,7 @@ internal static class LoginVerbs
                 return;
             }
 
+            using IDisposable? turn = await LoginLock.TakeAsync(parsed, login, cancellation);
             await GiveUpTokenAsync(parsed, () => ConnectionFlags.Connect(parsed, login), "the login's token", cancellation);
             DurableFile.DeleteDirectory(login.Root);
             await parsed.WriteDetailAsync($"Logged out, and removed {login.Root}.");
@@ -54,6 +55,7 @@ internal static class LoginVerbs
     {
         Invitation invitation = flags.Read(parsed, isForClient: true);
         SavedLogin login = PlaceOfLogin(parsed);
+        using IDisposable? turn = await LoginLock.TakeAsync(parsed, login, cancellation);
         LoginFiles? earlier = ReadEarlier(parsed, login);
         await parsed.WriteDetailAsync(await Inviter.UseAsync(parsed, invitation, ExchangeAsync, cancellation));
         WarnOfVariables(parsed);
@@ -62,7 +64,8 @@ internal static class LoginVerbs
         {
             string ca = inviter.Ca.ExportCertificatePem();
             string id = IdOf(invitation.Secret);
-            string[] used = [inviter.Address, .. flags.ReadVia(parsed)];
+            string[] via = flags.ReadVia(parsed);
+            string[] used = [inviter.Address, .. via.Length == 0 && earlier?.Ca == ca ? earlier.Via : via];
             bool isRemoved = earlier?.Ca == ca && !await IsAcceptedAsync(inviter, earlier.Token, cancellation);
             LoginFiles? working = earlier?.Ca == ca && !isRemoved ? earlier : null;
             if (working?.Invitation == id)
