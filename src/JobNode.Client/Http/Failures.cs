@@ -100,7 +100,9 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
     public JobNodeException OfNetwork(Uri node, HttpRequestException error)
     {
         string name = NodeAddress.NameOf(node);
-        string silence = $"no answer from {name}: {(error.InnerException ?? error).Message.TrimEnd('.')}.";
+        Exception cause = error.InnerException ?? error;
+        string reason = cause is OperationCanceledException ? "Connection timed out" : cause.Message.TrimEnd('.');
+        string silence = $"no answer from {name}: {reason}.";
         bool isHttps = node.Scheme == Uri.UriSchemeHttps;
         string message = error.HttpRequestError switch
         {
