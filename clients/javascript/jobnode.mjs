@@ -859,7 +859,7 @@ class Login {
 /**
  * What this machine remembers about an enrolled node. The texts are empty if the file is damaged. `isPresent` says that this user
  * can read the node's credentials in `directory`.
- * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean }} NodeRecord
+ * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean }} NodeRecord
  */
 
 /** Finds the login for the addresses that the user has named, if any. All clients follow the same rules. */
@@ -887,7 +887,9 @@ class LoginLookup {
     const [{ existsSync }, { resolve }] = await Promise.all([load("fs"), load("path")]);
     const named = this.#data && await realPathOf(this.#data);
     const meant = (await readRecords()).filter(record => !named || record.directory === named);
-    this.#records = [...new Map(meant.map(record => [record.listen, record])).values()];
+    const latest = [...new Map(meant.map(record => [record.listen, record])).values()];
+    // The nodes that scripts have deleted must not hide the machine's own.
+    this.#records = latest.filter(each => latest.length === 1 || each.port === endpointOf(DEFAULT_NODE).port || !each.isDeleted);
     for await (const folder of this.#listFolders()) {
       if (!existsSync(`${folder}/nodes`)) continue;
       let reason = await this.#findObjection(folder);
@@ -954,10 +956,13 @@ class LoginLookup {
   /** If a recorded node is meant, whatever answers at the default address without TLS is another. @returns {Promise<void>} */
   async #requireNoRecord() {
     const directories = this.#records.map(record => record.directory).filter(Boolean).join(" and ");
-    if (directories) this.hint = `This machine's records name ${directories}. To use such a node, set JOBNODE_DATA_DIR to it.`;
+    const reason = ` ${this.hint}`.trimEnd();
+    if (directories) {
+      this.hint = `This machine's records name ${directories}. To use such a node, set JOBNODE_DATA_DIR to it.${reason}`;
+    }
     for (const { port } of await this.#chooseRecords()) {
       this.hint = `This machine's node on port ${port} has no credentials that this user can read. `
-        + "'jobnode status' says what to do.";
+        + `'jobnode status' says what to do.${reason}`;
       if (this.#data || port === endpointOf(DEFAULT_NODE).port) throw new Error(this.hint);
     }
   }
@@ -1010,10 +1015,22 @@ async function readRecord(path, port) {
   const [, head = "", directory = ""] = /^(.*?)\ndata-dir (.*)\n$/s.exec(await readIfPresent(path)) ?? [];
   const isDamaged = !(await load("path")).isAbsolute(directory) || directory.includes("\0");
   if (isDamaged) return { port, listen: "", directory: "", isPresent: false };
-  const { listen, cluster, machine } = Object.fromEntries(head.split("\n").map(line => line.split(" ")));
+  const { listen, cluster, machine, mount = "" } = Object.fromEntries(head.split("\n").map(line => line.split(/ (.*)/)));
   if (!path.startsWith(`${MACHINE_RECORDS}/`) && machine !== await readMachineId()) return undefined;
   const isPresent = (await readFingerprints(`${directory}/credentials/ca.pem`)).join() === cluster;
-  return { port, listen, directory: await realPathOf(directory), isPresent };
+  return { port, listen, directory: await realPathOf(directory), isPresent, isDeleted: await isDeleted(directory, mount) };
+}
+
+/**
+ * Whether a directory is gone although its disk is mounted.
+ * @param {string} directory @param {string} mount @returns {Promise<boolean>}
+ */
+async function isDeleted(directory, mount) {
+  const { lstat } = await load("fs/promises");
+  const [found] = await Promise.allSettled([lstat(directory)]);
+  if (found.status === "fulfilled" || found.reason.code !== "ENOENT") return false;
+  const [top, parent] = await Promise.all([mount, `${mount}/..`].map(path => lstat(path).catch(ignoreAbsence)));
+  return Boolean(top && parent && (top.dev !== parent.dev || top.ino === parent.ino));
 }
 
 /** The XXH32 of the system's ID, which has 32 digits; empty if there is none. @returns {Promise<string>} */

@@ -535,6 +535,7 @@ class _Record:
     listen: str = ""
     cluster: str = ""
     directory: str = ""
+    mount: str = ""
 
     @property
     def folder(self) -> Path:
@@ -544,6 +545,15 @@ class _Record:
     def is_present(self) -> bool:
         fingerprints = ",".join(hashlib.sha256(ca).hexdigest() for ca in _read_certificates(self.folder / "ca.pem"))
         return bool(self.cluster) and fingerprints == self.cluster
+
+    @property
+    def is_deleted(self) -> bool:
+        """Whether the directory is gone although its disk is mounted."""
+        try:
+            os.lstat(self.directory)
+        except OSError as error:
+            return isinstance(error, FileNotFoundError) and bool(self.mount) and os.path.ismount(self.mount)
+        return False
 
 
 class _LoginLookup:
@@ -580,7 +590,9 @@ class _LoginLookup:
     def _records(self) -> list[_Record]:
         named = self._data and os.path.realpath(self._data)
         meant = [each for each in _read_records() if not named or (each.directory and os.path.realpath(each.directory) == named)]
-        return list({record.listen: record for record in meant}.values())
+        latest = {record.listen: record for record in meant}.values()
+        # The nodes that scripts have deleted must not hide the machine's own.
+        return [each for each in latest if len(latest) == 1 or each.port == _port_of(_DEFAULT_NODE) or not each.is_deleted]
 
     def _list_folders(self) -> Iterator[Path]:
         if self._data:
@@ -618,12 +630,13 @@ class _LoginLookup:
 
     def _require_no_record(self) -> None:
         """If a recorded node is meant, whatever answers at the default address without TLS is another."""
+        reason = f" {self.hint}".rstrip()
         if directories := " and ".join(record.directory for record in self._records if record.directory):
-            self.hint = f"This machine's records name {directories}. To use such a node, set JOBNODE_DATA_DIR to it."
+            self.hint = f"This machine's records name {directories}. To use such a node, set JOBNODE_DATA_DIR to it.{reason}"
         for record in self._choose_records():
             self.hint = (
                 f"This machine's node on port {record.port} has no credentials that this user can read. "
-                "'jobnode status' says what to do.")
+                f"'jobnode status' says what to do.{reason}")
             if self._data or record.port == _port_of(_DEFAULT_NODE):
                 raise OSError(self.hint)
 
@@ -677,7 +690,7 @@ def _read_record(path: str, port: int) -> _Record | None:
         return _Record(port)
     if not path.startswith(f"{_MACHINE_RECORDS}/") and fields.get("machine") != _machine_id():
         return None
-    return _Record(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1])
+    return _Record(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1], fields.get("mount", ""))
 
 
 def _machine_id() -> str:

@@ -26,12 +26,7 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
     /// <summary>The container image sets the variable even if no node runs.</summary>
     public bool NamesDataDirectory => _data is not null && (_data != ImageData || HasEntries(_data));
 
-    private RecordFile[] Records => field ??=
-    [
-        .. RecordFile.List(folders).Where(file => file.IsTrusted && IsMeant(file))
-            .OrderByDescending(file => File.GetLastWriteTimeUtc(file.FullName))
-            .DistinctBy(file => file.Node?.Listen),
-    ];
+    private RecordFile[] Records => field ??= ReadRecords();
 
     /// <summary>Completes the settings with a login, or with the reason why none is used.</summary>
     /// <exception cref="IOException">The login is damaged.</exception>
@@ -76,6 +71,18 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
 
     private static IEnumerable<SavedLogin> LoginsOf(IEnumerable<RecordFile> records) =>
         records.Where(file => file.Node?.Locate() == Presence.Present).Select(file => SavedLogin.OfNode(file.Node!.Directory));
+
+    /// <summary>The nodes that scripts have deleted must not hide the machine's own.</summary>
+    private RecordFile[] ReadRecords()
+    {
+        RecordFile[] all =
+        [
+            .. RecordFile.List(folders).Where(file => file.IsTrusted && IsMeant(file))
+                .OrderByDescending(file => file.WrittenAt)
+                .DistinctBy(file => file.Node?.Listen),
+        ];
+        return Array.FindAll(all, file => all.Length == 1 || file.Port == _default.Port || file.Node?.IsDeleted != true);
+    }
 
     private IEnumerable<SavedLogin> ListPlaces()
     {
@@ -143,9 +150,13 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
             return "it belongs to another user, and JOBNODE_DATA_DIR does not name it";
         }
 
-        bool isDisplaced = LoginsOf(Records).Any(other =>
-            other.Exists && !FullPaths.AreSame(other.Root, login.Root) && other.ReadNodes().SequenceEqual(login.ReadNodes()));
+        string[] nodes = login.ReadNodes();
+        bool isDisplaced =
+            LoginsOf(Records.Where(file => file.Node is { } node && IsRival(SavedLogin.OfNode(node.Directory)))).Any();
         return isDisplaced ? "this machine has recorded another node at its address" : null;
+
+        bool IsRival(SavedLogin other) => !FullPaths.AreSame(other.Root, login.Root)
+            && NodeAddress.Split(UserFiles.ReadPublic(Path.Combine(other.Root, SavedLogin.NodesFile))).SequenceEqual(nodes);
     }
 
     /// <summary>
@@ -189,18 +200,20 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
     {
         if (ChooseRecords() is [var meant] && (_data is not null || meant.Port == _default.Port))
         {
-            throw new JobNodeException(JobNodeException.Unreachable, DescribeLoss(meant));
+            throw new JobNodeException(JobNodeException.Unreachable, WithReason(DescribeLoss(meant)));
         }
 
         // A node without a record may be starting at the default address, so that is still tried.
         if (Records is [var only] && only.Node?.Locate() != Presence.Present)
         {
             string loss = DescribeLoss(only);
-            return settings with { Origin = char.ToUpperInvariant(loss[0]) + loss[1..], HasLostNode = true };
+            return settings with { Origin = WithReason(char.ToUpperInvariant(loss[0]) + loss[1..]), HasLostNode = true };
         }
 
         string directories = string.Join(" and ", Records.Select(file => file.Node?.Directory).OfType<string>());
         string hint = $"This machine's records name {directories}. To use such a node, set JOBNODE_DATA_DIR to it.";
-        return directories.Length == 0 ? settings : settings with { Origin = hint };
+        return directories.Length == 0 ? settings : settings with { Origin = WithReason(hint) };
+
+        string WithReason(string text) => $"{text} {settings.Origin}".TrimEnd();
     }
 }

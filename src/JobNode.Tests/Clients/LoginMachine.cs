@@ -30,6 +30,8 @@ namespace JobNode.Tests.Clients;
 /// login, via, saved      the user's login, its own addresses, and its addresses afterwards
 /// data, cwd, record      the node in JOBNODE_DATA_DIR, in ./jobnode-data, or in a recorded directory
 /// emptied, shared-home   the recorded directory is empty; the record is another machine's
+/// deleted, damaged       a recorded node without its directory; one with an empty CA
+/// unmounted              the records name a disk that is not mounted
 /// planted                a folder that belongs to another user
 /// node, token, ca        JOBNODE_NODE, JOBNODE_TOKEN and JOBNODE_CA
 /// default                the server at the default address
@@ -207,11 +209,20 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         WriteNode(directory, server, "record");
         var listen = new HostPort("127.0.0.1", _ports[server]);
         string machine = _words.ContainsKey("shared-home") ? "another" : Folders.MachineId;
-        var record = new NodeRecord(directory, NodeRecord.ReadCluster(directory), false, listen, listen, machine, "/");
+        string mount = _words.ContainsKey("unmounted") ? _root : NodeRecord.MountOf(directory);
+        var record = new NodeRecord(directory, NodeRecord.ReadCluster(directory), false, listen, listen, machine, mount);
         File.WriteAllText($"{Directory.CreateDirectory(Folders.Home!).FullName}/node-{listen.Port}-01234567", record.Text);
         if (_words.ContainsKey("emptied"))
         {
             Directory.Delete(SavedLogin.OfNode(directory).Root, recursive: true);
+        }
+        else if (Read("deleted").Contains(server))
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+        else if (Read("damaged").Contains(server))
+        {
+            File.WriteAllText(SavedLogin.OfNode(directory).CaPath, "");
         }
     }
 

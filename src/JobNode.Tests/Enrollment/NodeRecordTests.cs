@@ -86,6 +86,37 @@ public sealed class NodeRecordTests : IDisposable
     }
 
     [Fact]
+    public async Task A_directory_that_is_newer_than_its_record_was_deleted_and_not_emptied()
+    {
+        await AcceptAsync($"init {OwnPorts}", "real");
+        Directory.Delete(PathOf("real/credentials"), recursive: true);
+        Assert.Contains("has lost its data", await RefuseAsync($"init {OwnPorts}", "real"));
+
+        Needs.That(FileSystem.Current.FindCreationTime(_root) is not null, "a file system with creation times");
+        File.SetLastWriteTimeUtc(Recorded.FullName, Recorded.WrittenAt.AddDays(-1));
+
+        await RefuseAsync($"serve {OwnPorts}", "real");
+        await AcceptAsync($"init {OwnPorts}", "real");
+    }
+
+    [Fact]
+    public async Task The_records_of_deleted_nodes_do_not_pile_up()
+    {
+        await AcceptAsync($"init {OwnPorts}", "real");
+        File.SetLastWriteTimeUtc(Recorded.FullName, Recorded.WrittenAt.AddDays(-1));
+        NodeRecord deleted = Recorded.Node! with { Directory = PathOf("deleted") };
+        foreach (int port in Enumerable.Range(7000, 2 * RecordWriter.RecentRecords))
+        {
+            await File.WriteAllTextAsync(PathOf($"state/node-{port}-01234567"), deleted.Text.Replace(":6000", $":{port}"));
+        }
+
+        await AcceptAsync("init", "other");
+
+        Assert.Equal(RecordWriter.RecentRecords + 1, RecordFile.List(_machine).Length);
+        Assert.Equal(["real"], Followed(6000));
+    }
+
+    [Fact]
     public async Task A_node_whose_disk_is_not_mounted_keeps_its_place()
     {
         await AcceptAsync($"init {OwnPorts}", "disk/real");

@@ -111,6 +111,10 @@ internal abstract class FileSystem
     /// <summary>Whether opening a file failed because another process has opened it with <see cref="FileShare.None"/>.</summary>
     public abstract bool IsLocked(Exception error);
 
+    /// <summary>Returns when a directory was created, in UTC; null if it is missing, or the system does not tell.</summary>
+    public virtual DateTime? FindCreationTime(string directory) =>
+        Directory.Exists(directory) ? Directory.GetCreationTimeUtc(directory) : null;
+
     /// <summary>Returns the space that this user has left on a directory's volume.</summary>
     public virtual long GetFreeBytes(string directory) => new DriveInfo(directory).AvailableFreeSpace;
 

@@ -18,8 +18,10 @@ internal sealed record NodeRecord(
 {
     public bool IsEnrolled => Cluster.Length > 0;
 
+    public bool IsMounted => Mount == MountOf(Directory);
+
     /// <summary>Whether the directory is gone although its disk is mounted.</summary>
-    public bool IsDeleted => Locate() == Presence.Lost && !Path.Exists(Directory) && Mount == MountOf(Directory);
+    public bool IsDeleted => !Path.Exists(Directory) && Locate() == Presence.Lost && IsMounted;
 
     /// <summary>The directory comes last, since its name may have line breaks.</summary>
     public string Text => $"cluster {Cluster}\nkind {(IsComputeOnly ? "compute-only" : "node")}\nlisten {Listen}\n"

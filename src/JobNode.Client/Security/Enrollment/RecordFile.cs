@@ -16,6 +16,9 @@ internal sealed record RecordFile(string FullName, int Port, NodeRecord? Node, b
 
     private const int MaxBytes = 8 << 10;
 
+    /// <summary>When the node was enrolled or last started, in UTC.</summary>
+    public DateTime WrittenAt => File.GetLastWriteTimeUtc(FullName);
+
     /// <summary>Returns the records of this machine that this user can see.</summary>
     public static RecordFile[] List(StateFolders folders) =>
     [

@@ -51,7 +51,7 @@ internal static class RecordAdvice
             return lost;
         }
 
-        if (new RescueFiles(folders, node.Directory).FindLast(File.GetLastWriteTimeUtc(file.FullName)) is { } backup)
+        if (new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt) is { } backup)
         {
             return $"{lost} It has saved its memory to a backup. If no other voter has its data, restore one node only, and let "
                 + $"the others join it. To restore this one, {commands.Restore(backup)}.";

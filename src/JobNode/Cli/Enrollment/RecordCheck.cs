@@ -64,11 +64,8 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
         return AllowsElsewhere(node) || IsDiscarded(file);
     }
 
-    /// <summary>Scripts make nodes with a directory and ports of their own, delete them, and use the ports again.</summary>
-    private bool IsDiscarded(RecordFile file) => NamesPorts
-        && file is { IsTrusted: true, Port: not HostPort.DefaultApiPort, Node: { IsDeleted: true } node }
-        && node.Cluster != _wanted.Cluster
-        && !new NodeCommands(options.StateFolders, node.Directory).IsService;
+    private bool IsDiscarded(RecordFile file) =>
+        NamesPorts && file.Node?.Cluster != _wanted.Cluster && RecordWriter.IsLeftover(file, options.StateFolders);
 
     /// <summary>An invitation says which cluster is meant. Data without credentials is a restored backup, or awaits a new CA.
     /// </summary>

@@ -36,6 +36,16 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
     public override FileStatus Stat(byte[] path, bool followsLinks = true) =>
         Stat(CurrentDirectory, [.. path, 0], followsLinks ? 0 : NoFollow);
 
+    /// <summary>.NET would return the time of the last change.</summary>
+    public override DateTime? FindCreationTime(string directory)
+    {
+        const uint BirthTime = 0x800;
+        Span<byte> stat = stackalloc byte[256];
+        bool isKnown = Statx(CurrentDirectory, Encoding.UTF8.GetBytes($"{directory}\0"), flags: 0, BirthTime, stat) == 0
+            && (BitConverter.ToUInt32(stat) & BirthTime) != 0;
+        return isKnown ? DateTime.UnixEpoch.AddTicks(ReadTime(stat[80..]) / TimeSpan.NanosecondsPerTick) : null;
+    }
+
     public override byte[]? Resolve(StandardStream stream) =>
         Resolve(Encoding.UTF8.GetBytes($"{Libc.Descriptors}/{(int)stream}"));
 

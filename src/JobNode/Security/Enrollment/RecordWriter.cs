@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using JobNode.Client.Http;
 using JobNode.Platform;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -9,6 +10,16 @@ namespace JobNode.Security.Enrollment;
 /// <summary>Writes a node's <see cref="RecordFile"/>. Clients only read it.</summary>
 internal static class RecordWriter
 {
+    /// <summary>Recent records stay even if they look like leftovers, since a directory may be deleted by mistake.</summary>
+    public const int RecentRecords = 16;
+
+    /// <summary>Scripts make nodes with a directory and ports of their own, delete them, and may create the directory again.
+    /// </summary>
+    public static bool IsLeftover(RecordFile file, StateFolders folders) =>
+        file is { IsTrusted: true, Port: not HostPort.DefaultApiPort, Node: { } node }
+        && !new NodeCommands(folders, node.Directory).IsService
+        && (node.IsDeleted || IsCreatedAgain(node, file.WrittenAt));
+
     /// <summary>Describes the node that would run with these options.</summary>
     public static NodeRecord Describe(NodeOptions options)
     {
@@ -54,12 +65,24 @@ internal static class RecordWriter
             }
 
             // The user who ran sudo cannot read root's home, and so keeps a copy that is still true.
-            return Delete(earlier.Where(file => file != current && !(file.Node == node && file.IsIn(folders.SudoHome))));
+            return Delete(earlier.Where(file => file != current && !(file.Node == node && file.IsIn(folders.SudoHome))))
+                ?? Delete(ListOldLeftovers(folders, folder));
         }
 
         return $"{node.Directory} could not be recorded as this machine's node ({reason}). If it is emptied, 'jobnode serve' "
             + "will start a new, open cluster. Set XDG_STATE_HOME to a writable directory outside it.";
     }
+
+    private static bool IsCreatedAgain(NodeRecord node, DateTime recordedAt) =>
+        FileSystem.Current.FindCreationTime(node.Directory) > recordedAt
+        && !File.Exists(SavedLogin.OfNode(node.Directory).CaPath) && node.Locate() == Presence.Lost
+        && node.IsMounted && !DataDirectory.HasState(node.Directory);
+
+    /// <summary>A script that picks free ports would add records for ever.</summary>
+    private static IEnumerable<RecordFile> ListOldLeftovers(StateFolders folders, string folder) =>
+        RecordFile.List(folders).Where(file => file.IsTrusted && file.IsIn(folder))
+            .OrderByDescending(file => file.WrittenAt).Skip(RecentRecords)
+            .Where(file => IsLeftover(file, folders));
 
     /// <summary>An unchanged record keeps its name, but gets a new date, which makes earlier rescue files obsolete.</summary>
     private static void Write(string folder, NodeRecord node, RecordFile? current)
@@ -89,7 +112,7 @@ internal static class RecordWriter
             }
             catch (Exception error) when (error is IOException or UnauthorizedAccessException)
             {
-                warning = $"{path} is an outdated record of this node ({error.Message.TrimEnd('.')}). Delete it as root.";
+                warning = $"{path} is an outdated record ({error.Message.TrimEnd('.')}). Delete it as root.";
             }
         }
 
