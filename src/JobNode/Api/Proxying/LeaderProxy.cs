@@ -289,6 +289,12 @@ internal sealed class LeaderProxy(
             return null;
         }
 
+        // An older leader lacks the route, and its cluster port does not say so in words.
+        if ((int)response.StatusCode == StatusCodes.Status404NotFound && response.Content.Headers.ContentType is null)
+        {
+            return Problems.PathUnknown();
+        }
+
         http.Response.StatusCode = (int)response.StatusCode;
         http.Response.ContentType = response.Content.Headers.ContentType?.ToString();
         http.Response.ContentLength = response.Content.Headers.ContentLength;
