@@ -1,6 +1,7 @@
 using JobNode.Api;
 using JobNode.Api.Rules;
 using JobNode.Membership;
+using JobNode.Membership.Rules;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
@@ -81,6 +82,41 @@ public sealed class KnownNodeTests
         await cluster.UntilPrintedAsync("members", cluster.ApiOf(1));
         await cluster.UntilPrintedAsync("status", "All is well");
         Assert.Empty(Directory.GetFiles(cluster.DataOf(1), "ca-key.pem", SearchOption.AllDirectories));
+    }
+
+    [Fact]
+    [SystemTest]
+    public async Task A_node_with_the_key_stays_listed_although_an_older_leader_has_recorded_it_only_for_a_while()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
+        EnrolledNode old = Certificate("replaced");
+        old.ExpiresMs = cluster.Nodes.Clock.GetUtcNow().AddDays(1).ToUnixTimeMilliseconds();
+        await cluster.Nodes.Get<LeaderRules>(0).ChangeAsync([new RuleChange { Enroll = old }], CancellationToken.None);
+        Succeed(await cluster.JoinAsync(1, cluster.NodeInvitation));
+
+        // Each change of the rules drops what has expired.
+        cluster.Nodes.Clock.Skip(TimeSpan.FromDays(2));
+        await cluster.SucceedAsync("invite node");
+
+        CliRun run = await cluster.RunAsync("members");
+        Assert.Matches($"replaced +a:5000 +yes +{cluster.CredentialsOf(0).ReadCa().NotAfter.Year}", run.Errors);
+    }
+
+    [Fact]
+    [SystemTest]
+    public async Task Members_are_listed_through_a_node_whose_leader_is_too_old_to_list_certificates()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
+        Succeed(await cluster.JoinAsync(1, await cluster.SucceedAsync("invite compute-only")));
+        await cluster.ServeAsync(1);
+        await cluster.UntilPrintedAsync("members", IdOf(cluster, 1));
+        cluster.Nodes.Network.OnRequest = request =>
+            request.RequestUri = new Uri(request.RequestUri!.AbsoluteUri.Replace("/certificates", "/of-a-later-version"));
+
+        CliRun run = await cluster.RunOnAsync(1, "members");
+
+        Assert.Contains(IdOf(cluster, 0), Succeed(run));
+        Assert.Contains("upgrade the cluster", run.Errors);
     }
 
     private static EnrolledNode Certificate(string node) =>

@@ -302,7 +302,8 @@ internal static class MemberVerbs
             }
             else if (await ReadCertificatesAsync(api, status, cancellation) is { } certificates)
             {
-                WriteAbsent(parsed, certificates.FindAll(certificate => !certificate.Member));
+                // That includes a voter whose ID the status lacks.
+                WriteAbsent(parsed, certificates.FindAll(certificate => status.Nodes.All(node => node.Id != certificate.Node)));
             }
             else
             {
@@ -337,7 +338,7 @@ internal static class MemberVerbs
         IAnsiConsole console = Terminal.Open(parsed.Error);
         console.WriteLine();
         console.Write(new Message(
-            "These nodes are not members now, but their certificates are valid. If one is gone for good, revoke it with "
+            "These nodes are away, but their certificates are valid. If one is gone for good, revoke it with "
             + "'jobnode members remove ID'."));
         console.Write(table);
     }

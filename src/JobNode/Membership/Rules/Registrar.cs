@@ -29,6 +29,7 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
 
         DateTimeOffset now = time.GetUtcNow();
         string certificate = request.PublicKey.IsEmpty ? "" : Sign(node, request, now);
+        ClusterRules stored = await rules.ReadAsync(token);
         var record = new EnrolledNode
         {
             Identity = node.Name,
@@ -36,9 +37,10 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
             Node = request.Node,
             Address = request.Address,
             ApiAddress = request.ApiAddress,
-            ExpiresMs = FindExpiryMs(node, await rules.ReadAsync(token), now),
+            ExpiresMs = FindExpiryMs(node, stored, now),
         };
-        return await rules.ChangeAsync([new RuleChange { Enroll = record, Invitation = invitation }], token) switch
+        RuleChange[] changes = [new() { Enroll = record, Invitation = invitation }, .. ExtendOldRecords(node, stored, now)];
+        return await rules.ChangeAsync(changes, token) switch
         {
             Code.Ok => certificate,
             Code.TooManyRules =>
@@ -53,13 +55,28 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
         if (!node.IsComputeOnly)
         {
             // It renews its own, however long it has been away.
-            return new DateTimeOffset(NodeCredentials.Of(options)!.ReadCa().NotAfter).ToUnixTimeMilliseconds();
+            return ReadCaExpiryMs();
         }
 
         // Its certificate may be from a leader whose clock was ahead.
         long recordedMs = stored.Nodes.FirstOrDefault(known => known.Identity == node.Name)?.ExpiresMs ?? 0;
         return Math.Max(recordedMs, (now + NodeIdentity.Lifetime).ToUnixTimeMilliseconds());
     }
+
+    /// <summary>Up to version 0.27, a leader recorded even a node with the CA's key only for a certificate's lifetime.</summary>
+    private IEnumerable<RuleChange> ExtendOldRecords(NodeIdentity enrolling, ClusterRules stored, DateTimeOffset now)
+    {
+        // A running node replaces its record daily, and a copy of the old one must not overwrite that.
+        long silentMs = (now + NodeIdentity.Lifetime).AddDays(-2).ToUnixTimeMilliseconds();
+        long caExpiryMs = ReadCaExpiryMs();
+        return stored.Nodes
+            .Where(known => known is { IsComputeOnly: false, IsRevoked: false }
+                && known.Identity != enrolling.Name
+                && known.ExpiresMs < Math.Min(silentMs, caExpiryMs))
+            .Select(known => new RuleChange { Enroll = new EnrolledNode(known) { ExpiresMs = caExpiryMs } });
+    }
+
+    private long ReadCaExpiryMs() => new DateTimeOffset(NodeCredentials.Of(options)!.ReadCa().NotAfter).ToUnixTimeMilliseconds();
 
     private string Sign(NodeIdentity node, EnrollRequest request, DateTimeOffset now)
     {
