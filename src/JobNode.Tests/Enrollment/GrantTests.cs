@@ -130,6 +130,21 @@ public sealed class GrantTests
     }
 
     [Fact]
+    public async Task Removing_a_nodes_own_token_says_how_to_replace_it()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1);
+        string leaked = cluster.CredentialsOf(0).ReadLocalToken();
+        Assert.Matches("still valid.*credentials/token", (await cluster.RunAsync($"tokens remove {leaked}")).Errors);
+
+        await File.WriteAllTextAsync($"{cluster.DataOf(0)}/credentials/token", Secrets.Create());
+        await cluster.Nodes.StopAsync(0);
+        await cluster.ServeAsync(0);
+
+        Assert.Null(cluster.Nodes.Get<AcceptedTokens>(0).Find(leaked));
+        Succeed(await cluster.RunOnAsync(0, "tokens list"));
+    }
+
+    [Fact]
     public async Task A_secret_in_place_of_a_name_is_neither_printed_nor_logged()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1);

@@ -19,11 +19,13 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
     public bool AreRequired => HasOwnTokens || rules.Current.Rules.RequiresTokens;
 
     /// <summary>Whether somebody could administer this node without any stored token.</summary>
-    public bool HasOwnAdmin => _localHash is not null || FileTokens.Any(token => token.HasScope("admin"));
+    public bool HasOwnAdmin => HasLocalToken || FileTokens.Any(token => token.HasScope("admin"));
+
+    public bool HasLocalToken => _localHash is not null;
 
     public IEnumerable<TokenFile.Token> FileTokens => file.Watched?.Current.Tokens ?? [];
 
-    private bool HasOwnTokens => file.Watched is not null || _localHash is not null;
+    private bool HasOwnTokens => file.Watched is not null || HasLocalToken;
 
     /// <summary>
     /// What the token in a node's credentials grants: all that the node itself may do. Like an anonymous caller, its user is

@@ -97,9 +97,15 @@ internal static class TokenEndpoints
         string inFile = DescribeInFile(text, accepted);
         if (tokens.Length + invitations.Length == 0)
         {
+            // The leader does not know the other nodes' own tokens.
+            string ofNode = accepted.HasLocalToken && inFile.Length == 0 && text.All(char.IsAsciiHexDigit)
+                ? " If it is a node's own, it is still valid: write another one ('openssl rand -hex 16') into credentials/token "
+                    + "in that node's data directory, and restart the node."
+                : "";
             return WriteProgress.Of(http).MayHaveEffect
                 ? new JsonResponse(new Done($"No such token is stored any more.{inFile}"))
-                : Problems.RuleUnknown($"No stored token has that name, ID or secret; 'jobnode tokens list' shows them.{inFile}");
+                : Problems.RuleUnknown(
+                    $"No stored token has that name, ID or secret; 'jobnode tokens list' shows them.{inFile}{ofNode}");
         }
 
         RequireAdminLeft(stored, tokens, accepted);
