@@ -166,12 +166,68 @@ public sealed class AdmissionTests
 
         for (int oldest = 1; oldest <= endings.Length; oldest++)
         {
-            _admission.Room = new QueueRoom(Tables.Footprint.Bytes * 10 / 9);
-            Sweep();
+            _leader.Propose(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1 << 20)!);
             Assert.Equal(Enumerable.Range(oldest + 1, 5 - oldest), Ids);
         }
 
-        Assert.Null(_admission.FindEviction(Tables));
+        Assert.Null(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(50)]
+    public void Memory_that_shrinks_below_the_queue_only_refuses_jobs_for_ten_minutes_each_time(int percentOfQueue)
+    {
+        long bytes = AddOldResults();
+        for (int time = 0; time < 2; time++)
+        {
+            SweepFor(Minute, new QueueRoom(2 * bytes));
+            SweepFor(9 * Minute, new QueueRoom(bytes * percentOfQueue / 100));
+            Assert.Equal(Shortage.Memory, Propose(Enqueue(++_lastId))[0].Shortage);
+            Assert.Equal(bytes, Tables.Footprint.Bytes);
+        }
+
+        SweepFor(Minute, _admission.Room);
+        Assert.InRange(Tables.Footprint.Bytes, 0.9 * _admission.Room.SoftLimit, _admission.Room.SoftLimit);
+    }
+
+    [Fact]
+    public void A_new_leader_spares_the_history_whatever_room_it_saw_in_its_last_term()
+    {
+        SweepFor(Minute, new QueueRoom(KeyedBytes));
+        _admission.Room = new QueueRoom(1 << 30);
+        long bytes = AddOldResults();
+        _admission.OnElected();
+        SweepFor(9 * Minute, new QueueRoom(bytes / 2));
+        Assert.Equal(bytes, Tables.Footprint.Bytes);
+    }
+
+    [Fact]
+    public void A_smaller_room_that_still_holds_the_queue_costs_history_only_once_it_grows()
+    {
+        long bytes = AddOldResults();
+        SweepFor(60 * Minute, new QueueRoom(bytes * 11 / 10));
+        Assert.Equal(bytes, Tables.Footprint.Bytes);
+
+        Propose(Enqueue(++_lastId));
+        Sweep();
+        Assert.InRange(Tables.Footprint.Bytes, 0.9 * _admission.Room.SoftLimit, _admission.Room.SoftLimit);
+    }
+
+    [Fact]
+    public void History_gives_way_to_growth_right_after_the_room_has_shrunk()
+    {
+        SweepFor(Minute, new QueueRoom(AddOldResults()));
+        Assert.All(Enumerable.Range(0, 50), _ => Assert.Equal(Code.Ok, Propose(Enqueue(++_lastId))[0].Code));
+    }
+
+    [Fact]
+    public void A_larger_reserve_on_the_disks_costs_no_results_however_long_it_lasts()
+    {
+        long bytes = AddOldResults();
+        SweepFor(600 * Minute, new QueueRoom(1 << 30, Disk: bytes / 2, DiskCapacity: bytes / 2));
+        Assert.Equal(Shortage.Disk, Propose(Enqueue(++_lastId))[0].Shortage);
+        Assert.Equal(bytes, Tables.Footprint.Bytes);
     }
 
     [Fact]
@@ -263,6 +319,7 @@ public sealed class AdmissionTests
     public void History_gives_way_on_a_disk_that_the_queue_has_nearly_to_itself()
     {
         _admission.Room = new QueueRoom(1 << 30, Disk: 90 * KeyedBytes, DiskCapacity: 100 * KeyedBytes);
+        Sweep();
         Propose([.. Enumerable.Range(1, 90).Select(id => Enqueue(id))]);
         Propose([.. Enumerable.Range(1, 90).Select(Cancel)]);
 
@@ -277,9 +334,9 @@ public sealed class AdmissionTests
     public void No_more_jobs_with_proofs_give_way_than_the_queue_needs()
     {
         static Command WithProof(int id) => new() { EnqueueWithProof = Enqueue(id, iterations: 1_000_000_000).Enqueue };
+        Start(room: 100 * Demand.Of(Tables, [WithProof(1)]).Single().Bytes);
         Propose([.. Enumerable.Range(1, 100).Select(WithProof)]);
         Propose([.. Enumerable.Range(1, 100).Select(Cancel)]);
-        _admission.Room = new QueueRoom(Tables.Footprint.Bytes);
 
         Propose(WithProof(101));
         Assert.InRange(Tables.Queues.Cancelled.Count, 98, 99);
@@ -375,7 +432,28 @@ public sealed class AdmissionTests
     private void Start(long room, int maxJobs = Limits.MaxJobs)
     {
         _leader = new SimulatedVoter(_time, []);
-        _admission = new Admission(new EarlyEviction(_leader.Clock), () => _protocol, room, maxJobs);
+        _admission = new Admission(new EarlyEviction(_leader.Clock), new EvictionGrace(_time), () => _protocol, room, maxJobs);
+        Sweep();
+    }
+
+    /// <returns>The size of the queue.</returns>
+    private long AddOldResults()
+    {
+        for (int job = 0; job < 200; job++)
+        {
+            Propose(Enqueue(++_lastId, iterations: 1), Pull(_lastId));
+            _time.Advance(20 * Minute);
+        }
+
+        return Tables.Footprint.Bytes;
+    }
+
+    private void SweepFor(TimeSpan duration, QueueRoom room)
+    {
+        _admission.Room = room;
+        Sweep();
+        _time.Advance(duration);
+        Sweep();
     }
 
     private void Sweep()

@@ -91,6 +91,12 @@ internal sealed partial class NodeHealth(
         {
             bool isLow = memory.IsLow || AsReported is { MemoryLow: true };
             string effect = voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one.";
+            if (voters.IsVoter && memory.IsLow && monitor.Report is { Pulled: > 0 })
+            {
+                effect += " Unless it gets more memory, pulled jobs are evicted within ten minutes. To accept jobs sooner, "
+                    + "shorten the retention.";
+            }
+
             return isLow ? $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so {effect}" : null;
         }
     }

@@ -13,10 +13,12 @@ namespace JobNode.Raft;
 /// </summary>
 /// <remarks>It is called under the state lock.</remarks>
 /// <param name="history">Makes room.</param>
+/// <param name="grace">Keeps the history when the room shrinks.</param>
 /// <param name="protocol">Returns the voters' protocol, which limits the commands that may do that.</param>
 /// <param name="ownRoom">The memory that applies until the voters have reported theirs.</param>
 /// <param name="maxJobs">The capacity of the state machine.</param>
-internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long ownRoom, int maxJobs = Limits.MaxJobs)
+internal sealed class Admission(
+    EarlyEviction history, EvictionGrace grace, Func<uint> protocol, long ownRoom, int maxJobs = Limits.MaxJobs)
 {
     private volatile QueueRoom _room = new(ownRoom);
 
@@ -25,6 +27,9 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
         get => _room;
         set => _room = value;
     }
+
+    /// <inheritdoc cref="EvictionGrace.OnElected"/>
+    public void OnElected() => grace.OnElected();
 
     /// <summary>Whether the commands fit even if every job is new and as large as it could be. This looks up no job.</summary>
     public bool SurelyFit(JobTables tables, IReadOnlyList<Command> commands)
@@ -81,7 +86,7 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
         long excessBytes = tables.Footprint.Bytes + demands.Sum(demand => demand.Bytes) - room.Bytes;
         if (excessBytes > 0 && room.IsOwnLimit)
         {
-            return Eviction.Of(history.FindAny(tables, excessBytes, protocol()), room.Reason);
+            return Free(tables, room, excessBytes);
         }
 
         return excessWeight > 0
@@ -129,12 +134,13 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
         if (bytes > room.HardLimit)
         {
             // The room has shrunk, and the nodes refuse jobs before they reach the leader.
-            return Eviction.Of(history.FindAny(tables, bytes - room.HardLimit, protocol()), room.Reason);
+            return Free(tables, room, bytes - room.HardLimit);
         }
 
         // It frees a little more than the excess, or every entry of a busy cluster would be followed by an eviction.
-        long target = room.SoftLimit - (room.SoftLimit / 100);
-        return bytes > room.SoftLimit ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;
+        long slack = room.SoftLimit / 100;
+        long target = Math.Max(room.SoftLimit - slack, grace.Update(room, bytes, needsRoom: false));
+        return bytes > target + slack ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;
     }
 
     /// <summary>Whether the next job may be refused, and no history can give way to it.</summary>
@@ -148,5 +154,16 @@ internal sealed class Admission(EarlyEviction history, Func<uint> protocol, long
         }
 
         return !room.IsOwnLimit || history.FindAny(tables, bytes: 1, protocol()) is null;
+    }
+
+    /// <summary>If the room has just shrunk below the queue, this spares pulled jobs. Cancelling still makes room.</summary>
+    private Eviction? Free(JobTables tables, QueueRoom room, long excessBytes)
+    {
+        long bytes = tables.Footprint.Bytes;
+        bool hasShrunk = Math.Min(bytes, grace.Update(room, bytes, needsRoom: true)) > room.HardLimit;
+        Command? command = hasShrunk
+            ? history.FindCancelled(tables, excessBytes, protocol())
+            : history.FindAny(tables, excessBytes, protocol());
+        return Eviction.Of(command, room.Reason);
     }
 }

@@ -38,15 +38,18 @@ internal sealed class EarlyEviction(EntryClock clock)
     }
 
     /// <summary>Like <see cref="FindOld"/>, but resorts to recent cancellations. This is for a job that needs room.</summary>
+    public Command? FindAny(JobTables tables, long bytes, uint protocol) =>
+        FindOld(tables, bytes) ?? FindCancelled(tables, bytes, protocol);
+
+    /// <summary>Returns a command that evicts the oldest cancelled jobs, however recent, and keeps their keys.</summary>
     /// <param name="tables">The state.</param>
     /// <param name="bytes">How much to free. That may take several commands.</param>
     /// <param name="protocol">That of the voters. Beside older ones, cancelled jobs stay for as long as pulled ones.</param>
-    public Command? FindAny(JobTables tables, long bytes, uint protocol)
+    public Command? FindCancelled(JobTables tables, long bytes, uint protocol)
     {
-        Command? old = FindOld(tables, bytes);
-        if (old is not null || protocol < LogProtocol.Tombstones)
+        if (protocol < LogProtocol.Tombstones)
         {
-            return old;
+            return null;
         }
 
         SequenceQueue cancelled = tables.Queues.Cancelled;

@@ -43,6 +43,7 @@ internal static class RaftRegistration
             .AddSingleton<EvictionNotices>()
             .AddSingleton(provider => new Admission(
                 provider.GetRequiredService<EarlyEviction>(),
+                new EvictionGrace(provider.GetRequiredService<TimeProvider>()),
                 () => provider.GetRequiredService<VoterSet>().Protocol,
                 memory.UsualRoom))
             .AddSingleton<LogApplier>()

@@ -22,6 +22,7 @@ internal sealed class RetentionSweeper(
 
     public async Task RunAsync(CancellationToken leading)
     {
+        admission.OnElected();
         while (true)
         {
             // Use small commands, so that other proposals can interleave.
