@@ -48,18 +48,37 @@ public sealed class BackupDirectoryTests : IDisposable
     }
 
     [Fact]
-    public async Task A_backup_that_breaks_off_starts_over()
+    public async Task A_backup_that_breaks_off_starts_over_even_if_the_next_attempt_gets_no_answer()
     {
         int attempts = 0;
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             attempts++;
+            if (attempts == 2)
+            {
+                http.Abort();
+            }
+
             http.Response.ContentLength = "whole".Length;
             return attempts == 1 ? "half" : "whole";
         });
 
         Assert.Equal(0, (await node.RunAsync($"backup {PathOf("jobs")}")).Code);
         Assert.Equal("whole", await File.ReadAllTextAsync(PathOf("jobs")));
+    }
+
+    [Fact]
+    public async Task A_backup_that_keeps_breaking_off_says_so()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            http.Response.ContentLength = "whole".Length;
+            return "half";
+        });
+
+        CliRun run = await node.RunAsync($"backup {PathOf("jobs")}");
+        Assert.Equal(3, run.Code);
+        Assert.Contains("broke off, so it is incomplete", run.Errors, StringComparison.Ordinal);
     }
 
     [Fact]

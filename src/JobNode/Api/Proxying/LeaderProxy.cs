@@ -282,7 +282,7 @@ internal sealed class LeaderProxy(
             or HttpRequestError.SecureConnectionError,
     };
 
-    private static async Task<IResult?> RelayAsync(HttpContext http, HttpResponseMessage response, CancellationToken token)
+    internal static async Task<IResult?> RelayAsync(HttpContext http, HttpResponseMessage response, CancellationToken token)
     {
         if ((int)response.StatusCode == NotLeader)
         {
@@ -304,7 +304,16 @@ internal sealed class LeaderProxy(
             http.Response.Headers[name] = values.ToArray();
         }
 
-        await response.Content.CopyToAsync(http.Response.Body, token);
+        try
+        {
+            await response.Content.CopyToAsync(http.Response.Body, token);
+        }
+        catch (HttpRequestException) when (http.Response.HasStarted)
+        {
+            // The leader is lost, or has abandoned a backup. The client must not take a part for the whole.
+            http.Abort();
+        }
+
         return Results.Empty;
     }
 

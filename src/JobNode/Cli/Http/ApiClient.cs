@@ -1,6 +1,7 @@
 using System.Net.Http.Headers;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
+using JobNode.Client;
 using JobNode.Client.Http;
 
 namespace JobNode.Cli.Http;
@@ -67,13 +68,23 @@ internal sealed class ApiClient(Connection connection) : IDisposable
     }
 
     /// <exception cref="IOException">The destination cannot be written.</exception>
-    public Task<HttpResponseHeaders> DownloadAsync(string path, Stream destination, CancellationToken cancellation)
+    public async Task<HttpResponseHeaders> DownloadAsync(string path, Stream destination, CancellationToken cancellation)
     {
         Request request = Request.Get(path) with { IsTransfer = true, Timeout = Timeout.InfiniteTimeSpan };
-        return connection.SendAsync(request, CopyAsync, cancellation);
+        bool hasBegun = false;
+        try
+        {
+            return await connection.SendAsync(request, CopyAsync, cancellation);
+        }
+        catch (JobNodeException failure) when (hasBegun)
+        {
+            throw failure.Copy($"the download from {failure.Node} broke off, so it is incomplete. Try again; 'jobnode events' "
+                + "may say why.");
+        }
 
         async Task<HttpResponseHeaders> CopyAsync(HttpResponseMessage response, CancellationToken token)
         {
+            hasBegun = true;
             await using Stream source = await response.Content.ReadAsStreamAsync(token);
             byte[] buffer = new byte[1 << 16];
             int count = await HttpTransport.ReadAsync(source, buffer, token);

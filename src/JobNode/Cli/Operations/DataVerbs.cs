@@ -217,7 +217,7 @@ internal static class DataVerbs
         var retries = new RetryPolicy(parsed.Time)
         {
             Attempts = Retries.DefaultAttempts,
-            IsFinal = (_, _) => file.Length == 0,
+            IsFinal = (_, attempt) => attempt == 1 && file.Length == 0,
             OnOutage = _ => parsed.WriteNotice("the backup broke off, and starts over. 'jobnode events' may say why."),
         };
         return retries.RunAsync(
