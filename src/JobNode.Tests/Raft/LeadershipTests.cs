@@ -88,21 +88,26 @@ public sealed class LeadershipTests : IDisposable
         await cluster.StartAsync();
         await cluster.UntilVotersAsync(0, 1, 2);
         await cluster.AssertConvergedAsync();
-        await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1), cluster.StopAsync(2));
-        await using (LogUnderTest partitioned = await LogUnderTest.OpenAsync(cluster.OptionsOf(0).DataDirectory))
+
+        // The leader may append entries until it stops, so only its own log is sure to have them all.
+        int leader = await cluster.WaitForLeaderAsync();
+        int follower = (leader + 1) % 3;
+        await Task.WhenAll(cluster.StopAsync(follower), cluster.StopAsync((leader + 2) % 3));
+        await cluster.StopAsync(leader);
+        await using (LogUnderTest partitioned = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataDirectory))
         {
             await partitioned.Log.SyncAsync(
                 partitioned.Log.Append(partitioned.Log.Term, new Entry().ToByteArray(), proposed: null));
         }
 
-        await using (LogUnderTest voter = await LogUnderTest.OpenAsync(cluster.OptionsOf(1).DataDirectory))
+        await using (LogUnderTest voter = await LogUnderTest.OpenAsync(cluster.OptionsOf(follower).DataDirectory))
         {
             await voter.Log.VoteAsync(voter.Log.Term + 2, []);
         }
 
-        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
-        Assert.Equal(0, await cluster.WaitForLeaderAsync());
-        await cluster.EnqueueAsync(1);
+        await Task.WhenAll(cluster.StartAsync(leader), cluster.StartAsync(follower));
+        Assert.Equal(leader, await cluster.WaitForLeaderAsync());
+        await cluster.EnqueueAsync(follower);
     }
 
     [Fact]
