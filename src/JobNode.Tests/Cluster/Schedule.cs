@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using JobNode.Api;
 using JobNode.Harness;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Raft;
 using JobNode.Runtime;
 
@@ -170,7 +170,7 @@ internal sealed class Schedule : IAsyncDisposable
         _cluster.Network.Cut(_cluster.PortOf(node));
         await (isDown ? _cluster.CrashAsync(node) : Task.CompletedTask);
         await _removals.RemoveAsync(token, absent: node);
-        await (isDown ? _cluster.StartAsync(node) : RealTime.DelayAsync(RulesSync.Lease));
+        await (isDown ? _cluster.StartAsync(node) : RealTime.DelayAsync(ConfigSync.Lease));
         Task refused = _removals.AssertRefusedAsync(node, CancellationToken.None);
         await HoldFaultAsync();
         _cluster.Network.Heal();

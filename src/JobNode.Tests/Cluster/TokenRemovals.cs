@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Sockets;
 using JobNode.Harness;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security;
@@ -91,11 +91,11 @@ internal sealed class TokenRemovals(ClusterUnderTest cluster)
 
     private Task UntilAllAgreeAsync(string token, bool isValid, int absent) => ClusterUnderTest.UntilAsync(
         () => !cluster.Inspect(node => node == absent || Accepts(node, token) == isValid).Contains(false),
-        "the nodes have the new rules");
+        "the nodes have the new config");
 
     private bool Accepts(int node, string token) => cluster.Get<AcceptedTokens>(node).Find(token) is not null;
 
-    private Task ChangeAsync(RuleChange change, int absent) => ClusterUnderTest.UntilAsync(
+    private Task ChangeAsync(ConfigChange change, int absent) => ClusterUnderTest.UntilAsync(
         async () =>
         {
             int leader = cluster.Leader();
@@ -106,7 +106,7 @@ internal sealed class TokenRemovals(ClusterUnderTest cluster)
 
             try
             {
-                await cluster.Get<LeaderRules>(leader).ChangeAsync([change], CancellationToken.None);
+                await cluster.Get<LeaderConfig>(leader).ChangeAsync([change], CancellationToken.None);
                 return true;
             }
             catch (LeaderLostException)
@@ -114,5 +114,5 @@ internal sealed class TokenRemovals(ClusterUnderTest cluster)
                 return false;
             }
         },
-        () => $"a leader changes the rules\n{cluster.Describe()}");
+        () => $"a leader changes the config\n{cluster.Describe()}");
 }

@@ -67,7 +67,7 @@ public sealed class GrantTests
         await cluster.StartAsync();
 
         Assert.Contains("cannot be shown again", (await Assert.ThrowsAsync<HttpRequestException>(AddAsync)).Message);
-        Assert.Single(cluster.Get<KnownRules>(0).Current.Rules.Tokens, token => token.Name == "shop");
+        Assert.Single(cluster.Get<KnownConfig>(0).Current.Config.Tokens, token => token.Name == "shop");
 
         async Task<string?> AddAsync() =>
             (await cluster.RequestAsync(HttpMethod.Post, 0, "/tokens/shop?scopes=pull", ApiJson.Default.TokenView, key: "k"))
@@ -101,8 +101,8 @@ public sealed class GrantTests
         await SendAsync(cluster, 0, "POST /invitations?kind=node&expires=5m {}", admin);
         await cluster.SucceedAsync("invite node --expires 2h");
 
-        ClusterRules rules = cluster.Nodes.JobsOf(0).Read(tables => tables.Rules.Current);
-        Assert.Equal([1440L, 1440, 5, 120], rules.Invitations.Select(made => (made.ExpiresMs - made.CreatedMs) / 60_000));
+        ClusterConfig config = cluster.Nodes.JobsOf(0).Read(tables => tables.Config.Current);
+        Assert.Equal([1440L, 1440, 5, 120], config.Invitations.Select(made => (made.ExpiresMs - made.CreatedMs) / 60_000));
         Assert.Contains("was admitted as operator", await cluster.SucceedAsync("events"));
     }
 
@@ -179,7 +179,7 @@ public sealed class GrantTests
             1, adapt: (options, _) => options with { ApiTokenFile = $"{options.DataDirectory}.tokens" });
         await File.WriteAllTextAsync(cluster.OptionsOf(0).ApiTokenFile!, $"{Listed} admin the-operator-of-the-file");
         await cluster.StartAsync();
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(0).Supports(LogProtocol.Rules), "it has a report");
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(0).Supports(LogProtocol.Config), "it has a report");
         string stored = Succeed(await RunAsync("tokens add ana --scopes admin", Listed));
 
         foreach (string text in (string[])[Listed, "the-operator-of-the-file"])
@@ -230,14 +230,14 @@ public sealed class GrantTests
     {
         await using var cluster = new SecureCluster(1);
         await (hasCredentials ? cluster.InitAsync() : Task.CompletedTask);
-        var rules = new ClusterRules { RequiresTokens = true, Tokens = { new Grant { Hash = Secrets.Hash("token") } } };
+        var config = new ClusterConfig { RequiresTokens = true, Tokens = { new Grant { Hash = Secrets.Hash("token") } } };
         var tables = new JobTables();
-        tables.Rules.Restore(backupHas switch
+        tables.Config.Restore(backupHas switch
         {
             "no tokens" => new(),
-            "no CA" => rules,
-            "this CA" => new(rules) { Authority = NodeCredentials.FingerprintOf(cluster.CredentialsOf(0).ReadCa()) },
-            _ => new(rules) { Authority = Secrets.Hash("another") },
+            "no CA" => config,
+            "this CA" => new(config) { Authority = NodeCredentials.FingerprintOf(cluster.CredentialsOf(0).ReadCa()) },
+            _ => new(config) { Authority = Secrets.Hash("another") },
         });
         string backup = Path.Combine(cluster.Home, "backup");
         await using (FileStream file = File.Create(backup))
@@ -249,7 +249,7 @@ public sealed class GrantTests
         Assert.DoesNotContain("other tokens", await OfflineData.RecoverAsync(cluster.DataOf(0), apply: false, default));
         using (var data = new DataDirectory(cluster.DataOf(0)))
         {
-            KnownRules.Save(data, new() { Tokens = { new Grant { Hash = Secrets.Hash("later") } } });
+            KnownConfig.Save(data, new() { Tokens = { new Grant { Hash = Secrets.Hash("later") } } });
         }
 
         Assert.Contains("other tokens", await OfflineData.RecoverAsync(cluster.DataOf(0), apply: false, default));

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
-using JobNode.Api.Rules;
+using JobNode.Api.Config;
 using JobNode.Harness;
 using JobNode.Protocol;
 using JobNode.Security;

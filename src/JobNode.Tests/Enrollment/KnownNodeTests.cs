@@ -1,7 +1,7 @@
 using JobNode.Api;
-using JobNode.Api.Rules;
+using JobNode.Api.Config;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
@@ -91,10 +91,10 @@ public sealed class KnownNodeTests
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
         EnrolledNode old = Certificate("replaced");
         old.ExpiresMs = cluster.Nodes.Clock.GetUtcNow().AddDays(1).ToUnixTimeMilliseconds();
-        await cluster.Nodes.Get<LeaderRules>(0).ChangeAsync([new RuleChange { Enroll = old }], CancellationToken.None);
+        await cluster.Nodes.Get<LeaderConfig>(0).ChangeAsync([new ConfigChange { Enroll = old }], CancellationToken.None);
         Succeed(await cluster.JoinAsync(1, cluster.NodeInvitation));
 
-        // Each change of the rules drops what has expired.
+        // Each change of the config drops what has expired.
         cluster.Nodes.Clock.Skip(TimeSpan.FromDays(2));
         await cluster.SucceedAsync("invite node");
 

@@ -56,11 +56,11 @@ internal sealed class RandomCommands(int seed)
 
     /// <summary><see cref="Next"/> leaves these out, since no job depends on them, and they would close a test's
     /// cluster.</summary>
-    public Command NextRuleChange()
+    public Command NextConfigChange()
     {
         int number = _random.Next(1, 4);
         var grant = new Grant { Hash = Number(number), Name = AnyClient(), ExpiresMs = _timeMs };
-        RuleChange change = _random.Next(7) switch
+        ConfigChange change = _random.Next(7) switch
         {
             0 => new() { AddToken = grant },
             1 => new() { AddInvitation = grant },
@@ -68,7 +68,7 @@ internal sealed class RandomCommands(int seed)
             3 => new() { Setting = new SettingValue { Flag = "max-jobs", Text = number == 1 ? "" : $"{number}" } },
             4 => new() { Enroll = new EnrolledNode { Identity = $"{number}", ExpiresMs = _timeMs + 500 } },
             5 => new() { Revoke = $"{number}" },
-            _ => new() { Found = new ClusterRules { Authority = grant.Hash, Invitations = { grant } } },
+            _ => new() { Found = new ClusterConfig { Authority = grant.Hash, Invitations = { grant } } },
         };
         return new Command { ChangeRules = change };
     }

@@ -30,7 +30,7 @@ public sealed class ReplicaTests
             for (int step = 1; step <= 240; step++)
             {
                 (long timeMs, Command command) =
-                    (commands.NextTimeMs(), step % 12 == 0 ? commands.NextRuleChange() : commands.Next());
+                    (commands.NextTimeMs(), step % 12 == 0 ? commands.NextConfigChange() : commands.Next());
                 kinds.Add(command.KindCase);
                 Assert.Equal(replayed.Apply(command, timeMs), resumed.Apply(command, timeMs));
                 if (step % 60 == 0)
@@ -95,7 +95,7 @@ public sealed class ReplicaTests
         report.SetCounts(tables, running: 0, unsavedIterations: 0, quota: 9);
         yield return $"{report} {tables.Queues.Pending.IterationsLeft} {tables.Capacity.Load} "
             + $"{LogProtocol.RequiredBy(tables)} {tables.Checksum}";
-        yield return Join(tables.Quarantines.All) + Join(tables.Pauses.All) + tables.Rules.Current;
+        yield return Join(tables.Quarantines.All) + Join(tables.Pauses.All) + tables.Config.Current;
         foreach (JobRecord job in JobStateMachineTests.ListAll(tables))
         {
             yield return $"{Describe(job)} {tables.Labels.Of(job.Id)} {tables.Clients.NameOf(job.ClientNumber)} "

@@ -55,7 +55,7 @@ public sealed partial class RuleTests
         (3U, 4U, 5U, 6U, 7U, 8U, 9U, 9U, 10U, 11U, 12U, 14U, 15U, 16U),
         (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps, LogProtocol.NamedClients,
             LogProtocol.HashFunctions, LogProtocol.Files, LogProtocol.Runs, LogProtocol.CheapChains, LogProtocol.FileRows,
-            LogProtocol.EarlyEviction, LogProtocol.Replacing, LogProtocol.Tombstones, LogProtocol.Rules, LogProtocol.Nacks));
+            LogProtocol.EarlyEviction, LogProtocol.Replacing, LogProtocol.Tombstones, LogProtocol.Config, LogProtocol.Nacks));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)

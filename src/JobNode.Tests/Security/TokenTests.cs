@@ -400,8 +400,8 @@ public sealed class TokenTests : IDisposable
     private ApiTokens TokensOf(NodeOptions options, params NodeInfo[] nodes)
     {
         using var directory = new DataDirectory(_data.FullName);
-        var rules = new KnownRules(directory, new EffectiveSettings(options), new BackgroundWriter());
-        var accepted = new AcceptedTokens(options, new ApiTokenFile(options, _time, _log.For<ApiTokenFile>()), rules);
+        var config = new KnownConfig(directory, new EffectiveSettings(options), new BackgroundWriter());
+        var accepted = new AcceptedTokens(options, new ApiTokenFile(options, _time, _log.For<ApiTokenFile>()), config);
         return new(options, accepted, _ => Task.FromResult(true), () => nodes, _time);
     }
 

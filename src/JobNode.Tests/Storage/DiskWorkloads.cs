@@ -49,7 +49,7 @@ internal static class DiskWorkloads
 
         public override Task RunAsync(string root, SimulatedDisk disk)
         {
-            NodeCredentials.Create(root, "a CA", credentials => credentials.WriteFounding(new ClusterRules()));
+            NodeCredentials.Create(root, "a CA", credentials => credentials.WriteFounding(new ClusterConfig()));
             NodeCredentials created = NodeCredentials.Find(root)!;
             _token = created.ReadLocalToken();
             created.EndFounding();

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
+using JobNode.Api.Config;
 using JobNode.Api.Endpoints;
-using JobNode.Api.Rules;
 using JobNode.Api.Status;
 
 namespace JobNode.Api;

@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization;
 using JobNode.Api.BulkEnqueue;
 using JobNode.Api.Changes;
+using JobNode.Api.Config;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Legacy;
@@ -8,13 +9,12 @@ using JobNode.Api.LongPolling;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
-using JobNode.Api.Rules;
 using JobNode.Api.Sending;
 using JobNode.Api.Status;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
@@ -51,14 +51,14 @@ internal static class ApiRegistration
             .AddSingleton(provider => new ApiTokens(
                 options,
                 provider.GetRequiredService<AcceptedTokens>(),
-                provider.GetRequiredService<RulesSync>().TryRefreshAsync,
+                provider.GetRequiredService<ConfigSync>().TryRefreshAsync,
                 () => provider.GetRequiredService<ClusterMonitor>().Nodes,
                 provider.GetRequiredService<TimeProvider>()))
             .AddSingleton(provider =>
                 new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
-            .AddSingleton<RuleGate>()
+            .AddSingleton<ConfigGate>()
             .AddSingleton<GrantIssuer>()
             .AddSingleton<LegacyFields>()
             .AddSingleton<CheapChains>()
@@ -103,7 +103,7 @@ internal static class ApiRegistration
         app.Use(RequestLimits.CheckAsync);
         app.UseRouting();
         app.UseRevocationCheck();
-        app.Use(app.Services.GetRequiredService<RuleGate>().UpdateAsync);
+        app.Use(app.Services.GetRequiredService<ConfigGate>().UpdateAsync);
         app.Use(app.Services.GetRequiredService<ApiTokens>().CheckAsync);
         app.Use(FieldNames.ValidateQueryAsync);
         app.UseHaltCheck();
@@ -120,7 +120,7 @@ internal static class ApiRegistration
         RouteGroupBuilder cluster = api.MapGroup("");
         cluster.MapCluster();
         cluster.MapEvents();
-        cluster.MapRules();
+        cluster.MapConfig();
         app.Services.GetRequiredService<ApiTokens>().MapCaller(cluster);
         api.ProducesProblems();
         ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);

@@ -18,7 +18,7 @@ namespace JobNode.Api;
 internal sealed class ApiTokens(
     NodeOptions options,
     AcceptedTokens tokens,
-    Func<CancellationToken, Task<bool>> tryRefreshRules,
+    Func<CancellationToken, Task<bool>> tryRefreshConfig,
     Func<IEnumerable<NodeInfo>> listNodes,
     TimeProvider time)
 {
@@ -91,13 +91,13 @@ internal sealed class ApiTokens(
         return next(http);
     }
 
-    /// <summary>Checks an admitted request against the rules that this node has now. A stored token's scopes never change.
+    /// <summary>Checks an admitted request against the config that this node has now. A stored token's scopes never change.
     /// </summary>
     /// <exception cref="ProblemException">Its token was removed, or the cluster has begun to require one.</exception>
     public void Recheck(HttpContext http)
     {
         TokenFile.Token? admitted = Caller.Of(http).Token;
-        if (!tokens.AreRequired || !tokens.DependsOnRules(admitted))
+        if (!tokens.AreRequired || !tokens.DependsOnConfig(admitted))
         {
             return;
         }
@@ -171,7 +171,7 @@ internal sealed class ApiTokens(
         if (token is null && presented.Length > 0)
         {
             // It may have been added a moment ago, through another node.
-            bool isCertain = await tryRefreshRules(http.RequestAborted);
+            bool isCertain = await tryRefreshConfig(http.RequestAborted);
             token = tokens.Find(presented);
             if (token is null && !isCertain)
             {

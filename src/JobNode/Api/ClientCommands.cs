@@ -4,7 +4,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Api;
 
-/// <summary>Sends commands on behalf of a request, which passes the <see cref="RuleGate"/> before each attempt.</summary>
+/// <summary>Sends commands on behalf of a request, which passes the <see cref="ConfigGate"/> before each attempt.</summary>
 internal static class ClientCommands
 {
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -13,7 +13,7 @@ internal static class ClientCommands
 
     public static ValueTask<IReadOnlyList<Outcome>> SendAsync(this CommandRouter router, Command[] commands, HttpContext http)
     {
-        var gate = http.RequestServices.GetRequiredService<RuleGate>();
+        var gate = http.RequestServices.GetRequiredService<ConfigGate>();
         return router.SendAsync(commands, token => gate.TryReauthorizeAsync(http, token), http.RequestAborted);
     }
 }

@@ -189,11 +189,11 @@ internal static class Problems
     public static Problem MembershipRefused(string detail) =>
         new("membership-refused", 409, "Membership change rejected", detail);
 
-    public static Problem RuleInvalid(string detail) => new("rule-invalid", 400, "Invalid value", detail);
+    public static Problem ConfigInvalid(string detail) => new("rule-invalid", 400, "Invalid value", detail);
 
-    public static Problem RuleUnknown(string detail) => new("rule-unknown", 404, "Not found", detail);
+    public static Problem ConfigUnknown(string detail) => new("rule-unknown", 404, "Not found", detail);
 
-    public static Problem RuleRefused(string detail) => new("rule-refused", 409, "Change rejected", detail);
+    public static Problem ConfigRefused(string detail) => new("rule-refused", 409, "Change rejected", detail);
 
     public static Problem InvitationRefused(string detail) => new("invitation-refused", 403, "Not admitted", detail);
 

@@ -1,7 +1,7 @@
 using Google.Protobuf;
 using JobNode.Forwarding;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -28,7 +28,7 @@ internal sealed partial class NodeHealth(
     CredentialStatus credentials,
     OwnAddressCheck address,
     AddressClaims claims,
-    RulesSync rules,
+    ConfigSync config,
     CertificateRenewal renewal,
     EffectiveSettings settings,
     DataDirectory directory,
@@ -119,7 +119,8 @@ internal sealed partial class NodeHealth(
     /// <summary>Current problems of this node, each with its remedy. Beside a halt, the others would be symptoms.</summary>
     public IReadOnlyList<string> Warnings => conditions.Halt is { } halt
         ? [halt.Reason]
-        : [.. FindWarnings(), .. credentials.Warnings, .. new[] { rules.Warning, renewal.Warning, _keyWarning }.OfType<string>()];
+        : [.. FindWarnings(), .. credentials.Warnings,
+            .. new[] { config.Warning, renewal.Warning, _keyWarning }.OfType<string>()];
 
     /// <summary>Only the leader knows that the queue is full (<see cref="QueueRoom.MarkLimitingVoters"/>).</summary>
     private Member? AsReported => monitor.Report?.Members.FirstOrDefault(member => member.Id == directory.NodeId);

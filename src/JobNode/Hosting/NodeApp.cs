@@ -6,7 +6,7 @@ using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

@@ -6,7 +6,7 @@ using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -32,7 +32,7 @@ internal sealed class NodesService(
     EventHistory history,
     ResultWaiters results,
     CheapChains cheapChains,
-    LeaderRules rules,
+    LeaderConfig config,
     Registrar registrar,
     NodeOptions options,
     ClusterIdentity identity,
@@ -64,10 +64,10 @@ internal sealed class NodesService(
         using CancellationTokenSource linked = LinkToLeadership(context);
         await CommandStreamServer.ServeAsync(ProposeAsync, requestStream, responseStream, linked);
 
-        // Only the leader changes the rules, for a caller whose token it has checked.
+        // Only the leader changes the config, for a caller whose token it has checked.
         Task<IReadOnlyList<Outcome>> ProposeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
             commands.Any(command => command.ChangeRules is not null)
-                ? throw new RpcException(new Status(StatusCode.PermissionDenied, "Only the leader changes the rules."))
+                ? throw new RpcException(new Status(StatusCode.PermissionDenied, "Only the leader changes the config."))
                 : proposer.ProposeAsync(commands, token);
     }
 
@@ -113,8 +113,8 @@ internal sealed class NodesService(
     public override Task<RulesReply> ReadRules(RulesRequest request, ServerCallContext context) =>
         AsLeaderAsync(context, async token =>
         {
-            RulesView view = await rules.ReadViewAsync(token);
-            return new RulesReply { Rules = view.Digest == request.KnownDigest ? null : view.Rules };
+            ConfigView view = await config.ReadViewAsync(token);
+            return new RulesReply { Config = view.Digest == request.KnownDigest ? null : view.Config };
         });
 
     public override Task<EnrollReply> Renew(EnrollRequest request, ServerCallContext context) =>

@@ -51,7 +51,7 @@ internal sealed class JobTables
 
     public Quarantines Quarantines { get; } = new();
 
-    public RuleStore Rules { get; } = new();
+    public ConfigStore Config { get; } = new();
 
     public Capacity Capacity { get; }
 
@@ -70,7 +70,7 @@ internal sealed class JobTables
     /// they were built from different logs.
     /// </summary>
     public UInt128 Checksum => Jobs.Checksum + Batches.Records.Checksum + Runs.Records.Checksum + Labels.Checksum
-        + Deliveries.Checksum + Clients.Checksum + Senders.Checksum + Rules.Checksum
+        + Deliveries.Checksum + Clients.Checksum + Senders.Checksum + Config.Checksum
         + HashScalars() + Queues.Pending.UpdateChecksum() + HashQueues(UsedSharedQueues);
 
     /// <summary>When the oldest pull that is still retained was applied; null if there is none.</summary>
@@ -92,7 +92,7 @@ internal sealed class JobTables
 
     public UInt128 RecomputeChecksum() => Jobs.RecomputeChecksum() + Batches.Records.RecomputeChecksum()
         + Runs.Records.RecomputeChecksum() + Labels.RecomputeChecksum() + Deliveries.RecomputeChecksum()
-        + Clients.Checksum + Senders.Checksum + Rules.Checksum + HashScalars() + HashQueues(UsedQueues);
+        + Clients.Checksum + Senders.Checksum + Config.Checksum + HashScalars() + HashQueues(UsedQueues);
 
     /// <summary>Returns the queue at a <see cref="QueueIndex"/>, or null for a pending queue that does not exist.</summary>
     public SequenceQueue? QueueAt(int index) => (index - PendingQueue.QueueCount) switch

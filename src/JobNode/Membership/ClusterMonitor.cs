@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Grpc.Core;
 using JobNode.Forwarding;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -33,8 +33,8 @@ internal sealed partial class ClusterMonitor(
     OwnAddresses self,
     NodeLifetime lifetime,
     EffectiveSettings settings,
-    LeaderRules rules,
-    RulesSync rulesSync,
+    LeaderConfig config,
+    ConfigSync configSync,
     TimeProvider time,
     ILogger<ClusterMonitor> logger) : ILeaderService
 {
@@ -138,7 +138,7 @@ internal sealed partial class ClusterMonitor(
         _report = report;
         Volatile.Write(ref _reportAt, time.GetTimestamp());
         discovery.OnReport(address);
-        rulesSync.OnReport(report);
+        configSync.OnReport(report);
 
         Member[] reported = [.. report.Members.Where(member => member.IsVoter)];
         foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
@@ -219,10 +219,10 @@ internal sealed partial class ClusterMonitor(
             {
                 Report full = await BuildReportAsync(tracker, leading);
                 full.Differences.Add(settingsCheck.Compare(full.Members, _fullReport ?? Report, settings.Stored));
-                if (rules.AdoptIfCaughtUp() is { } inEffect)
+                if (config.AdoptIfCaughtUp() is { } inEffect)
                 {
-                    full.RulesDigest = inEffect.Digest;
-                    WarnOfNodesWithoutRules(full, inEffect);
+                    full.ConfigDigest = inEffect.Digest;
+                    WarnOfNodesWithoutConfig(full, inEffect);
                     ResolveSettings(tracker);
                 }
 
@@ -242,11 +242,11 @@ internal sealed partial class ClusterMonitor(
 
     private static RpcException NotLeader() => new(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
 
-    /// <summary>Only workers can be that old, since rules need every voter.</summary>
-    private static void WarnOfNodesWithoutRules(Report report, RulesView inEffect)
+    /// <summary>Only workers can be that old, since a stored config needs every voter.</summary>
+    private static void WarnOfNodesWithoutConfig(Report report, ConfigView inEffect)
     {
-        bool IgnoresRules(Member node) => inEffect.Digest != 0 && node.Protocol is > 0 and < LogProtocol.Rules;
-        foreach (Member node in report.Members.Where(IgnoresRules))
+        bool IgnoresConfig(Member node) => inEffect.Digest != 0 && node.Protocol is > 0 and < LogProtocol.Config;
+        foreach (Member node in report.Members.Where(IgnoresConfig))
         {
             node.Warnings.Add(
                 $"jobnode {node.Version} ignores the tokens and settings that the cluster has stored. Upgrade this node.");

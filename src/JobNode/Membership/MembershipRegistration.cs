@@ -1,4 +1,4 @@
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Raft;
 using JobNode.Runtime;
 
@@ -16,8 +16,8 @@ internal static class MembershipRegistration
         .AddHostedSingleton<NodeSearch>()
         .AddHostedSingleton<OwnAddressCheck>()
         .AddLeaderService<AddressCheck>()
-        .AddLeaderService<LeaderRules>()
-        .AddHostedSingleton<RulesSync>()
+        .AddLeaderService<LeaderConfig>()
+        .AddHostedSingleton<ConfigSync>()
         .AddSingleton<Registrar>()
         .AddHostedSingleton<CertificateRenewal>()
         .AddLeaderService<ClusterMonitor>()

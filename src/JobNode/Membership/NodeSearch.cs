@@ -62,7 +62,7 @@ internal sealed class NodeSearch(
     private IEnumerable<EnrolledNode> ListAbsent()
     {
         HashSet<string> connected = [.. monitor.Nodes.Where(node => node.IsConnected).Select(node => node.Member.Id)];
-        return jobs.Read(tables => tables.Rules.Current).Nodes.Where(node => !node.IsRevoked && !connected.Contains(node.Node));
+        return jobs.Read(tables => tables.Config.Current).Nodes.Where(node => !node.IsRevoked && !connected.Contains(node.Node));
     }
 
     private Task<GreetReply?[]> GreetSomeAsync(IEnumerable<string> candidates, CancellationToken token) => Task.WhenAll(

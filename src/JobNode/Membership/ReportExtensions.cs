@@ -36,9 +36,9 @@ internal static class ReportExtensions
             HistoryMs = report.HistoryMs,
             Differences = { report.Differences },
         };
-        if (report.HasRulesDigest)
+        if (report.HasConfigDigest)
         {
-            summary.RulesDigest = report.RulesDigest;
+            summary.ConfigDigest = report.ConfigDigest;
         }
 
         summary.Members.Add(report.Members.Where(member => member.IsVoter));

@@ -67,7 +67,7 @@ internal static class LogProtocol
     public const uint Tombstones = 14;
 
     /// <summary>Command.change_rules.</summary>
-    public const uint Rules = 15;
+    public const uint Config = 15;
 
     /// <summary>Command.nack.</summary>
     public const uint Nacks = 16;
@@ -85,7 +85,7 @@ internal static class LogProtocol
         Replacing => new(0, 22),
         VersionMarkers => new(0, 23),
         Tombstones => new(0, 24),
-        Rules => new(0, 26),
+        Config => new(0, 26),
         _ => JobStateMachine.ProtocolVersion,
     };
 
@@ -142,7 +142,7 @@ internal static class LogProtocol
         Kind.EvictCancelled => EarlyEviction,
         Kind.BeginSending or Kind.Replace or Kind.FinishSending => Replacing,
         Kind.Bury => Tombstones,
-        Kind.ChangeRules => Rules,
+        Kind.ChangeRules => Config,
         Kind.Nack => Nacks,
         Kind.UseFairLimits => FairLimits,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
@@ -191,7 +191,7 @@ internal static class LogProtocol
         uint features = tables switch
         {
             { Deliveries.Leases.HasNacks: true } => Nacks,
-            { Rules.IsEmpty: false } => Rules,
+            { Config.IsEmpty: false } => Config,
             { Jobs.Tombstones.Records.Count: > 0 } => Tombstones,
             { Runs.NeedsCurrentProtocol: true } => Replacing,
             { Runs.LastNumber: > 0 } => Runs,

@@ -77,12 +77,12 @@ internal static class OfflineData
         }
 
         using var data = new DataDirectory(directory);
-        string access = DescribeAccess(tables.Rules.Current, directory);
-        SaveRules(data, tables);
+        string access = DescribeAccess(tables.Config.Current, directory);
+        SaveConfig(data, tables);
         DurableFile.CreateDirectory(data.Snapshots);
         WriteSnapshot(data.Snapshots, tables);
         MarkVersion(data, tables);
-        if (!tables.Rules.Current.Authority.IsEmpty && NodeCredentials.Find(directory) is null)
+        if (!tables.Config.Current.Authority.IsEmpty && NodeCredentials.Find(directory) is null)
         {
             return (choice.Length > 0 ? choice + "\n" : "") + access
                 + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. A backup has no signing key, so found "
@@ -105,7 +105,7 @@ internal static class OfflineData
         using DataDirectory data = Open(directory);
         (JobTables tables, _, string? corruption) = await ReadAsync(data, salvage: true, token);
         string jobs = Describe(tables) + (corruption is null ? "" : $", which may not be all, because {corruption}");
-        string access = tables.Rules.Current.Tokens.Equals(KnownRules.Load(data).Tokens)
+        string access = tables.Config.Current.Tokens.Equals(KnownConfig.Load(data).Tokens)
             ? ""
             : " Its log has other tokens than this node last knew, and without any, the cluster may be open: check "
                 + "'jobnode tokens list' once it runs.";
@@ -132,12 +132,12 @@ internal static class OfflineData
     public static async Task<int> CountJobsAsync(DataDirectory data, CancellationToken token) =>
         (await ReadAsync(data, salvage: false, token)).Tables.Jobs.Count;
 
-    /// <summary>Returns a line that says who can use a cluster with the rules of a backup.</summary>
-    private static string DescribeAccess(ClusterRules rules, string directory)
+    /// <summary>Returns a line that says who can use a cluster with the config of a backup.</summary>
+    private static string DescribeAccess(ClusterConfig config, string directory)
     {
         const string Renew = "Log in again, and give programs new ones with 'jobnode tokens add'.";
         NodeCredentials? credentials = NodeCredentials.Find(directory);
-        if (!rules.RequiresTokens)
+        if (!config.RequiresTokens)
         {
             return credentials is null
                 ? "This backup has no stored tokens, so the cluster will be open to anyone who can connect, unless its nodes "
@@ -145,8 +145,8 @@ internal static class OfflineData
                 : $"This backup is from before 'jobnode init', so all stored tokens and invitations are dropped. {Renew}\n";
         }
 
-        bool keepsCa = credentials is not null && NodeCredentials.FingerprintOf(credentials.ReadCa()) == rules.Authority;
-        if (!rules.Authority.IsEmpty && !keepsCa)
+        bool keepsCa = credentials is not null && NodeCredentials.FingerprintOf(credentials.ReadCa()) == config.Authority;
+        if (!config.Authority.IsEmpty && !keepsCa)
         {
             return $"{directory} lacks this backup's CA. With another one, all its stored tokens and invitations are "
                 + $"dropped. {Renew}\n";
@@ -157,11 +157,11 @@ internal static class OfflineData
     }
 
     /// <summary>The node must not serve the jobs without their tokens, even for the moment until it leads.</summary>
-    private static void SaveRules(DataDirectory data, JobTables tables)
+    private static void SaveConfig(DataDirectory data, JobTables tables)
     {
-        if (!tables.Rules.IsEmpty || File.Exists(data.Rules))
+        if (!tables.Config.IsEmpty || File.Exists(data.Config))
         {
-            KnownRules.Save(data, KnownRules.ForNodes(tables.Rules.Current));
+            KnownConfig.Save(data, KnownConfig.ForNodes(tables.Config.Current));
         }
     }
 

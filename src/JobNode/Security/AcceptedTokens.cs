@@ -7,7 +7,7 @@ namespace JobNode.Security;
 /// <summary>
 /// The API tokens that this node accepts: those in its file, those that the cluster has stored, and the one in its credentials.
 /// </summary>
-internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, KnownRules rules)
+internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, KnownConfig config)
 {
     private readonly ByteString? _localHash =
         NodeCredentials.Of(options) is { } credentials ? Secrets.Hash(credentials.ReadLocalToken()) : null;
@@ -16,7 +16,7 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
         NodeCredentials.Of(options) is { } enrolled ? NodeCredentials.FingerprintOf(enrolled.ReadCa()) : null;
 
     /// <summary>If not, the API is open.</summary>
-    public bool AreRequired => HasOwnTokens || rules.Current.Rules.RequiresTokens;
+    public bool AreRequired => HasOwnTokens || config.Current.Config.RequiresTokens;
 
     /// <summary>Whether somebody could administer this node without any stored token.</summary>
     public bool HasOwnAdmin => HasLocalToken || FileTokens.Any(token => token.HasScope("admin"));
@@ -37,8 +37,8 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
     /// <summary>Whether this is the token in the node's credentials.</summary>
     public bool IsLocal(string presented) => Secrets.Hash(presented) == _localHash;
 
-    /// <summary>Whether a change of the cluster's rules could shut out a caller with this token, or without one.</summary>
-    public bool DependsOnRules(TokenFile.Token? token) => token?.IsStored ?? !HasOwnTokens;
+    /// <summary>Whether a change of the cluster's config could shut out a caller with this token, or without one.</summary>
+    public bool DependsOnConfig(TokenFile.Token? token) => token?.IsStored ?? !HasOwnTokens;
 
     /// <summary>Looks up a token, or returns null if it is unknown. An empty string denotes an anonymous caller.</summary>
     public TokenFile.Token? Find(string presented)
@@ -50,8 +50,8 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
         }
 
         // The tokens of a replaced CA are void, even before a leader has logged the new one.
-        RulesView known = rules.Current;
-        bool isOfOldCa = _authority is not null && !known.Rules.Authority.IsEmpty && known.Rules.Authority != _authority;
+        ConfigView known = config.Current;
+        bool isOfOldCa = _authority is not null && !known.Config.Authority.IsEmpty && known.Config.Authority != _authority;
         if (!isOfOldCa && known.FindToken(presented) is { } stored)
         {
             return new TokenFile.Token(presented, [.. stored.Scopes], stored.Name) { IsStored = true };

@@ -19,11 +19,15 @@ namespace JobNode.Security;
 /// </summary>
 /// <remarks>
 /// Any node with a certificate signed by the cluster's CA is a member. Host names are not verified, because node addresses change
-/// and the CA signs for this cluster only. Neither are revocation lists: the cluster's rules revoke an enrolled node, and any
+/// and the CA signs for this cluster only. Neither are revocation lists: the cluster's config revokes an enrolled node, and any
 /// other by a new CA or join token.
 /// </remarks>
 internal sealed class Certificates(
-    NodeOptions options, PeerAuthFailures authFailures, TimeProvider time, ILogger<Certificates> logger, KnownRules? rules = null)
+    NodeOptions options,
+    PeerAuthFailures authFailures,
+    TimeProvider time,
+    ILogger<Certificates> logger,
+    KnownConfig? config = null)
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
@@ -252,7 +256,7 @@ internal sealed class Certificates(
         return true;
     }
 
-    private bool IsRevoked(NodeIdentity? peer) => peer is not null && rules?.Current.IsRevoked(peer.Name) == true;
+    private bool IsRevoked(NodeIdentity? peer) => peer is not null && config?.Current.IsRevoked(peer.Name) == true;
 
     private bool ValidateClient(X509Certificate? presented, X509Chain? sent, EndPoint? caller)
     {

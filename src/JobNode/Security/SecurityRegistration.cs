@@ -8,7 +8,7 @@ internal static class SecurityRegistration
         .AddSingleton<Certificates>()
         .AddSingleton<JoinToken>()
         .AddSingleton<ApiTokenFile>()
-        .AddSingleton<KnownRules>()
+        .AddSingleton<KnownConfig>()
         .AddSingleton<AcceptedTokens>()
         .AddSingleton<Revocation>()
         .AddSingleton<CredentialStatus>()

@@ -158,7 +158,7 @@ internal sealed class TokenFile
         /// <summary>The client's name. Without a label it derives from the secret, so all nodes agree on it.</summary>
         public string Name { get; } = Label.Length > 0 ? Label : $"token-{Hash(Secret).ToString()[..12]}";
 
-        /// <summary>Whether it is from the cluster's rules, and not from a file.</summary>
+        /// <summary>Whether it is from the cluster's config, and not from a file.</summary>
         public bool IsStored { get; init; }
 
         public bool IsAnonymous => Secret.Length == 0;

@@ -114,8 +114,8 @@ internal sealed partial class DataDirectory : IDisposable
     /// <summary>The file with the cluster's event history.</summary>
     public string EventHistory => PathOf("logbook");
 
-    /// <summary>The file with this node's copy of the cluster's rules.</summary>
-    public string Rules => PathOf("rules");
+    /// <summary>The file with this node's copy of the cluster's config.</summary>
+    public string Config => PathOf("rules");
 
     /// <summary>The file with <see cref="Voters"/>.</summary>
     public string SavedVoters => PathOf("voters");
@@ -322,7 +322,7 @@ internal sealed partial class DataDirectory : IDisposable
     [GeneratedRegex("^[0-9a-z-]+$", RegexOptions.None, matchTimeoutMilliseconds: 1_000)]
     private static partial Regex ClusterIdPattern();
 
-    public byte[] ReadRules() => ReadBytes(Rules);
+    public byte[] ReadRules() => ReadBytes(Config);
 
     private static bool HasContent(string path, string name) =>
         new FileInfo(Path.Combine(path, name)) is { Exists: true, Length: > 0 };

@@ -193,10 +193,10 @@ public sealed class FormatTests : IDisposable
     {
         Unpack("0.26");
         await OfflineData.RecoverAsync(DataPath, apply: true, default);
-        ClusterRules rules = ReadState().Rules.Current;
-        Assert.True(rules.RequiresTokens);
-        Assert.Equal(["first", "second"], rules.Tokens.Select(token => token.Name));
-        Assert.Equal(["retention 30d", "verify 1%"], rules.Settings.Select(setting => $"{setting.Flag} {setting.Text}"));
+        ClusterConfig config = ReadState().Config.Current;
+        Assert.True(config.RequiresTokens);
+        Assert.Equal(["first", "second"], config.Tokens.Select(token => token.Name));
+        Assert.Equal(["retention 30d", "verify 1%"], config.Settings.Select(setting => $"{setting.Flag} {setting.Text}"));
     }
 
     /// <summary>Each batch has a result that is delayed by 12 hours, one that is due, one unstarted, and one leased.</summary>

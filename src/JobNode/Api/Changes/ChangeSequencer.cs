@@ -12,7 +12,7 @@ namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Orders, on the leader, the requests whose delayed duplicate could undo a later request or affect newer jobs: pause, resume,
-/// reprioritize, cancel by selection, release from quarantine, and changes of rules. They append only to this leader's log.
+/// reprioritize, cancel by selection, release from quarantine, and config changes. They append only to this leader's log.
 /// <list type="bullet">
 /// <item>A forwarded request needs one of the <see cref="ChangeTickets"/>, which it gets with a rejected first attempt.</item>
 /// <item>Each client's requests run one after another. Those of different clients run side by side.</item>

@@ -1,7 +1,7 @@
 using JobNode.Api.Changes;
+using JobNode.Api.Config;
 using JobNode.Api.Legacy;
 using JobNode.Api.Proxying;
-using JobNode.Api.Rules;
 using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Health;

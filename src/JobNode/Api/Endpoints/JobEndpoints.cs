@@ -233,7 +233,7 @@ internal static class JobEndpoints
         string? wait,
         ReplicatedJobs jobs,
         JobWaiters waiters,
-        RuleGate rules,
+        ConfigGate config,
         SchedulerService scheduler,
         EtaService eta,
         [FromServices] EffectiveSettings settings)
@@ -256,7 +256,7 @@ internal static class JobEndpoints
         {
             await waiters.WaitAsync(job, timeout, http.RequestAborted);
             bool hasFinished = jobs.Read(tables => caller.Find(tables, job)) is { State: not JobState.Pending };
-            if (hasFinished && !await rules.TryReauthorizeAsync(http, http.RequestAborted))
+            if (hasFinished && !await config.TryReauthorizeAsync(http, http.RequestAborted))
             {
                 return ProblemException.NoQuorum(http);
             }

@@ -20,7 +20,7 @@ namespace JobNode.Api.Proxying;
 internal sealed class LeaderProxy(
     RaftNode raft,
     LeaderClient leaderClient,
-    RuleGate rules,
+    ConfigGate config,
     ClusterIdentity identity,
     IHostApplicationLifetime node,
     TimeProvider time)
@@ -155,7 +155,7 @@ internal sealed class LeaderProxy(
 
             if (leader.IsSelf)
             {
-                bool isStillLeader = await raft.ReadBarrierAsync(token) && await rules.TryReauthorizeAsync(http, token);
+                bool isStillLeader = await raft.ReadBarrierAsync(token) && await config.TryReauthorizeAsync(http, token);
                 if (!isStillLeader)
                 {
                     throw new LeaderLostException(mayBeLogged: false);

@@ -5,7 +5,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
 using JobNode.Api;
-using JobNode.Api.Rules;
+using JobNode.Api.Config;
 using JobNode.Cli.Output;
 using JobNode.Protocol;
 using JobNode.Raft;

@@ -1,6 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
-using JobNode.Api.Rules;
+using JobNode.Api.Config;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;

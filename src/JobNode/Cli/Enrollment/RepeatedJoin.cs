@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Api;
-using JobNode.Api.Rules;
+using JobNode.Api.Config;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Platform;

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using JobNode.Api;
-using JobNode.Api.Rules;
+using JobNode.Api.Config;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;

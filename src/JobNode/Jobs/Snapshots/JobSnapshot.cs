@@ -41,7 +41,7 @@ internal sealed class JobSnapshot : IDisposable
             FirstPendingSequence = tables.Queues.Pending.FirstSequence,
             Tombstones = (uint)tables.Jobs.Tombstones.Records.Count,
             FirstTombstone = tables.Jobs.Tombstones.First,
-            Rules = tables.Rules.IsEmpty ? null : tables.Rules.Current,
+            Config = tables.Config.IsEmpty ? null : tables.Config.Current,
         };
         _header.Quarantined.Add(tables.Quarantines.All);
         _header.Queues.Add(tables.UsedQueues.Select(index => new QueueRange

@@ -32,7 +32,7 @@ internal static class SnapshotReader
         tables.DifferentResults = header.DifferentResults;
         tables.LegacyRules.RestoreFrom(header);
         tables.Quarantines.Restore(header.Quarantined);
-        tables.Rules.Restore(header.Rules ?? new());
+        tables.Config.Restore(header.Config ?? new());
         foreach (Pause pause in header.Pauses)
         {
             tables.Pauses.Restore(pause);

@@ -76,8 +76,8 @@ internal sealed record NodeCredentials(string Root)
     public string ReadSigningKey() => TextFile.Read(SigningKeyFile, FileLimit.Certificates);
 
     /// <summary>The invitations that <c>jobnode init</c> has printed; none once the cluster has them.</summary>
-    public ClusterRules ReadFounding() =>
-        IsFounding ? ClusterRules.Parser.ParseFrom(TextFile.ReadBytes(FoundingFile, FileLimit.Tokens)) : new ClusterRules();
+    public ClusterConfig ReadFounding() =>
+        IsFounding ? ClusterConfig.Parser.ParseFrom(TextFile.ReadBytes(FoundingFile, FileLimit.Tokens)) : new ClusterConfig();
 
     /// <summary>Returns the CA with its signing key.</summary>
     /// <exception cref="IOException">The key is missing or unusable, or the CA is not valid now.</exception>
@@ -115,7 +115,7 @@ internal sealed record NodeCredentials(string Root)
 
     public void WriteSigningKey(string pem) => DurableFile.WriteText(SigningKeyFile, $"{pem.TrimEnd()}\n");
 
-    public void WriteFounding(ClusterRules rules) => DurableFile.Write(FoundingFile, file => file.Write(rules.ToByteArray()));
+    public void WriteFounding(ClusterConfig config) => DurableFile.Write(FoundingFile, file => file.Write(config.ToByteArray()));
 
     /// <summary>From now on, this node founds no cluster, even if it loses its log.</summary>
     public void EndFounding()

@@ -8,7 +8,7 @@ namespace JobNode.Security.Enrollment;
 /// Refuses the requests of a node that <c>jobnode members remove</c> has revoked. Its TLS handshake still succeeds, because a
 /// failed one could not tell it why.
 /// </summary>
-internal sealed class Revocation(KnownRules rules, NodeLifetime lifetime, NodeOptions options)
+internal sealed class Revocation(KnownConfig config, NodeLifetime lifetime, NodeOptions options)
 {
     private const string Header = "Jobnode-Revoked";
 
@@ -20,7 +20,7 @@ internal sealed class Revocation(KnownRules rules, NodeLifetime lifetime, NodeOp
     /// <summary>Cluster port middleware.</summary>
     public Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        if (http.Features.Get<NodeIdentity>() is not { } peer || !rules.Current.IsRevoked(peer.Name))
+        if (http.Features.Get<NodeIdentity>() is not { } peer || !config.Current.IsRevoked(peer.Name))
         {
             return next(http);
         }

@@ -2,7 +2,7 @@ using System.Text.Json.Serialization;
 using JobNode.Protocol;
 using JobNode.Security;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>A stored API token.</summary>
 /// <param name="Id">Identifies it, and reveals nothing of it.</param>

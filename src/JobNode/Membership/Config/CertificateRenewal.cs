@@ -12,7 +12,7 @@ using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
-namespace JobNode.Membership.Rules;
+namespace JobNode.Membership.Config;
 
 /// <summary>
 /// Renews an enrolled node's certificate if that is due (<see cref="NodeIdentity.NeedsRenewal"/>), and has the leader record the

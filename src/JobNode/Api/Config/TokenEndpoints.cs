@@ -2,13 +2,13 @@ using Google.Protobuf;
 using JobNode.Api.Changes;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>The routes for the API tokens that the cluster stores.</summary>
 internal static class TokenEndpoints
@@ -38,14 +38,14 @@ internal static class TokenEndpoints
     public static Grant TokenFor(Grant client, TimeProvider time) =>
         new() { Name = client.Name, Scopes = { client.Scopes }, CreatedMs = time.GetUtcNow().ToUnixTimeMilliseconds() };
 
-    private static async Task<IResult> ListAsync(HttpContext http, LeaderRules rules) =>
-        new JsonResponse((await rules.ReadAsync(http.RequestAborted)).Tokens.Select(TokenView.Of).ToList());
+    private static async Task<IResult> ListAsync(HttpContext http, LeaderConfig config) =>
+        new JsonResponse((await config.ReadAsync(http.RequestAborted)).Tokens.Select(TokenView.Of).ToList());
 
     private static async Task<IResult> AddAsync(
         HttpContext http,
         string name,
         string? scopes,
-        LeaderRules rules,
+        LeaderConfig config,
         GrantIssuer issuer,
         AcceptedTokens accepted,
         NodeOptions options,
@@ -54,19 +54,19 @@ internal static class TokenEndpoints
         Grant client = new Grant().WithClient(name, scopes, accepted);
         if (options.IsClusterPortOpen)
         {
-            return Problems.RuleRefused(
+            return Problems.ConfigRefused(
                 $"Anyone could bypass tokens through the open --cluster-listen {options.ClusterListen}. First start all nodes "
                 + "with --join-token-file, or better, with --cluster-ca, --cluster-cert and --cluster-key.");
         }
 
         if (!accepted.AreRequired && !IsAdmin(client))
         {
-            return Problems.RuleRefused(
+            return Problems.ConfigRefused(
                 "With the first token, all nodes begin to require one. Give it the scope admin, or nobody could add another.");
         }
 
-        await rules.ReadAsync(http.RequestAborted);
-        return await issuer.IssueAsync(http, new RuleChange { AddToken = TokenFor(client, http.Time) }, issued =>
+        await config.ReadAsync(http.RequestAborted);
+        return await issuer.IssueAsync(http, new ConfigChange { AddToken = TokenFor(client, http.Time) }, issued =>
         {
             TokenView token = TokenView.Of(issued.Grant) with { Token = issued.Secret };
             if (issued.IsNew)
@@ -80,18 +80,18 @@ internal static class TokenEndpoints
 
     /// <summary>A delayed duplicate would remove the client's next token.</summary>
     private static Task<IResult> RemoveOnceAsync(
-        HttpContext http, string name, ChangeSequencer sequencer, LeaderRules rules, AcceptedTokens accepted, EventLog log) =>
+        HttpContext http, string name, ChangeSequencer sequencer, LeaderConfig config, AcceptedTokens accepted, EventLog log) =>
         sequencer.RunAsync(http, async (_, isReplay) => isReplay
             ? new JsonResponse(new Done("An earlier request with this key has removed it."))
-            : await RemoveAsync(http, name, rules, accepted, log));
+            : await RemoveAsync(http, name, config, accepted, log));
 
     /// <summary>The text is a name or an ID, but may be the secret itself, so no message repeats it.</summary>
     private static async Task<IResult> RemoveAsync(
-        HttpContext http, string text, LeaderRules rules, AcceptedTokens accepted, EventLog log)
+        HttpContext http, string text, LeaderConfig config, AcceptedTokens accepted, EventLog log)
     {
         ByteString hash = Secrets.Hash(Invitation.Parse(text)?.Secret ?? text);
         bool IsMeant(Grant grant) => grant.Name == text || grant.Hash == hash || Secrets.IdOf(grant) == text;
-        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+        ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
         Grant[] tokens = [.. stored.Tokens.Where(IsMeant)];
         Grant[] invitations = [.. stored.Invitations.Where(IsMeant)];
         string inFile = DescribeInFile(text, accepted);
@@ -104,7 +104,7 @@ internal static class TokenEndpoints
                 : "";
             return WriteProgress.Of(http).MayHaveEffect
                 ? new JsonResponse(new Done($"No such token is stored any more.{inFile}"))
-                : Problems.RuleUnknown(
+                : Problems.ConfigUnknown(
                     $"No stored token has that name, ID or secret; 'jobnode tokens list' shows them.{inFile}{ofNode}");
         }
 
@@ -112,7 +112,7 @@ internal static class TokenEndpoints
 
         // Until its invitations are gone, the client can get further tokens.
         await RemoveAllAsync(invitations);
-        tokens = [.. tokens.UnionBy((await rules.ReadAsync(http.RequestAborted)).Tokens.Where(IsMeant), token => token.Hash)];
+        tokens = [.. tokens.UnionBy((await config.ReadAsync(http.RequestAborted)).Tokens.Where(IsMeant), token => token.Hash)];
         await RemoveAllAsync(tokens);
         string removed = HumanFormat.Count(tokens.Length, "token")
             + (invitations.Length > 0 ? $" and {HumanFormat.Count(invitations.Length, "invitation")}" : "")
@@ -124,7 +124,8 @@ internal static class TokenEndpoints
         {
             if (grants.Length > 0)
             {
-                await rules.ChangeAsync(grants.Select(grant => new RuleChange { RemoveGrant = grant.Hash }), http.RequestAborted);
+                await config.ChangeAsync(
+                    grants.Select(grant => new ConfigChange { RemoveGrant = grant.Hash }), http.RequestAborted);
                 WriteProgress.Of(http).MayHaveEffect = true;
             }
         }
@@ -139,28 +140,28 @@ internal static class TokenEndpoints
             : "";
     }
 
-    private static async Task<IResult> LogOutAsync(HttpContext http, LeaderRules rules, AcceptedTokens accepted, EventLog log)
+    private static async Task<IResult> LogOutAsync(HttpContext http, LeaderConfig config, AcceptedTokens accepted, EventLog log)
     {
-        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+        ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
         ByteString hash = Secrets.Hash(Caller.Of(http).Token?.Secret ?? "");
         if (stored.Tokens.FirstOrDefault(token => token.Hash == hash) is not { } own)
         {
-            return Problems.RuleUnknown("The request carries no token that the cluster stores, so there is nothing to remove.");
+            return Problems.ConfigUnknown("The request carries no token that the cluster stores, so there is nothing to remove.");
         }
 
         RequireAdminLeft(stored, [own], accepted);
-        await rules.ChangeAsync([new RuleChange { RemoveGrant = hash }], http.RequestAborted);
+        await config.ChangeAsync([new ConfigChange { RemoveGrant = hash }], http.RequestAborted);
         log.Add(http, $"logged out, which removed the token {Secrets.IdOf(own)}");
         return new JsonResponse(new Done($"The token {Secrets.IdOf(own)} was removed."));
     }
 
     private static bool IsAdmin(Grant token) => token.Scopes.Contains("admin");
 
-    private static void RequireAdminLeft(ClusterRules stored, Grant[] removed, AcceptedTokens accepted)
+    private static void RequireAdminLeft(ClusterConfig stored, Grant[] removed, AcceptedTokens accepted)
     {
         if (!accepted.HasOwnAdmin && removed.Any(IsAdmin) && !stored.Tokens.Except(removed).Any(IsAdmin))
         {
-            throw new ProblemException(Problems.RuleRefused(
+            throw new ProblemException(Problems.ConfigRefused(
                 "That is the last token with the scope admin, and the nodes keep requiring tokens. Add another one first."));
         }
     }

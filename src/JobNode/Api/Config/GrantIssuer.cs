@@ -1,33 +1,33 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>On the leader: gives a new token or invitation its secret, and stores it, once for each idempotency key.</summary>
 /// <remarks>
 /// A retry needs the first secret again, but the log has only its hash. So the secret of a request with a key is derived from
 /// the CA's key, which every leader has and no backup does. Without that, only the process that made a secret can repeat it.
 /// </remarks>
-internal sealed class GrantIssuer(LeaderRules rules, ChangeSequencer sequencer, NodeOptions options)
+internal sealed class GrantIssuer(LeaderConfig config, ChangeSequencer sequencer, NodeOptions options)
 {
     private readonly string _processSeed = Secrets.Create();
 
     /// <param name="http">The request.</param>
     /// <param name="change">Adds the token or the invitation, whose hash is set here.</param>
     /// <param name="respond">Makes the response.</param>
-    public async Task<IResult> IssueAsync(HttpContext http, RuleChange change, Func<IssuedGrant, IResult> respond)
+    public async Task<IResult> IssueAsync(HttpContext http, ConfigChange change, Func<IssuedGrant, IResult> respond)
     {
         Grant grant = change.AddToken ?? change.AddInvitation;
         string? key = Query.Unquote(http.Request.Headers[ApiHeaders.IdempotencyKey]);
         if (string.IsNullOrEmpty(key))
         {
-            return await StoreAsync(Secrets.Create(), () => rules.ChangeAsync([change], http.RequestAborted));
+            return await StoreAsync(Secrets.Create(), () => config.ChangeAsync([change], http.RequestAborted));
         }
 
         string seed = NodeCredentials.Of(options) is { HasSigningKey: true } own ? own.ReadSigningKey() : _processSeed;
@@ -40,7 +40,7 @@ internal sealed class GrantIssuer(LeaderRules rules, ChangeSequencer sequencer, 
 
         async Task<IResult> StoreOnceAsync(Func<Command, Task<Outcome>> propose, bool isReplay)
         {
-            ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+            ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
             IReadOnlyList<Grant> grants = change.AddToken is null ? stored.Invitations : stored.Tokens;
             if (isReplay)
             {
@@ -55,20 +55,20 @@ internal sealed class GrantIssuer(LeaderRules rules, ChangeSequencer sequencer, 
         {
             grant.Hash = Secrets.Hash(secret);
             Code outcome = await store();
-            rules.AdoptIfCaughtUp();
+            config.AdoptIfCaughtUp();
             return outcome switch
             {
                 Code.Stale => AdmissionEndpoints.Unknown(),
-                Code.TooManyRules => Problems.RuleRefused(
-                    $"The cluster has {RuleStore.MaxOfEachKind} {NounOf(change)}s, which is the limit. Remove some first."),
+                Code.TooManyRules => Problems.ConfigRefused(
+                    $"The cluster has {ConfigStore.MaxOfEachKind} {NounOf(change)}s, which is the limit. Remove some first."),
                 _ => respond(new IssuedGrant(grant, secret, IsNew: true)),
             };
         }
     }
 
-    private static string NounOf(RuleChange change) => change.AddToken is null ? "invitation" : "token";
+    private static string NounOf(ConfigChange change) => change.AddToken is null ? "invitation" : "token";
 
-    private static Problem CannotRepeat(RuleChange change) => Problems.RuleRefused(
+    private static Problem CannotRepeat(ConfigChange change) => Problems.ConfigRefused(
         $"This Idempotency-Key was used before, but its {NounOf(change)} cannot be shown again: it is not stored, or an earlier "
         + $"leader made it. Remove it if GET /{NounOf(change)}s lists it, and send a new key.");
 }

@@ -9,10 +9,10 @@ using JobNode.Storage;
 namespace JobNode.Security;
 
 /// <summary>
-/// The cluster's rules as this node last had them from a leader. Workers have no log, and every node must authenticate before it
+/// The cluster's config as this node last had it from a leader. Workers have no log, and every node must authenticate before it
 /// has a leader, so each keeps a copy in its data directory.
 /// </summary>
-internal sealed class KnownRules
+internal sealed class KnownConfig
 {
     private readonly DataDirectory _directory;
     private readonly EffectiveSettings _settings;
@@ -20,51 +20,51 @@ internal sealed class KnownRules
 
     /// <summary>Serializes <see cref="Adopt"/>.</summary>
     private readonly Lock _lock = new();
-    private volatile RulesView _current;
+    private volatile ConfigView _current;
     private volatile string? _saveFailure;
 
-    public KnownRules(DataDirectory directory, EffectiveSettings settings, BackgroundWriter writer)
+    public KnownConfig(DataDirectory directory, EffectiveSettings settings, BackgroundWriter writer)
     {
         _directory = directory;
         _settings = settings;
         _writer = writer;
-        _current = new RulesView(Load(directory));
-        settings.Store(_current.Rules.Settings);
+        _current = new ConfigView(Load(directory));
+        settings.Store(_current.Config.Settings);
     }
 
     /// <summary>Each change yields a new instance.</summary>
-    public RulesView Current => _current;
+    public ConfigView Current => _current;
 
     /// <summary>Says that the copy on disk is outdated, with the remedy; null if it is not.</summary>
     public string? Warning => _saveFailure is { } reason
-        ? $"Cannot save the cluster's rules, so after a restart this node would use older tokens until it has a leader: {reason}"
+        ? $"Cannot save the cluster's config, so after a restart this node would use older tokens until it has a leader: {reason}"
         : null;
 
     /// <summary>Leaves out what only the leader needs. That changes far more often, as nodes renew their certificates.</summary>
-    public static ClusterRules ForNodes(ClusterRules rules) => new()
+    public static ClusterConfig ForNodes(ClusterConfig config) => new()
     {
-        Tokens = { rules.Tokens },
-        Settings = { rules.Settings },
-        Nodes = { rules.Nodes.Where(node => node.IsRevoked) },
-        Authority = rules.Authority,
-        RequiresTokens = rules.RequiresTokens,
+        Tokens = { config.Tokens },
+        Settings = { config.Settings },
+        Nodes = { config.Nodes.Where(node => node.IsRevoked) },
+        Authority = config.Authority,
+        RequiresTokens = config.RequiresTokens,
     };
 
     /// <summary>Writes the copy, followed by its checksum.</summary>
-    public static void Save(DataDirectory directory, ClusterRules rules)
+    public static void Save(DataDirectory directory, ClusterConfig config)
     {
-        byte[] bytes = rules.ToByteArray();
-        DurableFile.Write(directory.Rules, file => file.Write([.. bytes, .. XxHash3.Hash(bytes)]));
+        byte[] bytes = config.ToByteArray();
+        DurableFile.Write(directory.Config, file => file.Write([.. bytes, .. XxHash3.Hash(bytes)]));
     }
 
-    /// <param name="rules">The result of <see cref="ForNodes"/>.</param>
-    public void Adopt(ClusterRules rules)
+    /// <param name="config">The result of <see cref="ForNodes"/>.</param>
+    public void Adopt(ClusterConfig config)
     {
-        var view = new RulesView(rules);
+        var view = new ConfigView(config);
         using Lock.Scope scope = _lock.EnterScope();
         if (view.Digest != _current.Digest)
         {
-            _settings.Store(rules.Settings);
+            _settings.Store(config.Settings);
             _current = view;
             _writer.Post(this, SaveCurrent);
         }
@@ -79,24 +79,24 @@ internal sealed class KnownRules
     }
 
     /// <summary>A corrupt copy admits no stored token, and no caller without one, until a leader replaces it.</summary>
-    public static ClusterRules Load(DataDirectory directory)
+    public static ClusterConfig Load(DataDirectory directory)
     {
-        if (!File.Exists(directory.Rules))
+        if (!File.Exists(directory.Config))
         {
-            return new ClusterRules();
+            return new ClusterConfig();
         }
 
         byte[] bytes = directory.ReadRules();
         int length = bytes.Length - sizeof(ulong);
         bool isIntact = length >= 0 && bytes.AsSpan(length).SequenceEqual(XxHash3.Hash(bytes.AsSpan(0, length)));
-        return isIntact ? ClusterRules.Parser.ParseFrom(bytes, 0, length) : new ClusterRules { RequiresTokens = true };
+        return isIntact ? ClusterConfig.Parser.ParseFrom(bytes, 0, length) : new ClusterConfig { RequiresTokens = true };
     }
 
     private void SaveCurrent()
     {
         try
         {
-            Save(_directory, _current.Rules);
+            Save(_directory, _current.Config);
             _saveFailure = null;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
@@ -106,16 +106,16 @@ internal sealed class KnownRules
     }
 }
 
-/// <summary>One version of the rules, indexed for the checks of every request.</summary>
-internal sealed class RulesView(ClusterRules rules)
+/// <summary>One version of the config, indexed for the checks of every request.</summary>
+internal sealed class ConfigView(ClusterConfig config)
 {
-    private readonly FrozenDictionary<ByteString, Grant> _tokens = rules.Tokens.ToFrozenDictionary(token => token.Hash);
-    private readonly FrozenSet<string> _revoked = [.. rules.Nodes.Select(node => node.Identity)];
+    private readonly FrozenDictionary<ByteString, Grant> _tokens = config.Tokens.ToFrozenDictionary(token => token.Hash);
+    private readonly FrozenSet<string> _revoked = [.. config.Nodes.Select(node => node.Identity)];
 
-    public ClusterRules Rules => rules;
+    public ClusterConfig Config => config;
 
-    /// <summary>See <see cref="Report.RulesDigest"/>.</summary>
-    public ulong Digest { get; } = (ulong)RuleStore.ChecksumOf(rules);
+    /// <summary>See <see cref="Report.ConfigDigest"/>.</summary>
+    public ulong Digest { get; } = (ulong)ConfigStore.ChecksumOf(config);
 
     public Grant? FindToken(string presented) => _tokens.Count > 0 ? _tokens.GetValueOrDefault(Secrets.Hash(presented)) : null;
 

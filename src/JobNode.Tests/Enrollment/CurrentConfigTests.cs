@@ -1,6 +1,6 @@
 using System.Net;
 using JobNode.Api.LongPolling;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Raft;
 using JobNode.Security;
 using JobNode.Tests.Cluster;
@@ -8,8 +8,8 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Enrollment;
 
-/// <summary>Node 0 leads, and node 1 is a worker whose copy of the rules falls behind.</summary>
-public sealed class CurrentRuleTests : IAsyncDisposable
+/// <summary>Node 0 leads, and node 1 is a worker whose copy of the config falls behind.</summary>
+public sealed class CurrentConfigTests : IAsyncDisposable
 {
     private const string FetchPath = "/jobnode.Nodes/ReadRules";
 
@@ -21,7 +21,7 @@ public sealed class CurrentRuleTests : IAsyncDisposable
     private TokenRemovals Removals => field ??= new(_cluster);
 
     [Fact]
-    public async Task A_new_restarted_or_cut_off_node_holds_requests_until_it_can_judge_them_by_the_leaders_rules()
+    public async Task A_new_restarted_or_cut_off_node_holds_requests_until_it_can_judge_them_by_the_leaders_config()
     {
         await _cluster.StartAsync(0);
         await Removals.CloseClusterAsync();
@@ -40,7 +40,7 @@ public sealed class CurrentRuleTests : IAsyncDisposable
         fetches = HoldFetches();
         await ClusterUnderTest.UntilAsync(() => _isFetchHeld, "no earlier fetch is under way");
         await Removals.RemoveAsync(token, absent: 1);
-        _cluster.Clock.Skip(RulesSync.Lease);
+        _cluster.Clock.Skip(ConfigSync.Lease);
         await AssertRefusedOnceFetchedAsync(fetches);
 
         Assert.Equal(3, _cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
@@ -76,7 +76,7 @@ public sealed class CurrentRuleTests : IAsyncDisposable
         await StartWorkerAsync();
         string known = await Removals.AddAsync();
         await _cluster.StopAsync(0);
-        _cluster.Clock.Skip(RulesSync.Lease);
+        _cluster.Clock.Skip(ConfigSync.Lease);
 
         Assert.Equal(HttpStatusCode.ServiceUnavailable, await SendAsync(HttpMethod.Get, "/status", Secrets.Create()));
         Assert.Equal(HttpStatusCode.Unauthorized, await SendAsync(HttpMethod.Get, "/status", ""));
@@ -89,7 +89,7 @@ public sealed class CurrentRuleTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_leader_from_before_stored_rules_confirms_that_there_are_none_and_requests_share_a_lease()
+    public async Task A_leader_from_before_stored_config_confirms_that_there_is_none_and_requests_share_a_lease()
     {
         const int Requests = 200;
         int fetches = 0;
@@ -117,7 +117,7 @@ public sealed class CurrentRuleTests : IAsyncDisposable
     private async Task StartWorkerAsync()
     {
         await _cluster.StartAsync(1);
-        await ClusterUnderTest.UntilAsync(() => _cluster.Get<VoterSet>(1).Supports(LogProtocol.Rules), "it has a report");
+        await ClusterUnderTest.UntilAsync(() => _cluster.Get<VoterSet>(1).Supports(LogProtocol.Config), "it has a report");
     }
 
     /// <summary>Commands still reach the leader.</summary>

@@ -2,14 +2,14 @@ using JobNode.Api.Changes;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Transport;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>The routes that make, list and revoke invitations. <see cref="AdmissionEndpoints"/> takes them.</summary>
 internal static class InvitationEndpoints
@@ -34,14 +34,14 @@ internal static class InvitationEndpoints
 
     /// <exception cref="ProblemException">The cluster has no CA of its own.</exception>
     public static NodeCredentials RequireCredentials(NodeOptions options) =>
-        NodeCredentials.Of(options) ?? throw new ProblemException(Problems.RuleRefused(
+        NodeCredentials.Of(options) ?? throw new ProblemException(Problems.ConfigRefused(
             "Only a cluster that began with 'jobnode init' has invitations. Here, give a new node the flags and files of the "
             + "others, and a client a token from 'jobnode tokens add'."));
 
-    private static async Task<IResult> ListAsync(HttpContext http, LeaderRules rules)
+    private static async Task<IResult> ListAsync(HttpContext http, LeaderConfig config)
     {
         long nowMs = http.Time.GetUtcNow().ToUnixTimeMilliseconds();
-        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+        ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
         return new JsonResponse(
             stored.Invitations.Where(invitation => invitation.ExpiresMs > nowMs).Select(InvitationView.Of).ToList());
     }
@@ -52,7 +52,7 @@ internal static class InvitationEndpoints
         string? client,
         string? scopes,
         string? expires,
-        LeaderRules rules,
+        LeaderConfig config,
         GrantIssuer issuer,
         AcceptedTokens accepted,
         ClusterMonitor monitor,
@@ -61,7 +61,7 @@ internal static class InvitationEndpoints
         EventLog log)
     {
         RequireCredentials(options);
-        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+        ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
         string[] apis = [.. monitor.ListVoterApis(self.Api).Union(self.ListApis()).Take(Invitation.MaxAddresses)];
         var invitation = new Invitation(ParseKind(kind), stored.Authority, Secret: "", apis);
         Grant grant = invitation.ToGrant(http.Time.GetUtcNow(), ParseLifetime(expires));
@@ -71,10 +71,10 @@ internal static class InvitationEndpoints
         }
         else if ((client ?? scopes) is not null)
         {
-            return Problems.RuleInvalid("Only an invitation for a client has a name and scopes: omit them.");
+            return Problems.ConfigInvalid("Only an invitation for a client has a name and scopes: omit them.");
         }
 
-        return await issuer.IssueAsync(http, new RuleChange { AddInvitation = grant }, issued =>
+        return await issuer.IssueAsync(http, new ConfigChange { AddInvitation = grant }, issued =>
         {
             if (issued.IsNew)
             {
@@ -87,12 +87,12 @@ internal static class InvitationEndpoints
     }
 
     private static Task<IResult> RevokeAsync(
-        HttpContext http, string id, ChangeSequencer sequencer, LeaderRules rules, EventLog log)
+        HttpContext http, string id, ChangeSequencer sequencer, LeaderConfig config, EventLog log)
     {
         id = Invitation.Parse(id) is { } pasted ? Secrets.IdOf(pasted.Secret) : Printable.WithoutSecrets(id);
         return sequencer.RunAsync(http, async (propose, isReplay) =>
         {
-            ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+            ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
             if (stored.Invitations.FirstOrDefault(invitation => Secrets.IdOf(invitation) == id) is { } found)
             {
                 await propose(new Command { ChangeRules = new() { RemoveGrant = found.Hash } });
@@ -100,7 +100,7 @@ internal static class InvitationEndpoints
             }
             else if (!isReplay && !WriteProgress.Of(http).MayHaveEffect)
             {
-                return Problems.RuleUnknown("No invitation has that ID; 'jobnode invite list' shows them.");
+                return Problems.ConfigUnknown("No invitation has that ID; 'jobnode invite list' shows them.");
             }
 
             return new JsonResponse(
@@ -120,7 +120,7 @@ internal static class InvitationEndpoints
         InvitationKind[] found = Array.FindAll(Enum.GetValues<InvitationKind>(), kind => Invitation.NameOf(kind) == text);
         return found is [var only]
             ? only
-            : throw new ProblemException(Problems.RuleInvalid("\"kind\" must be node, compute-only or client."));
+            : throw new ProblemException(Problems.ConfigInvalid("\"kind\" must be node, compute-only or client."));
     }
 
     private static TimeSpan ParseLifetime(string? text)
@@ -132,6 +132,6 @@ internal static class InvitationEndpoints
 
         return InputParser.TryParseDuration(text, needsUnit: true, out TimeSpan lifetime, out _) && lifetime > TimeSpan.Zero
             ? lifetime
-            : throw new ProblemException(Problems.RuleInvalid("\"expires\" must be a time with a unit, such as 30m or 7d."));
+            : throw new ProblemException(Problems.ConfigInvalid("\"expires\" must be a time with a unit, such as 30m or 7d."));
     }
 }

@@ -3,21 +3,21 @@ using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Transport;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>
 /// The routes behind <c>jobnode join</c> and <c>jobnode login</c>. A request carries its invitation's secret where others carry
 /// their token, so it is forwarded to the leader like those, and is in no URL.
 /// </summary>
 internal sealed class AdmissionEndpoints(
-    LeaderRules rules,
+    LeaderConfig config,
     GrantIssuer issuer,
     Registrar registrar,
     ClusterMonitor monitor,
@@ -66,7 +66,7 @@ internal sealed class AdmissionEndpoints(
     private async Task<IResult> JoinAsync(HttpContext http, string? encoded, string? identity)
     {
         InvitationEndpoints.RequireCredentials(options);
-        ClusterRules stored = await rules.ReadAsync(http.RequestAborted);
+        ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
         if (identity is not null)
         {
             return new JsonResponse(DescribeIdentity(http, stored, identity));
@@ -100,7 +100,7 @@ internal sealed class AdmissionEndpoints(
     }
 
     /// <summary>Anybody may learn of a revocation, but more only with a valid invitation for nodes.</summary>
-    private AdmissionView DescribeIdentity(HttpContext http, ClusterRules stored, string identity)
+    private AdmissionView DescribeIdentity(HttpContext http, ClusterConfig stored, string identity)
     {
         EnrolledNode? enrolled = stored.Nodes.FirstOrDefault(node => node.Identity == identity);
         var view = new AdmissionView(Certificate: null, ClusterId: "", Voters: [], enrolled is { IsRevoked: true });
@@ -126,8 +126,8 @@ internal sealed class AdmissionEndpoints(
     private async Task<IResult> LogInAsync(HttpContext http)
     {
         InvitationEndpoints.RequireCredentials(options);
-        Grant invitation = FindInvitation(http, await rules.ReadAsync(http.RequestAborted), isForClient: true);
-        var change = new RuleChange { AddToken = TokenEndpoints.TokenFor(invitation, time), Invitation = invitation.Hash };
+        Grant invitation = FindInvitation(http, await config.ReadAsync(http.RequestAborted), isForClient: true);
+        var change = new ConfigChange { AddToken = TokenEndpoints.TokenFor(invitation, time), Invitation = invitation.Hash };
         return await issuer.IssueAsync(http, change, issued =>
         {
             TokenView token = TokenView.Of(issued.Grant) with { Token = issued.Secret };
@@ -161,16 +161,16 @@ internal sealed class AdmissionEndpoints(
             // It is refused like any other invalid request.
         }
 
-        throw new ProblemException(Problems.RuleInvalid("\"request\" does not describe a node: use 'jobnode join'."));
+        throw new ProblemException(Problems.ConfigInvalid("\"request\" does not describe a node: use 'jobnode join'."));
     }
 
     /// <exception cref="ProblemException">The request has no valid invitation of this kind.</exception>
-    private Grant FindInvitation(HttpContext http, ClusterRules stored, bool isForClient) =>
+    private Grant FindInvitation(HttpContext http, ClusterConfig stored, bool isForClient) =>
         CheckInvitation(http, stored, isForClient, out Grant? invitation) is { } refusal
             ? throw new ProblemException(refusal)
             : invitation!;
 
-    private Problem? CheckInvitation(HttpContext http, ClusterRules stored, bool isForClient, out Grant? invitation)
+    private Problem? CheckInvitation(HttpContext http, ClusterConfig stored, bool isForClient, out Grant? invitation)
     {
         ByteString hash = Secrets.Hash(ApiTokens.BearerOf(http));
         invitation = stored.Invitations.FirstOrDefault(known => known.Hash == hash);

@@ -2,12 +2,12 @@ using JobNode.Api.Changes;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Settings;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>The routes for the values of each <see cref="ClusterSetting"/> that the cluster stores.</summary>
 internal static class ConfigEndpoints
@@ -32,9 +32,9 @@ internal static class ConfigEndpoints
             .Produces<Done>();
     }
 
-    private static JsonResponse List(LeaderRules rules, EffectiveSettings settings, ClusterMonitor monitor)
+    private static JsonResponse List(LeaderConfig config, EffectiveSettings settings, ClusterMonitor monitor)
     {
-        rules.AdoptIfCaughtUp();
+        config.AdoptIfCaughtUp();
         return new(ClusterSetting.All.Select(Describe).ToList());
 
         SettingView Describe(ClusterSetting setting)
@@ -55,7 +55,7 @@ internal static class ConfigEndpoints
     }
 
     private static Task<IResult> SetAsync(
-        HttpContext http, string name, string? value, ChangeSequencer sequencer, LeaderRules rules, EventLog log)
+        HttpContext http, string name, string? value, ChangeSequencer sequencer, LeaderConfig config, EventLog log)
     {
         ClusterSetting setting = Find(name);
         string text = Normalize(setting, value ?? "");
@@ -63,7 +63,7 @@ internal static class ConfigEndpoints
         {
             SettingPreview? effect = isReplay ? null : Preview(http, setting, text);
             await propose(new Command { ChangeRules = new() { Setting = new() { Flag = setting.Flag, Text = text } } });
-            rules.AdoptIfCaughtUp();
+            config.AdoptIfCaughtUp();
             if (!isReplay)
             {
                 log.Add(http, $"set {setting.Flag} to {text}");
@@ -74,18 +74,18 @@ internal static class ConfigEndpoints
     }
 
     private static Task<IResult> UnsetAsync(
-        HttpContext http, string name, ChangeSequencer sequencer, LeaderRules rules, EventLog log)
+        HttpContext http, string name, ChangeSequencer sequencer, LeaderConfig config, EventLog log)
     {
         ClusterSetting setting = Find(name);
         string flag = setting.Flag;
         return sequencer.RunAsync(http, async (propose, isReplay) =>
         {
-            bool isStored = (await rules.ReadAsync(http.RequestAborted)).Settings.Any(value => value.Flag == flag);
+            bool isStored = (await config.ReadAsync(http.RequestAborted)).Settings.Any(value => value.Flag == flag);
             SettingPreview? effect = isReplay ? null : Preview(http, setting, text: null);
             if (isStored && !isReplay)
             {
                 await propose(new Command { ChangeRules = new() { Setting = new() { Flag = flag } } });
-                rules.AdoptIfCaughtUp();
+                config.AdoptIfCaughtUp();
                 log.Add(http, $"unset {flag}");
             }
 
@@ -100,7 +100,7 @@ internal static class ConfigEndpoints
             return new SettingPreview(Detail: null, ExpiredJobs: null);
         }
 
-        http.RequestServices.GetRequiredService<LeaderRules>().AdoptIfCaughtUp();
+        http.RequestServices.GetRequiredService<LeaderConfig>().AdoptIfCaughtUp();
         var settings = http.RequestServices.GetRequiredService<EffectiveSettings>();
         NodeOptions changed = settings.Preview(setting, text);
         string words = retention.Describe(retention.Read(changed));
@@ -118,8 +118,8 @@ internal static class ConfigEndpoints
 
     private static string Normalize(ClusterSetting setting, string value) =>
         setting.Normalize(value) ?? throw new ProblemException(
-            Problems.RuleInvalid($"'{Query.Excerpt(value)}' is no value for {setting.Flag}: use {setting.Expected}."));
+            Problems.ConfigInvalid($"'{Query.Excerpt(value)}' is no value for {setting.Flag}: use {setting.Expected}."));
 
     private static ClusterSetting Find(string name) =>
-        ClusterSetting.Find(name) ?? throw new ProblemException(Problems.RuleUnknown(ClusterSetting.DescribeUnknown(name)));
+        ClusterSetting.Find(name) ?? throw new ProblemException(Problems.ConfigUnknown(ClusterSetting.DescribeUnknown(name)));
 }

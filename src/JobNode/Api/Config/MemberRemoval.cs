@@ -1,14 +1,14 @@
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Membership;
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>
 /// On the leader: removes nodes, and lists the certificates that a removal would revoke. An enrolled node is revoked first. That
@@ -18,7 +18,7 @@ internal sealed class MemberRemoval(
     VoterReconciler reconciler,
     ClusterMonitor monitor,
     VoterSet voters,
-    LeaderRules rules,
+    LeaderConfig config,
     NodeOptions options,
     EventLog log,
     IHostApplicationLifetime lifetime,
@@ -83,13 +83,13 @@ internal sealed class MemberRemoval(
     private async Task<KnownNode[]> ListNodesAsync(CancellationToken token)
     {
         IReadOnlyCollection<NodeInfo> members = monitor.Nodes;
-        if (members.Count == 0 || (options.IsEnrolled && !voters.Supports(LogProtocol.Rules)))
+        if (members.Count == 0 || (options.IsEnrolled && !voters.Supports(LogProtocol.Config)))
         {
             // This leader is too new to know its nodes. The proxy asks again.
             throw new LeaderLostException(mayBeLogged: false);
         }
 
-        IEnumerable<EnrolledNode> enrolled = options.IsEnrolled ? (await rules.ReadAsync(token)).Nodes : [];
+        IEnumerable<EnrolledNode> enrolled = options.IsEnrolled ? (await config.ReadAsync(token)).Nodes : [];
         return KnownNode.List(members, enrolled, time.GetUtcNow());
     }
 
@@ -106,7 +106,7 @@ internal sealed class MemberRemoval(
     {
         foreach (EnrolledNode node in enrolled.Where(node => !node.IsRevoked))
         {
-            await rules.ChangeAsync([new RuleChange { Revoke = node.Identity }], http.RequestAborted);
+            await config.ChangeAsync([new ConfigChange { Revoke = node.Identity }], http.RequestAborted);
             log.Add(http, $"revoked the certificate of {node.Address}", node.Node);
         }
     }

@@ -12,11 +12,11 @@ using static JobNode.Tests.Enrollment.SecureCluster;
 namespace JobNode.Tests.Enrollment;
 
 /// <summary>Tokens and settings in the log, in clusters that have no credentials of their own.</summary>
-public sealed class StoredRuleTests
+public sealed class StoredConfigTests
 {
     private const long Day = 86_400_000;
 
-    private readonly RuleStore _rules = new();
+    private readonly ConfigStore _config = new();
 
     [Fact]
     [SystemTest]
@@ -97,7 +97,7 @@ public sealed class StoredRuleTests
     }
 
     [Fact]
-    public void Rules_are_in_the_checksum_and_the_snapshot_which_names_their_version()
+    public void The_config_is_in_the_checksum_and_the_snapshot_which_names_its_version()
     {
         var machine = new JobStateMachine();
         machine.Apply(new Entry { Commands = { new Command { ChangeRules = new() { Revoke = "nobody" } } } });
@@ -109,7 +109,7 @@ public sealed class StoredRuleTests
         LogProtocol.ToSnapshot(machine.Tables).Write(file);
 
         Assert.NotEqual(without, machine.Tables.Checksum);
-        Assert.Equal(machine.Tables.Rules.Current, JobSnapshot.Read(new MemoryStream(file.ToArray())).Rules.Current);
+        Assert.Equal(machine.Tables.Config.Current, JobSnapshot.Read(new MemoryStream(file.ToArray())).Config.Current);
         Assert.Equal("0.26", JobSnapshot.ReadHeader(new MemoryStream(file.ToArray())).NeededVersion);
     }
 
@@ -125,7 +125,7 @@ public sealed class StoredRuleTests
 
         Assert.Equal(Code.Stale, Apply(new() { AddToken = GrantOf("a"), Invitation = invitation.Hash }));
         Assert.Equal(Code.Stale, Apply(new() { Enroll = node }));
-        Assert.Empty(_rules.Current.Tokens);
+        Assert.Empty(_config.Current.Tokens);
         Assert.False(node.IsRevoked);
     }
 
@@ -139,16 +139,16 @@ public sealed class StoredRuleTests
 
         Apply(new() { Revoke = "voter" });
         Apply(new() { Revoke = "worker" });
-        _rules.Apply(new() { AddToken = GrantOf("a") }, nowMs: 2 * Day);
+        _config.Apply(new() { AddToken = GrantOf("a") }, nowMs: 2 * Day);
 
-        Assert.Equal(["voter"], _rules.Current.Nodes.Select(node => node.Identity));
+        Assert.Equal(["voter"], _config.Current.Nodes.Select(node => node.Identity));
     }
 
     [Fact]
     public void A_full_list_refuses_a_token_but_makes_room_for_a_node()
     {
-        IEnumerable<string> names = Enumerable.Range(0, RuleStore.MaxOfEachKind).Select(number => $"{number}");
-        _rules.Restore(new ClusterRules
+        IEnumerable<string> names = Enumerable.Range(0, ConfigStore.MaxOfEachKind).Select(number => $"{number}");
+        _config.Restore(new ClusterConfig
         {
             Tokens = { names.Select(GrantOf) },
             Nodes = { names.Select(name => new EnrolledNode { Identity = name, IsRevoked = name == "0" }) },
@@ -156,25 +156,25 @@ public sealed class StoredRuleTests
 
         Assert.Equal(Code.TooManyRules, Apply(new() { AddToken = GrantOf("one more") }));
         Assert.Equal(Code.Ok, Apply(new() { Enroll = new() { Identity = "new" } }));
-        Assert.Equal(["0", "2"], _rules.Current.Nodes.Take(2).Select(node => node.Identity));
+        Assert.Equal(["0", "2"], _config.Current.Nodes.Take(2).Select(node => node.Identity));
     }
 
     [Fact]
     public void Many_removals_share_one_copy_and_end_as_single_ones_do()
     {
         Grant[] tokens = [.. Enumerable.Range(0, 300).Select(number => GrantOf($"{number}"))];
-        var rules = new ClusterRules { Tokens = { tokens }, Invitations = { GrantOf("expired") } };
-        RuleChange[] changes =
-            [.. tokens[1..].Select(token => new RuleChange { RemoveGrant = token.Hash }), new() { AddToken = tokens[1] }];
-        _rules.Restore(rules);
+        var config = new ClusterConfig { Tokens = { tokens }, Invitations = { GrantOf("expired") } };
+        ConfigChange[] changes =
+            [.. tokens[1..].Select(token => new ConfigChange { RemoveGrant = token.Hash }), new() { AddToken = tokens[1] }];
+        _config.Restore(config);
         long before = GC.GetAllocatedBytesForCurrentThread();
 
         // The clock is rewound after the first.
-        Array.ForEach(changes, change => _rules.Apply(change, nowMs: ReferenceEquals(change, changes[0]) ? 9 * Day : 0));
+        Array.ForEach(changes, change => _config.Apply(change, nowMs: ReferenceEquals(change, changes[0]) ? 9 * Day : 0));
 
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 2_000 * tokens.Length);
-        Assert.Equal(RuleStore.ChecksumOf(new() { Tokens = { tokens[..2] }, RequiresTokens = true }), _rules.Checksum);
-        Assert.Equal(tokens, rules.Tokens);
+        Assert.Equal(ConfigStore.ChecksumOf(new() { Tokens = { tokens[..2] }, RequiresTokens = true }), _config.Checksum);
+        Assert.Equal(tokens, config.Tokens);
     }
 
     private static Grant GrantOf(string secret) => new() { Hash = Secrets.Hash(secret), ExpiresMs = Day };
@@ -185,5 +185,5 @@ public sealed class StoredRuleTests
     private static Task UntilPrintedAsync(ClusterUnderTest cluster, string line, string text) => cluster.SkipUntilAsync(
         async () => (await RunAsync(cluster, 0, line)).Output.Contains(text), () => $"'{line}' prints '{text}'");
 
-    private Code Apply(RuleChange change) => _rules.Apply(change, nowMs: 0);
+    private Code Apply(ConfigChange change) => _config.Apply(change, nowMs: 0);
 }

@@ -1,4 +1,4 @@
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>Limits how many unknown invitations an address may present per minute.</summary>
 /// <remarks>There is no limit over all addresses, since a stranger could use that up to keep newcomers out.</remarks>

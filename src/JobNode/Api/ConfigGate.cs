@@ -1,4 +1,4 @@
-using JobNode.Membership.Rules;
+using JobNode.Membership.Config;
 using JobNode.Runtime;
 using JobNode.Security;
 using Microsoft.AspNetCore.Authorization;
@@ -6,11 +6,11 @@ using Microsoft.AspNetCore.Authorization;
 namespace JobNode.Api;
 
 /// <summary>
-/// Keeps a request from taking effect under outdated rules. <see cref="ApiTokens"/> admits it by this node's copy, which may be
-/// old or missing, and it may then wait for its body, a leader or a result. So it is authorized again, by confirmed rules, each
-/// time that it is about to reach the state. Only what a node serves without a leader falls back to the copy.
+/// Keeps a request from taking effect under an outdated config. <see cref="ApiTokens"/> checks it by this node's copy, which may
+/// be old or missing, and it may then wait for its body, a leader or a result. So it is authorized again, by a confirmed config,
+/// each time that it is about to reach the state. Only what a node serves without a leader falls back to the copy.
 /// </summary>
-internal sealed class RuleGate(ApiTokens authorization, AcceptedTokens tokens, RulesSync rules, TimeProvider time)
+internal sealed class ConfigGate(ApiTokens authorization, AcceptedTokens tokens, ConfigSync config, TimeProvider time)
 {
     /// <summary>The status may wait another second for a silent leader, and clients give up on it after two.</summary>
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromMilliseconds(500);
@@ -18,7 +18,7 @@ internal sealed class RuleGate(ApiTokens authorization, AcceptedTokens tokens, R
     /// <summary>Middleware before <see cref="ApiTokens"/>: brings the copy up to date, if a leader answers soon.</summary>
     public Task UpdateAsync(HttpContext http, RequestDelegate next)
     {
-        if (rules.IsCurrent || IsPublic(http))
+        if (config.IsCurrent || IsPublic(http))
         {
             return next(http);
         }
@@ -31,22 +31,22 @@ internal sealed class RuleGate(ApiTokens authorization, AcceptedTokens tokens, R
         }
 
         bool needsAdmin = http.GetEndpoint()!.Metadata.GetMetadata<RequiredScope>()?.Name == "admin";
-        return tokens.DependsOnRules(tokens.Find(ApiTokens.BearerOf(http)))
+        return tokens.DependsOnConfig(tokens.Find(ApiTokens.BearerOf(http)))
             ? ConfirmAndServeAsync(http, awaitsLeader: needsAdmin, next)
             : next(http);
     }
 
-    /// <returns>False if the leader has not confirmed the rules, so that the request must not take effect yet.</returns>
-    /// <exception cref="ProblemException">The rules refuse the request.</exception>
+    /// <returns>False if the leader has not confirmed the config, so that the request must not take effect yet.</returns>
+    /// <exception cref="ProblemException">The config refuses the request.</exception>
     public async ValueTask<bool> TryReauthorizeAsync(HttpContext http, CancellationToken token)
     {
-        if (!tokens.DependsOnRules(Caller.Of(http).Token) || IsPublic(http))
+        if (!tokens.DependsOnConfig(Caller.Of(http).Token) || IsPublic(http))
         {
             return true;
         }
 
-        rules.KeepCurrent();
-        if (!rules.IsCurrent && !await rules.TryConfirmAsync(token))
+        config.KeepCurrent();
+        if (!config.IsCurrent && !await config.TryConfirmAsync(token))
         {
             return false;
         }
@@ -62,12 +62,12 @@ internal sealed class RuleGate(ApiTokens authorization, AcceptedTokens tokens, R
     {
         if (awaitsLeader)
         {
-            await rules.TryRefreshAsync(http.RequestAborted);
+            await config.TryRefreshAsync(http.RequestAborted);
         }
         else
         {
             using var timeout = new TimeoutTokenSource(StatusTimeout, time, http.RequestAborted);
-            Task confirming = rules.TryConfirmAsync(timeout.Token);
+            Task confirming = config.TryConfirmAsync(timeout.Token);
             await confirming.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 

@@ -7,18 +7,18 @@ using JobNode.Raft;
 using JobNode.Security;
 using JobNode.Settings;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
-/// <summary>Maps the routes that read and change the cluster's rules, and has what they share.</summary>
-internal static class RuleRoutes
+/// <summary>Maps the routes that read and change the cluster's config, and has what they share.</summary>
+internal static class ConfigRoutes
 {
     private const int MaxNameLength = 64;
 
-    public static void MapRules(this IEndpointRouteBuilder routes)
+    public static void MapConfig(this IEndpointRouteBuilder routes)
     {
         RouteGroupBuilder onLeader = routes.MapGroup("")
             .AddEndpointFilter(RefuseBodyAsync)
-            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.Rules))
+            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.Config))
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync);
         TokenEndpoints.Map(onLeader);
         ConfigEndpoints.Map(onLeader);
@@ -42,7 +42,7 @@ internal static class RuleRoutes
             && grant.Name.All(c => char.IsLetterOrDigit(c) || "-_.@ ".Contains(c, StringComparison.Ordinal));
         if (!isValid)
         {
-            throw new ProblemException(Problems.RuleInvalid(
+            throw new ProblemException(Problems.ConfigInvalid(
                 $"The client needs a name of up to {MaxNameLength} letters, digits, spaces and -_.@, which begins with a letter "
                 + "or a digit."));
         }
@@ -50,14 +50,14 @@ internal static class RuleRoutes
         if (accepted.Find(grant.Name) is not null)
         {
             throw new ProblemException(
-                Problems.RuleInvalid("That is a token, and everybody can read a client's name: give a name, such as shop."));
+                Problems.ConfigInvalid("That is a token, and everybody can read a client's name: give a name, such as shop."));
         }
 
-        grant.Scopes.Add(TokenFile.TryParseScopes(scopes ?? "")?.Distinct() ?? throw new ProblemException(Problems.RuleInvalid(
+        grant.Scopes.Add(TokenFile.TryParseScopes(scopes ?? "")?.Distinct() ?? throw new ProblemException(Problems.ConfigInvalid(
             "The client needs scopes, separated by commas. They are enqueue, pull, priority, own and admin.")));
         return grant.Scopes.Contains("own") && grant.Scopes.Contains("admin")
             ? throw new ProblemException(
-                Problems.RuleInvalid("The scope own has no effect together with admin: omit one of them."))
+                Problems.ConfigInvalid("The scope own has no effect together with admin: omit one of them."))
             : grant;
     }
 
@@ -72,7 +72,7 @@ internal static class RuleRoutes
             return await next(context);
         }
 
-        return Problems.RuleInvalid(
+        return Problems.ConfigInvalid(
             "This route reads no body, so nothing was changed. Put its fields into the query, as in "
             + "POST /invitations?kind=node&expires=1h.");
     }

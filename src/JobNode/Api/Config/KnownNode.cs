@@ -2,7 +2,7 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Storage;
 
-namespace JobNode.Api.Rules;
+namespace JobNode.Api.Config;
 
 /// <summary>A node as the leader knows it: as a member, by its certificates, or both.</summary>
 /// <param name="Id">Its node ID, or what stands for that while it is unknown.</param>

@@ -6,15 +6,15 @@ using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
-namespace JobNode.Membership.Rules;
+namespace JobNode.Membership.Config;
 
-/// <summary>On the leader: reads and changes the rules in the log, and gives a new CA and its invitations to the log.</summary>
-internal sealed class LeaderRules(
+/// <summary>On the leader: reads and changes the config in the log, and gives a new CA and its invitations to the log.</summary>
+internal sealed class LeaderConfig(
     RaftNode raft,
     Proposer proposer,
     ReplicatedJobs jobs,
     VoterSet voters,
-    KnownRules known,
+    KnownConfig known,
     NodeOptions options,
     TimeProvider time)
     : ILeaderService
@@ -23,40 +23,40 @@ internal sealed class LeaderRules(
 
     private readonly NodeCredentials? _credentials = NodeCredentials.Of(options);
 
-    /// <summary>Guards <see cref="_adopted"/>, so that the rules are adopted in the order of the log.</summary>
+    /// <summary>Guards <see cref="_adopted"/>, so that the config is adopted in the order of the log.</summary>
     private readonly Lock _lock = new();
-    private (ClusterRules Stored, RulesView View)? _adopted;
+    private (ClusterConfig Stored, ConfigView View)? _adopted;
 
     /// <summary>The term in which this node leads, once it has applied the entries of earlier terms; otherwise -1.</summary>
     private long _caughtUpTerm = -1;
 
-    /// <summary>Whether this node leads, and goes by the rules in the log.</summary>
+    /// <summary>Whether this node leads, and goes by the config in the log.</summary>
     public bool IsLeading => Volatile.Read(ref _caughtUpTerm) == raft.Term;
 
-    private ClusterRules Stored => jobs.Read(tables => tables.Rules.Current);
+    private ClusterConfig Stored => jobs.Read(tables => tables.Config.Current);
 
-    /// <summary>Makes this node use the rules in its state.</summary>
+    /// <summary>Makes this node use the config in its state.</summary>
     /// <returns>Null unless this node leads and has caught up.</returns>
-    public RulesView? AdoptIfCaughtUp() => IsLeading ? Adopt() : null;
+    public ConfigView? AdoptIfCaughtUp() => IsLeading ? Adopt() : null;
 
     /// <summary>Returns what every node needs, as of now.</summary>
     /// <exception cref="LeaderLostException">This node does not lead.</exception>
-    public async Task<RulesView> ReadViewAsync(CancellationToken token)
+    public async Task<ConfigView> ReadViewAsync(CancellationToken token)
     {
         bool isLeader = await raft.ReadBarrierAsync(token);
         return isLeader ? Adopt() : throw new LeaderLostException(mayBeLogged: false);
     }
 
-    /// <summary>Returns all rules. The caller has passed a read barrier, and the voters support rules.</summary>
-    public async Task<ClusterRules> ReadAsync(CancellationToken token)
+    /// <summary>Returns the whole config. The caller has passed a read barrier, and the voters support it.</summary>
+    public async Task<ClusterConfig> ReadAsync(CancellationToken token)
     {
         await FoundIfDueAsync(token);
         return Stored;
     }
 
-    /// <returns>The outcome of the first change. This node already goes by the new rules.</returns>
+    /// <returns>The outcome of the first change. This node already goes by the new config.</returns>
     /// <exception cref="LeaderLostException">This node does not lead.</exception>
-    public async Task<Code> ChangeAsync(IEnumerable<RuleChange> changes, CancellationToken token)
+    public async Task<Code> ChangeAsync(IEnumerable<ConfigChange> changes, CancellationToken token)
     {
         IReadOnlyList<Outcome> outcomes =
             await proposer.ProposeAsync([.. changes.Select(change => new Command { ChangeRules = change })], token);
@@ -71,7 +71,7 @@ internal sealed class LeaderRules(
             long term = raft.Term;
             await ReadViewAsync(leading);
             Volatile.Write(ref _caughtUpTerm, term);
-            while (_credentials is not null && !voters.Supports(LogProtocol.Rules))
+            while (_credentials is not null && !voters.Supports(LogProtocol.Config))
             {
                 await Task.Delay(NegotiationPollInterval, time, leading);
             }
@@ -85,13 +85,13 @@ internal sealed class LeaderRules(
         }
     }
 
-    private RulesView Adopt()
+    private ConfigView Adopt()
     {
         using Lock.Scope scope = _lock.EnterScope();
-        ClusterRules stored = Stored;
+        ClusterConfig stored = Stored;
         if (_adopted is not { } last || !ReferenceEquals(last.Stored, stored) || last.View != known.Current)
         {
-            known.Adopt(KnownRules.ForNodes(stored));
+            known.Adopt(KnownConfig.ForNodes(stored));
             _adopted = (stored, known.Current);
         }
 
@@ -106,11 +106,11 @@ internal sealed class LeaderRules(
             return;
         }
 
-        ClusterRules founding = _credentials.ReadFounding();
+        ClusterConfig founding = _credentials.ReadFounding();
         founding.Authority = NodeCredentials.FingerprintOf(_credentials.ReadCa());
         if (Stored.Authority != founding.Authority)
         {
-            await ChangeAsync([new RuleChange { Found = founding }], token);
+            await ChangeAsync([new ConfigChange { Found = founding }], token);
         }
 
         if (_credentials.IsFounding)

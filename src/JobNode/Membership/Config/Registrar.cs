@@ -6,10 +6,10 @@ using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
-namespace JobNode.Membership.Rules;
+namespace JobNode.Membership.Config;
 
 /// <summary>On the leader: signs nodes' certificates, and records which node has which, so that it can be revoked.</summary>
-internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions options, TimeProvider time)
+internal sealed class Registrar(LeaderConfig config, VoterSet voters, NodeOptions options, TimeProvider time)
 {
     /// <summary>Records a node, and signs the request's key if it has one. No certificate leaves unless the log has its node.
     /// </summary>
@@ -22,14 +22,14 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
     public async Task<string> EnrollAsync(
         NodeIdentity node, EnrollRequest request, ByteString invitation, CancellationToken token)
     {
-        if (!voters.Supports(LogProtocol.Rules))
+        if (!voters.Supports(LogProtocol.Config))
         {
             throw new LeaderLostException(mayBeLogged: false);
         }
 
         DateTimeOffset now = time.GetUtcNow();
         string certificate = request.PublicKey.IsEmpty ? "" : Sign(node, request, now);
-        ClusterRules stored = await rules.ReadAsync(token);
+        ClusterConfig stored = await config.ReadAsync(token);
         var record = new EnrolledNode
         {
             Identity = node.Name,
@@ -39,8 +39,8 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
             ApiAddress = request.ApiAddress,
             ExpiresMs = FindExpiryMs(node, stored, now),
         };
-        RuleChange[] changes = [new() { Enroll = record, Invitation = invitation }, .. ExtendOldRecords(node, stored, now)];
-        return await rules.ChangeAsync(changes, token) switch
+        ConfigChange[] changes = [new() { Enroll = record, Invitation = invitation }, .. ExtendOldRecords(node, stored, now)];
+        return await config.ChangeAsync(changes, token) switch
         {
             Code.Ok => certificate,
             Code.TooManyRules =>
@@ -50,7 +50,7 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
     }
 
     /// <summary>When the log may forget a node, because it can no longer have a valid certificate.</summary>
-    private long FindExpiryMs(NodeIdentity node, ClusterRules stored, DateTimeOffset now)
+    private long FindExpiryMs(NodeIdentity node, ClusterConfig stored, DateTimeOffset now)
     {
         if (!node.IsComputeOnly)
         {
@@ -64,7 +64,7 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
     }
 
     /// <summary>Up to version 0.27, a leader recorded even a node with the CA's key only for a certificate's lifetime.</summary>
-    private IEnumerable<RuleChange> ExtendOldRecords(NodeIdentity enrolling, ClusterRules stored, DateTimeOffset now)
+    private IEnumerable<ConfigChange> ExtendOldRecords(NodeIdentity enrolling, ClusterConfig stored, DateTimeOffset now)
     {
         // A running node replaces its record daily, and a copy of the old one must not overwrite that.
         long silentMs = (now + NodeIdentity.Lifetime).AddDays(-2).ToUnixTimeMilliseconds();
@@ -73,7 +73,7 @@ internal sealed class Registrar(LeaderRules rules, VoterSet voters, NodeOptions 
             .Where(known => known is { IsComputeOnly: false, IsRevoked: false }
                 && known.Identity != enrolling.Name
                 && known.ExpiresMs < Math.Min(silentMs, caExpiryMs))
-            .Select(known => new RuleChange { Enroll = new EnrolledNode(known) { ExpiresMs = caExpiryMs } });
+            .Select(known => new ConfigChange { Enroll = new EnrolledNode(known) { ExpiresMs = caExpiryMs } });
     }
 
     private long ReadCaExpiryMs() => new DateTimeOffset(NodeCredentials.Of(options)!.ReadCa().NotAfter).ToUnixTimeMilliseconds();

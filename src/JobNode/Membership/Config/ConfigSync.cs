@@ -6,19 +6,19 @@ using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Transport;
 
-namespace JobNode.Membership.Rules;
+namespace JobNode.Membership.Config;
 
-/// <summary>Fetches the rules from the leader when its report shows that they have changed, or when a caller needs them now.
+/// <summary>Fetches the config from the leader when its report shows that it has changed, or when a caller needs it now.
 /// </summary>
 /// <remarks>
-/// A fetch also confirms the rules, for a lease that counts from its start, because the leader answers after a read barrier. A
+/// A fetch also confirms the config, for a lease that counts from its start, because the leader answers after a read barrier. A
 /// report confirms nothing: it may come from a deposed leader, or have waited in a buffer while this process was suspended.
 /// </remarks>
-internal sealed class RulesSync(
+internal sealed class ConfigSync(
     LeaderClient leader,
     ClusterNetwork network,
-    LeaderRules leaderRules,
-    KnownRules known,
+    LeaderConfig leaderConfig,
+    KnownConfig known,
     TimeProvider time,
     [FailureClock] TimeProvider failureClock) : BackgroundService
 {
@@ -53,25 +53,25 @@ internal sealed class RulesSync(
 
     private int _renewalsLeft;
 
-    /// <summary>How many reports in a row have shown other rules, although no fetch has succeeded in between.</summary>
+    /// <summary>How many reports in a row have shown another config, although no fetch has succeeded in between.</summary>
     private int _reportsBehind;
 
-    /// <summary>Says that this node does not go by the cluster's rules; null if it does.</summary>
+    /// <summary>Says that this node does not go by the cluster's config; null if it does.</summary>
     public string? Warning => Volatile.Read(ref _reportsBehind) < ReportsBeforeWarning
         ? known.Warning
-        : "This node cannot fetch the cluster's rules from the leader, so it refuses requests that depend on them. Check "
+        : "This node cannot fetch the cluster's config from the leader, so it refuses requests that depend on it. Check "
             + "the network between them, or restart this node.";
 
-    /// <summary>Whether this node leads, or has a lease on its rules. A deposed leader that has not noticed yet can neither
+    /// <summary>Whether this node leads, or has a lease on its config. A deposed leader that has not noticed yet can neither
     /// commit nor pass a read barrier.</summary>
-    public bool IsCurrent => leaderRules.IsLeading || Volatile.Read(ref _confirmedAt) >= OldestLease;
+    public bool IsCurrent => leaderConfig.IsLeading || Volatile.Read(ref _confirmedAt) >= OldestLease;
 
     private long OldestLease => time.GetTimestamp() - (long)(Lease.TotalSeconds * time.TimestampFrequency);
 
     public void OnReport(Report report)
     {
         known.RetrySave();
-        if (report.HasRulesDigest && report.RulesDigest != known.Current.Digest)
+        if (report.HasConfigDigest && report.ConfigDigest != known.Current.Digest)
         {
             Interlocked.Increment(ref _reportsBehind);
             _wakeUps.Writer.TryWrite(true);
@@ -81,7 +81,7 @@ internal sealed class RulesSync(
             Volatile.Write(ref _reportsBehind, 0);
         }
 
-        if (Volatile.Read(ref _renewalsLeft) > 0 && !leaderRules.IsLeading)
+        if (Volatile.Read(ref _renewalsLeft) > 0 && !leaderConfig.IsLeading)
         {
             Interlocked.Decrement(ref _renewalsLeft);
             _wakeUps.Writer.TryWrite(true);
@@ -94,7 +94,7 @@ internal sealed class RulesSync(
     /// <summary>Makes one attempt to get a lease, if a leader is known.</summary>
     public Task<bool> TryConfirmAsync(CancellationToken token) => TryConfirmAsync(OldestLease, token);
 
-    /// <summary>Gets the rules as they are at the call, and waits a few seconds for a leader if necessary.</summary>
+    /// <summary>Gets the config as it is at the call, and waits a few seconds for a leader if necessary.</summary>
     public async Task<bool> TryRefreshAsync(CancellationToken token)
     {
         long askedAt = time.GetTimestamp();
@@ -168,7 +168,7 @@ internal sealed class RulesSync(
     private async Task<bool> TryFetchAsync(string address, CancellationToken token)
     {
         using var timeout = new TimeoutTokenSource(FetchTimeout, failureClock, token);
-        Task fetch = leader.IsSelf ? leaderRules.ReadViewAsync(timeout.Token) : FetchAsync(address, timeout.Token);
+        Task fetch = leader.IsSelf ? leaderConfig.ReadViewAsync(timeout.Token) : FetchAsync(address, timeout.Token);
         while (!fetch.IsCompleted)
         {
             // A silent leader must not hold up the requests for its successor.
@@ -190,14 +190,14 @@ internal sealed class RulesSync(
         {
             var request = new RulesRequest { KnownDigest = known.Current.Digest };
             RulesReply reply = await network.ClientOf(address).ReadRulesAsync(request, cancellationToken: token);
-            if (reply.Rules is { } rules && !leaderRules.IsLeading)
+            if (reply.Config is { } config && !leaderConfig.IsLeading)
             {
-                known.Adopt(rules);
+                known.Adopt(config);
             }
         }
         catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
         {
-            // The leader runs a version before 0.26, and a cluster with such a voter stores no rules.
+            // The leader runs a version before 0.26, and a cluster with such a voter stores no config.
         }
     }
 }
