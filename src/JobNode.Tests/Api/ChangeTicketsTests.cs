@@ -9,13 +9,13 @@ public sealed class ChangeTicketsTests
     [InlineData(1, false)]
     [InlineData(2, true)]
     [InlineData(3, true)]
-    public void Changes_are_admitted_in_the_order_of_their_tickets_and_only_a_slow_one_is_refused(int seed, bool hasDelays)
+    public void Changes_start_in_the_order_of_their_tickets_and_only_a_slow_one_is_refused(int seed, bool hasDelays)
     {
         var time = new FakeTimeProvider();
         using var changeTickets = new ChangeTickets(time);
         var random = new Random(seed);
         var onTheirWay = new List<(int Place, string Ticket)>();
-        var admitted = new List<int>();
+        var started = new List<int>();
         (int accepted, int refused) = (0, 0);
         for (int place = 0; place < 2_000; place++)
         {
@@ -39,16 +39,16 @@ public sealed class ChangeTicketsTests
 
         Assert.False(TrySend(-1, changeTickets.Issue(term: 1), term: 2));
         time.Advance(ChangeTickets.Grace);
-        Assert.Equal(admitted.Order(), admitted);
-        Assert.Equal((accepted, hasDelays), (admitted.Count, refused > 0));
+        Assert.Equal(started.Order(), started);
+        Assert.Equal((accepted, hasDelays), (started.Count, refused > 0));
 
         void Send(int place, string? ticket) => _ = TrySend(place, ticket, term: 1) ? accepted++ : refused++;
 
-        bool TrySend(int place, string? ticket, long term) => changeTickets.TryAdmit(ticket, term, () => Admit(place), out _);
+        bool TrySend(int place, string? ticket, long term) => changeTickets.TryStart(ticket, term, () => Start(place), out _);
 
-        Task<int> Admit(int place)
+        Task<int> Start(int place)
         {
-            admitted.Add(place);
+            started.Add(place);
             return Task.FromResult(place);
         }
     }

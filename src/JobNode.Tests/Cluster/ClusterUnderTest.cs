@@ -321,7 +321,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         return $"{_options[node].ClusterListen}: follows {Get<LeaderDiscovery>(node).Current} in term "
             + $"{log.Term}; log {log.LastIndex}, committed {log.CommitIndex}, applied {JobsOf(node).AppliedIndex}; "
             + $"voters {string.Join(' ', Get<ClusterJoiner>(node).VoterAddresses)}"
-            + $"{(Get<VoterSet>(node).IsEmpty ? ", awaits admission" : "")}; "
+            + $"{(Get<VoterSet>(node).IsEmpty ? ", awaits preparation" : "")}; "
             + $"{string.Join(' ', Get<NodeHealth>(node).Warnings)} {log.Failure} "
             + NodeInstance.FindFailure(NodeAt(node).App.Services);
     }

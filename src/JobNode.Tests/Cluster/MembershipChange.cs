@@ -10,7 +10,7 @@ internal abstract class MembershipChange(int nodes, int subject, params int[] vo
         new Dictionary<string, Func<MembershipChange>>
         {
             ["bootstrap"] = () => new Bootstrap(),
-            ["admission"] = () => new Admission(),
+            ["preparation"] = () => new Preparation(),
             ["promotion"] = () => new Promotion(),
             ["removal"] = () => new Removal(),
             ["snapshot"] = () => new SnapshotAcrossGrowth(),
@@ -54,8 +54,8 @@ internal abstract class MembershipChange(int nodes, int subject, params int[] vo
             Task.FromResult<IEnumerable<string>>([]);
     }
 
-    /// <summary>A voter returns without its disk. It is removed, admitted as a new node, and promoted.</summary>
-    private sealed class Admission() : MembershipChange(nodes: 3, subject: 2, 0, 1, 2)
+    /// <summary>A voter returns without its disk. It is removed, prepared as a new node, and promoted.</summary>
+    private sealed class Preparation() : MembershipChange(nodes: 3, subject: 2, 0, 1, 2)
     {
         public override async Task<IEnumerable<string>> PrepareAsync(ClusterUnderTest cluster)
         {

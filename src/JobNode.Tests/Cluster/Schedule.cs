@@ -263,7 +263,7 @@ internal sealed class Schedule : IAsyncDisposable
         {
             if (IsHeads())
             {
-                await ClusterUnderTest.UntilAsync(() => !_cluster.Get<VoterSet>(node).IsEmpty, "it is admitted");
+                await ClusterUnderTest.UntilAsync(() => !_cluster.Get<VoterSet>(node).IsEmpty, "it is prepared");
             }
 
             await RealTime.DelayAsync(_random.Next(1 << _random.Next(10)));

@@ -72,7 +72,7 @@ public sealed class InvitationTests
     }
 
     [Fact]
-    public async Task One_that_is_mistyped_revoked_expired_guessed_or_of_the_wrong_kind_admits_nobody()
+    public async Task One_that_is_mistyped_revoked_expired_guessed_or_of_the_wrong_kind_enrolls_nobody()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
         Invitation client = Invitation.Parse(cluster.ClientInvitation)!;

@@ -18,7 +18,7 @@ namespace JobNode.Tests.Enrollment;
 public sealed class SecureClusterTests
 {
     [Fact]
-    public async Task It_survives_its_first_machine_admits_a_fourth_and_refuses_a_removed_token_on_every_node()
+    public async Task It_survives_its_first_machine_enrolls_a_fourth_and_refuses_a_removed_token_on_every_node()
     {
         await using SecureCluster cluster = await StartAsync(voters: 3, spares: 2);
         await cluster.UntilPrintedAsync("status", "All is well");

@@ -114,7 +114,7 @@ public sealed class StoredConfigTests
     }
 
     [Fact]
-    public void An_admission_that_a_revocation_has_overtaken_changes_nothing()
+    public void An_enrollment_that_a_revocation_has_overtaken_changes_nothing()
     {
         Grant invitation = GrantOf("invitation");
         var node = new EnrolledNode { Identity = "n", ExpiresMs = Day };

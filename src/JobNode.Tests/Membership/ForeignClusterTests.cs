@@ -88,7 +88,8 @@ public sealed class ForeignClusterTests
             () => "the worker says so");
 
         await AssertRejectedAsync(cluster, from: 1, to: 0);
-        Assert.NotNull(await cluster.Get<ClusterJoiner>(1).AdmitAsync(new() { ClusterId = cluster.Get<RaftLog>(0).ClusterId }));
+        Assert.NotNull(await cluster.Get<ClusterJoiner>(1)
+            .PrepareForPromotionAsync(new() { ClusterId = cluster.Get<RaftLog>(0).ClusterId }));
         Assert.DoesNotContain(cluster.Get<ClusterMonitor>(0).ReadFullReport()?.Members ?? [], member => !member.IsVoter);
     }
 

@@ -26,7 +26,8 @@ public sealed class JoinTests
         (string clusterId, string name) = (cluster.Get<RaftLog>(0).ClusterId, $"{cluster.Get<DataDirectory>(0).VoterName}");
         await cluster.StopAsync(0);
         await cluster.StartAsync(1);
-        Assert.Null(await cluster.Get<ClusterJoiner>(1).AdmitAsync(new() { ClusterId = clusterId, Voters = { name } }));
+        Assert.Null(await cluster.Get<ClusterJoiner>(1)
+            .PrepareForPromotionAsync(new() { ClusterId = clusterId, Voters = { name } }));
         await cluster.Get<RaftLog>(1).VoteAsync(term, []);
 
         await cluster.StopAsync(1);
@@ -53,14 +54,14 @@ public sealed class JoinTests
     }
 
     [Fact]
-    public void An_empty_node_is_not_admitted_while_the_voter_at_its_address_still_looks_alive()
+    public void An_empty_node_is_not_prepared_while_the_voter_at_its_address_still_looks_alive()
     {
-        NodeInfo[] nodes = [Node("a", "1"), Node("b", "2"), Node("c", "2", awaitsAdmission: true)];
+        NodeInfo[] nodes = [Node("a", "1"), Node("b", "2"), Node("c", "2", awaitsPreparation: true)];
 
         Assert.Null(new VoterPlanner(["node-a", "node-b"], nodes, "node-a", TimeSpan.FromMinutes(5)).Plan());
 
-        static NodeInfo Node(string id, string address, bool awaitsAdmission = false) => new(
-            new Member { Id = id, Address = address, VoterName = $"{VoterName.Of(id)}", AwaitsAdmission = awaitsAdmission },
+        static NodeInfo Node(string id, string address, bool awaitsPreparation = false) => new(
+            new Member { Id = id, Address = address, VoterName = $"{VoterName.Of(id)}", AwaitsPreparation = awaitsPreparation },
             TimeSpan.Zero);
     }
 

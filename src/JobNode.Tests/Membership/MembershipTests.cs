@@ -90,7 +90,7 @@ public sealed class MembershipTests
             Voters = { voters.Configuration.Uris.Select(voter => voter.ToString()) },
             Version = voters.Configuration.Version,
         };
-        Assert.Null(await cluster.Get<ClusterJoiner>(worker).AdmitAsync(request));
+        Assert.Null(await cluster.Get<ClusterJoiner>(worker).PrepareForPromotionAsync(request));
 
         // DotNext only votes for candidates that it knows.
         await ClusterUnderTest.UntilAsync(
@@ -126,7 +126,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task A_wiped_voter_takes_no_part_in_raft_until_the_leader_admits_it()
+    public async Task A_wiped_voter_takes_no_part_in_raft_until_the_leader_prepares_it()
     {
         const string Reason = "a node without its data now runs there";
         await using var cluster = new ClusterUnderTest(3);
@@ -154,7 +154,7 @@ public sealed class MembershipTests
     public void A_member_that_is_still_bootstrapping_is_not_removed()
     {
         Member member = NodeAt("b");
-        member.AwaitsAdmission = true;
+        member.AwaitsPreparation = true;
         VoterChange? PlanWith(params string[] bootstrapIds) =>
             new VoterPlanner(["node-a", "node-b"], [new(member, TimeSpan.Zero)], "node-a", TimeSpan.FromMinutes(5))
             {
@@ -208,7 +208,7 @@ public sealed class MembershipTests
     public void A_voter_that_has_just_returned_without_its_disk_does_not_count_as_a_fifth_node(bool isConnected, string address)
     {
         Member wiped = NodeAt("e");
-        (wiped.Address, wiped.AwaitsAdmission) = (address, true);
+        (wiped.Address, wiped.AwaitsPreparation) = (address, true);
         NodeInfo[] nodes =
         [
             new(NodeAt("a"), TimeSpan.Zero), new(NodeAt("b"), TimeSpan.Zero), new(NodeAt("d"), TimeSpan.Zero),

@@ -58,7 +58,7 @@ public sealed class RemovalTests
     }
 
     [Fact]
-    public async Task The_status_reports_a_missing_voter_while_the_admission_of_its_successor_is_stuck()
+    public async Task The_status_reports_a_missing_voter_while_the_preparation_of_its_successor_is_stuck()
     {
         await using var cluster = new ClusterUnderTest(4);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));

@@ -42,7 +42,7 @@ public sealed class ReplacementTests
     }
 
     [Fact]
-    public async Task A_spare_that_is_admitted_but_never_catches_up_yields_to_another()
+    public async Task A_spare_that_is_prepared_but_never_catches_up_yields_to_another()
     {
         await using ClusterUnderTest cluster = Create(5);
         (int leader, int dead, int other) = await StartThreeAsync(cluster);

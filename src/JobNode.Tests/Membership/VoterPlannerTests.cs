@@ -242,7 +242,7 @@ public sealed class VoterPlannerTests
             QueueRoom = kind is Kind.Small or Kind.SmallSpare ? 100 : 1_000,
             IsLeaving = kind == Kind.Leaving,
             Draining = kind is Kind.Leaving or Kind.Draining or Kind.Stopped,
-            AwaitsAdmission = kind >= Kind.Wiped,
+            AwaitsPreparation = kind >= Kind.Wiped,
         };
         return kind switch
         {

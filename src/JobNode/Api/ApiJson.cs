@@ -36,7 +36,7 @@ namespace JobNode.Api;
 [JsonSerializable(typeof(SettingPreview))]
 [JsonSerializable(typeof(SettingView))]
 [JsonSerializable(typeof(List<SettingView>))]
-[JsonSerializable(typeof(AdmissionView))]
+[JsonSerializable(typeof(EnrollmentView))]
 [JsonSerializable(typeof(LoginView))]
 [JsonSerializable(typeof(bool?))]
 [JsonSerializable(typeof(string))]

@@ -76,7 +76,7 @@ internal static class ApiRegistration
             .AddSingleton<JobWaiters>()
             .AddSingleton<ResultWaiters>()
             .AddSingleton<LeaderProxy>()
-            .AddSingleton<AdmissionEndpoints>()
+            .AddSingleton<EnrollmentEndpoints>()
             .AddSingleton<MemberRemoval>()
             .AddHostedSingleton<MeasuredConditions>()
             .AddSingleton<StatusView>()

@@ -91,24 +91,24 @@ internal sealed class ApiTokens(
         return next(http);
     }
 
-    /// <summary>Checks an admitted request against the config that this node has now. A stored token's scopes never change.
+    /// <summary>Checks an accepted request against the config that this node has now. A stored token's scopes never change.
     /// </summary>
     /// <exception cref="ProblemException">Its token was removed, or the cluster has begun to require one.</exception>
     public void Recheck(HttpContext http)
     {
-        TokenFile.Token? admitted = Caller.Of(http).Token;
-        if (!tokens.AreRequired || !tokens.DependsOnConfig(admitted))
+        TokenFile.Token? accepted = Caller.Of(http).Token;
+        if (!tokens.AreRequired || !tokens.DependsOnConfig(accepted))
         {
             return;
         }
 
-        string presented = admitted?.Secret ?? BearerOf(http);
+        string presented = accepted?.Secret ?? BearerOf(http);
         if (tokens.Find(presented) is null)
         {
             throw new ProblemException(presented.Length == 0 ? RefuseMissingToken(http) : RefuseUnknownToken(http));
         }
 
-        if (admitted is null)
+        if (accepted is null)
         {
             // So far, it has run under another name, and without its token's limits.
             throw new ProblemException(

@@ -204,7 +204,7 @@ internal sealed partial class NodeHealth(
         Threads = (uint)Threads,
         ComputeOnly = options.ComputeOnly,
         IsVoter = voters.IsVoter,
-        AwaitsAdmission = voters.IsEmpty,
+        AwaitsPreparation = voters.IsEmpty,
         Draining = lifetime.IsDraining,
         IsLeaving = lifetime.IsLeaving,
         DiskLow = disk.IsLow,

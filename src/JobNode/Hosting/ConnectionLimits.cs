@@ -47,7 +47,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
     private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
-        bool isOverflow = !TryAdmit(connection, address);
+        bool isOverflow = !TryAccept(connection, address);
         try
         {
             using CancellationTokenSource? timeout = isOverflow ? new CancellationTokenSource(OverflowLifetime, time) : null;
@@ -66,7 +66,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
     }
 
     /// <returns>False if the connection is over a limit, and has joined the overflow instead.</returns>
-    private bool TryAdmit(ConnectionContext connection, IPAddress address)
+    private bool TryAccept(ConnectionContext connection, IPAddress address)
     {
         using Lock.Scope scope = _lock.EnterScope();
         int fromAddress = _byAddress.GetValueOrDefault(address);

@@ -48,7 +48,7 @@ internal sealed class NodesService(
 
     public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context)
     {
-        if (await joiner.AdmitAsync(request) is { } reason)
+        if (await joiner.PrepareForPromotionAsync(request) is { } reason)
         {
             throw new RpcException(new Status(StatusCode.FailedPrecondition, reason));
         }

@@ -71,12 +71,12 @@ internal sealed partial class ClusterJoiner(
         && !voters.Names.Any(name => addresses.Find(name) == voter);
 
     /// <summary>
-    /// Admits this node to raft ahead of its promotion, and seeds its voter set. Its log may not list the voters yet, and DotNext
+    /// Starts raft on this node ahead of its promotion, and seeds its voter set. Its log may not list the voters yet, and DotNext
     /// grants no votes to unknown candidates. If the leader steps down right after the promotion, the others may need this node's
     /// vote for a quorum.
     /// </summary>
     /// <returns>Null if this node now accepts the leader's raft messages; otherwise the reason why it does not.</returns>
-    public async Task<string?> AdmitAsync(AdmitRequest request)
+    public async Task<string?> PrepareForPromotionAsync(AdmitRequest request)
     {
         if (!log.IsOpen)
         {

@@ -62,7 +62,7 @@ internal sealed class LivenessTracker(
                 ?? new Member { Address = addresses.AddressOf(name), VoterName = voter.ToString(), IsVoter = true };
 
             // The reported heartbeat may predate its promotion.
-            var expected = new Member(member) { AwaitsAdmission = false };
+            var expected = new Member(member) { AwaitsPreparation = false };
             if (expected.Protocol == 0)
             {
                 expected.Protocol = addresses.ProtocolOf(name);

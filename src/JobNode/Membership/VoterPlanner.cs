@@ -189,12 +189,12 @@ internal sealed class VoterPlanner(
     {
         if (!node.IsUnreachable)
         {
-            return node.Member.AwaitsAdmission && !BootstrapIds.Contains(node.Member.Id);
+            return node.Member.AwaitsPreparation && !BootstrapIds.Contains(node.Member.Id);
         }
 
         // A voter may crash before it has persisted its membership. If another node has taken over its address since, a new
         // leader knows the voter only by name.
-        return nodes.Any(other => other is { IsUnreachable: false, Member.AwaitsAdmission: true }
+        return nodes.Any(other => other is { IsUnreachable: false, Member.AwaitsPreparation: true }
             && (other.Member.Address == node.Member.Address || node.Member.Address == voter));
     }
 
@@ -214,9 +214,9 @@ internal sealed class VoterPlanner(
         ];
     }
 
-    /// <summary>A machine that has just lost its data must wait until its old self counts as wiped. Once it is admitted, nothing
+    /// <summary>A machine that has just lost its data must wait until its old self counts as wiped. Once it is prepared, nothing
     /// shows that any more.</summary>
-    private bool HasAddressOfLiveVoter(NodeInfo spare) => spare.Member.AwaitsAdmission
+    private bool HasAddressOfLiveVoter(NodeInfo spare) => spare.Member.AwaitsPreparation
         && voters.Select(Find).Any(voter => voter is { IsUnreachable: false } && voter.Member.Address == spare.Member.Address);
 
     private VoterChange Remove(string voter)

@@ -31,7 +31,7 @@ internal sealed partial class VoterReconciler(
     ILogger<VoterReconciler> logger) : ILeaderService
 {
     private static readonly TimeSpan ReconcileInterval = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan AdmissionTimeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan PreparationTimeout = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan SlowFailure = TimeSpan.FromSeconds(5);
 
     /// <summary>How long a change may take to come into effect before that is reported.</summary>
@@ -159,7 +159,7 @@ internal sealed partial class VoterReconciler(
             LogNotChanged(logger, node.Address, (error as RpcException)?.Status.Detail ?? error.Message);
             if (change.RemovalReason is null && error is RpcException failure)
             {
-                RecordFailure(node, startedAt, DescribeAdmissionFailure(node, failure.Status));
+                RecordFailure(node, startedAt, DescribePreparationFailure(node, failure.Status));
             }
 
             return null;
@@ -170,7 +170,7 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    private static string DescribeAdmissionFailure(Member node, Status status) =>
+    private static string DescribePreparationFailure(Member node, Status status) =>
         status.StatusCode == StatusCode.FailedPrecondition
             ? $"{status.Detail.TrimEnd('.')}."
             : $"it does not answer the leader's calls. Check that {node.Address} is its address and is open, and check its disk.";
@@ -186,10 +186,10 @@ internal sealed partial class VoterReconciler(
     /// <returns>Whether the node is a voter now.</returns>
     private async Task<bool> AddAsync(Member node, bool isReplacement, CancellationToken leading)
     {
-        if (node.AwaitsAdmission)
+        if (node.AwaitsPreparation)
         {
             // The promotion waits for a heartbeat that confirms this: a voter that reports an empty log is taken for wiped.
-            await AdmitAsync(node, leading);
+            await PrepareForPromotionAsync(node, leading);
             return false;
         }
 
@@ -248,8 +248,8 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    /// <summary>Admits an empty node to raft, so that it can catch up.</summary>
-    private async Task AdmitAsync(Member node, CancellationToken token)
+    /// <summary>Starts raft on an empty node, so that it can catch up.</summary>
+    private async Task PrepareForPromotionAsync(Member node, CancellationToken token)
     {
         VoterConfiguration configuration = voters.Configuration;
         var request = new AdmitRequest
@@ -258,7 +258,7 @@ internal sealed partial class VoterReconciler(
             Voters = { configuration.Uris.Select(voter => voter.ToString()) },
             Version = configuration.Version,
         };
-        using var timeout = new TimeoutTokenSource(AdmissionTimeout, time, token);
+        using var timeout = new TimeoutTokenSource(PreparationTimeout, time, token);
         await network.ClientOf(node.Address).AdmitAsync(request, cancellationToken: timeout.Token);
     }
 

@@ -11,7 +11,7 @@ internal sealed class FollowerEndpoint(RaftLog log, VoterSet voters, ClusterIden
     public TransferProgress Progress => log.Progress;
 
     /// <summary>
-    /// An empty node stays out of raft until the leader admits it: it may be a voter that lost its disk, and with it the record
+    /// An empty node stays out of raft until the leader prepares it: it may be a voter that lost its disk, and with it the record
     /// of its votes and acknowledgments. A message may also be meant for a voter that had this address before, or come from
     /// another cluster, whose entries have the same indexes and terms.
     /// </summary>

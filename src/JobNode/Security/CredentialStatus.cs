@@ -16,7 +16,7 @@ internal sealed class CredentialStatus(ApiTokenFile apiTokens, JoinToken joinTok
     public IEnumerable<string> Warnings =>
         new[] { apiTokens.Watched?.Warning, joinToken.Watched?.Warning }.OfType<string>().Concat(certificates.Warnings);
 
-    /// <summary>Whom this node admits, in a form that nodes can compare.</summary>
+    /// <summary>Whom this node accepts, in a form that nodes can compare.</summary>
     public IReadOnlyList<SettingValue> Values
     {
         get

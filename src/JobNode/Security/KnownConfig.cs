@@ -78,7 +78,7 @@ internal sealed class KnownConfig
         }
     }
 
-    /// <summary>A corrupt copy admits no stored token, and no caller without one, until a leader replaces it.</summary>
+    /// <summary>A corrupt copy accepts no stored token, and no caller without one, until a leader replaces it.</summary>
     public static ClusterConfig Load(DataDirectory directory)
     {
         if (!File.Exists(directory.Config))

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 namespace JobNode.Transport;
 
 /// <summary>
-/// Shows that the cluster can call a newcomer, before it is admitted. While <c>jobnode join</c> runs, it answers each connection
+/// Shows that the cluster can call a newcomer, before it is enrolled. While <c>jobnode join</c> runs, it answers each connection
 /// to its cluster port with its public key, which is new and so identifies it.
 /// </summary>
 internal static class Callback

@@ -46,14 +46,14 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         UInt128 key = Query.ParseKey(keyText, $"change by {caller.Name}\0{request}");
         http.ThrowIfDisconnected();
         string? ticket = caller.IsForwarded ? http.Request.Headers[TicketHeader] : default;
-        if (!tickets.TryAdmit(
-            ticket, raft.Term, () => _clients.EnterAsync(caller.Name, http.RequestAborted), out Task<IDisposable> admission))
+        if (!tickets.TryStart(
+            ticket, raft.Term, () => _clients.EnterAsync(caller.Name, http.RequestAborted), out Task<IDisposable> entering))
         {
             http.Response.Headers[TicketHeader] = tickets.Issue(raft.Term);
             return Results.StatusCode(StatusCodes.Status412PreconditionFailed);
         }
 
-        using IDisposable turn = await admission;
+        using IDisposable turn = await entering;
         try
         {
             // This is a barrier: a request that failed may have left a command in the log.

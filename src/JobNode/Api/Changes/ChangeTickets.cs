@@ -2,10 +2,10 @@ namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Stops a change that was delayed between two nodes from undoing a later one. The forwarding node first fetches a ticket, which
-/// is a place in line, and sends the change with it only if its client is still waiting. Changes are admitted in the order of
+/// is a place in line, and sends the change with it only if its client is still waiting. Changes are started in the order of
 /// their places, so concurrent ones do not compete. A ticket that holds up the line is revoked.
 /// </summary>
-/// <remarks>Invariant: once a change is admitted, every earlier ticket is used or revoked. No timing affects that.</remarks>
+/// <remarks>Invariant: once a change is started, every earlier ticket is used or revoked. No timing affects that.</remarks>
 internal sealed class ChangeTickets : IDisposable
 {
     /// <summary>How long a ticket may hold up later changes. Its holder needs one round trip.</summary>
@@ -17,7 +17,7 @@ internal sealed class ChangeTickets : IDisposable
     private readonly TimeProvider _time;
     private readonly ITimer _timer;
 
-    /// <summary>Guards the fields below. Admissions run under it, so they must not block.</summary>
+    /// <summary>Guards the fields below. Changes start under it, and must not block.</summary>
     private readonly Lock _lock = new();
     private readonly Queue<Place> _line = [];
 
@@ -30,7 +30,7 @@ internal sealed class ChangeTickets : IDisposable
         _timer = time.CreateTimer(_ => Advance(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
-    /// <summary>Returns a ticket that is valid once, and only in this term, since other leaders admit changes too.</summary>
+    /// <summary>Returns a ticket that is valid once, and only in this term, since other leaders start changes too.</summary>
     public string Issue(long term)
     {
         var place = new Place($"{term}.{Guid.NewGuid():N}", term, _time.GetTimestamp());
@@ -44,16 +44,16 @@ internal sealed class ChangeTickets : IDisposable
         return place.Ticket;
     }
 
-    /// <summary>Calls <paramref name="admit"/> once it is a change's turn.</summary>
+    /// <summary>Calls <paramref name="start"/> once it is a change's turn.</summary>
     /// <param name="ticket">The change's ticket. One straight from its client has none, and takes the last place.</param>
     /// <param name="term">The current term.</param>
-    /// <param name="admit">Starts the change.</param>
+    /// <param name="start">Starts the change.</param>
     /// <param name="result">Its result.</param>
     /// <returns>False if the ticket is not valid.</returns>
-    public bool TryAdmit<T>(string? ticket, long term, Func<Task<T>> admit, out Task<T> result)
+    public bool TryStart<T>(string? ticket, long term, Func<Task<T>> start, out Task<T> result)
     {
-        var admitted = new TaskCompletionSource<Task<T>>(TaskCreationOptions.RunContinuationsAsynchronously);
-        result = admitted.Task.Unwrap();
+        var started = new TaskCompletionSource<Task<T>>(TaskCreationOptions.RunContinuationsAsynchronously);
+        result = started.Task.Unwrap();
         lock (_lock)
         {
             Place? place;
@@ -68,7 +68,7 @@ internal sealed class ChangeTickets : IDisposable
             }
 
             _byTicket.Remove(place.Ticket);
-            place.Admit = () => admitted.SetResult(admit());
+            place.Start = () => started.SetResult(start());
         }
 
         Advance();
@@ -83,9 +83,9 @@ internal sealed class ChangeTickets : IDisposable
         {
             for (; _line.TryPeek(out Place? first); _line.Dequeue())
             {
-                if (first.Admit is { } admit)
+                if (first.Start is { } start)
                 {
-                    admit();
+                    start();
                     continue;
                 }
 
@@ -104,6 +104,6 @@ internal sealed class ChangeTickets : IDisposable
 
     private sealed record Place(string Ticket, long Term, long IssuedAt)
     {
-        public Action? Admit { get; set; }
+        public Action? Start { get; set; }
     }
 }

@@ -23,7 +23,7 @@ internal static class ConfigRoutes
         TokenEndpoints.Map(onLeader);
         ConfigEndpoints.Map(onLeader);
         InvitationEndpoints.Map(onLeader);
-        AdmissionEndpoints.Map(routes, onLeader);
+        EnrollmentEndpoints.Map(routes, onLeader);
     }
 
     /// <summary>The API addresses of the voters that are up, the leader first.</summary>

@@ -78,7 +78,7 @@ internal sealed record SettingPreview(string? Detail, int? ExpiredJobs);
 /// <param name="Voters">The name and the cluster address of each voter, the leader first.</param>
 /// <param name="IsRevoked">Whether that identity is revoked.</param>
 /// <param name="IsConnected">Whether a node with that identity is running; null unless the invitation is valid.</param>
-internal sealed record AdmissionView(
+internal sealed record EnrollmentView(
     string? Certificate, string ClusterId, IReadOnlyList<VoterView> Voters, bool IsRevoked = false, bool? IsConnected = null);
 
 internal sealed record VoterView(string Name, string Address);

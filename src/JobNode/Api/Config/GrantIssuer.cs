@@ -58,7 +58,7 @@ internal sealed class GrantIssuer(LeaderConfig config, ChangeSequencer sequencer
             config.AdoptIfCaughtUp();
             return outcome switch
             {
-                Code.Stale => AdmissionEndpoints.Unknown(),
+                Code.Stale => EnrollmentEndpoints.Unknown(),
                 Code.TooManyRules => Problems.ConfigRefused(
                     $"The cluster has {ConfigStore.MaxOfEachKind} {NounOf(change)}s, which is the limit. Remove some first."),
                 _ => respond(new IssuedGrant(grant, secret, IsNew: true)),

@@ -11,7 +11,7 @@ using JobNode.Transport;
 
 namespace JobNode.Api.Config;
 
-/// <summary>The routes that make, list and revoke invitations. <see cref="AdmissionEndpoints"/> takes them.</summary>
+/// <summary>The routes that make, list and revoke invitations. <see cref="EnrollmentEndpoints"/> takes them.</summary>
 internal static class InvitationEndpoints
 {
     public static void Map(IEndpointRouteBuilder routes)

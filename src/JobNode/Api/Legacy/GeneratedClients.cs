@@ -1,4 +1,5 @@
 // Needed for programs whose client was first generated from the /openapi.json of versions up to 0.14.
+using JobNode.Api.Config;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Status;
 using Microsoft.AspNetCore.OpenApi;
@@ -9,6 +10,8 @@ namespace JobNode.Api.Legacy;
 /// <summary>Keeps the type names and the argument order of generated clients, so that such programs still compile.</summary>
 internal static class GeneratedClients
 {
+    public const string EnrollmentTag = "AdmissionEndpoints";
+
     /// <summary>An <c>x-position</c> that sorts after the form fields, which NSwag numbers from 100.</summary>
     private const int PositionAfterData = 1000;
 
@@ -17,6 +20,7 @@ internal static class GeneratedClients
         options.CreateSchemaReferenceId = json => json.Type switch
         {
             Type type when type == typeof(JobHistoryEntry) => "PastStep",
+            Type type when type == typeof(EnrollmentView) => "AdmissionView",
             Type type when type == typeof(EventHistoryView) => "PastDay",
             Type type when type == typeof(ClusterHealth) => null,
             _ => OpenApiOptions.CreateDefaultSchemaReferenceId(json),

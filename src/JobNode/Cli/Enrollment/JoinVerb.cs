@@ -97,24 +97,24 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         NodeOptions options = flags.ToOptions(parsed, listening);
         using ECDsa key = Authority.CreateKey();
 
-        // A stale directory gets its new ID only once it is admitted. Its node reports that when it starts.
-        AdmissionView admission = await AskAsync(inviter, isStale ? "" : directory.NodeId, options, key, cancellation);
-        bool isOwnLog = directory.ClusterId == admission.ClusterId;
+        // A stale directory gets its new ID only once it is enrolled. Its node reports that when it starts.
+        EnrollmentView enrollment = await AskAsync(inviter, isStale ? "" : directory.NodeId, options, key, cancellation);
+        bool isOwnLog = directory.ClusterId == enrollment.ClusterId;
         if (jobs > 0 && !isOwnLog)
         {
             throw HoldsJobs(jobs);
         }
 
-        using X509Certificate2 certificate = X509Certificate2.CreateFromPem(admission.Certificate).CopyWithPrivateKey(key);
+        using X509Certificate2 certificate = X509Certificate2.CreateFromPem(enrollment.Certificate).CopyWithPrivateKey(key);
         var port = new ClusterPort(certificate, inviter.Ca, parsed.Time);
-        VoterView leader = admission.Voters[0];
+        VoterView leader = enrollment.Voters[0];
         leader = leader with { Address = await FindLeaderAsync(port, inviter, leader, cancellation) };
 
         // The signing key travels only between nodes.
         string signingKey = await port.ReadSigningKeyAsync(leader.Address, cancellation);
 
         // A directory that knows its voters never founds a cluster of its own.
-        string[] voters = [.. admission.Voters.Skip(1).Prepend(leader).Select(voter => $"{voter.Name} {voter.Address}")];
+        string[] voters = [.. enrollment.Voters.Skip(1).Prepend(leader).Select(voter => $"{voter.Name} {voter.Address}")];
         if (isStale)
         {
             directory.StartOver("it was a copy or out of date, and has joined as a new node", voters, keepsLog: jobs > 0);
@@ -127,7 +127,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         directory.KnownVoters = voters;
         NodeCredentials.Create(_path, inviter.Ca.ExportCertificatePem(), credentials =>
         {
-            credentials.WriteCertificate(admission.Certificate!, key);
+            credentials.WriteCertificate(enrollment.Certificate!, key);
             listening.Write(credentials);
             if (signingKey.Length > 0)
             {
@@ -142,7 +142,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         $"{_path} holds {HumanFormat.Count(jobs, "job")} of another cluster, which joining would lose. Choose another "
         + "--data-dir.");
 
-    private static async Task<AdmissionView> AskAsync(
+    private static async Task<EnrollmentView> AskAsync(
         Inviter inviter, string node, NodeOptions options, ECDsa key, CancellationToken cancellation)
     {
         OwnAddresses self = OwnAddresses.Of(options);
@@ -171,7 +171,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         try
         {
             string path = $"/join?request={Base64Url.EncodeToString(request.ToByteArray())}";
-            return await inviter.PresentAsync(path, ApiJson.Default.AdmissionView, cancellation);
+            return await inviter.PresentAsync(path, ApiJson.Default.EnrollmentView, cancellation);
         }
         finally
         {

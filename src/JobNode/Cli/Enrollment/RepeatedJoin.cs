@@ -67,7 +67,7 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
     private async Task<JoinStatus> CheckWithAsync(Inviter inviter, CancellationToken cancellation)
     {
         using DataDirectory? directory = OpenUnlessRunning();
-        AdmissionView view = await AskAsync(inviter, isRunning: directory is null, cancellation);
+        EnrollmentView view = await AskAsync(inviter, isRunning: directory is null, cancellation);
         if (view.IsRevoked)
         {
             return JoinStatus.Outsider;
@@ -100,14 +100,14 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
         }
     }
 
-    private async Task<AdmissionView> AskAsync(Inviter inviter, bool isRunning, CancellationToken cancellation)
+    private async Task<EnrollmentView> AskAsync(Inviter inviter, bool isRunning, CancellationToken cancellation)
     {
         string query = $"/join?identity={credentials.ReadIdentity().Name}";
         try
         {
             for (int poll = 1; ; poll++)
             {
-                AdmissionView view = await inviter.PresentAsync(query, ApiJson.Default.AdmissionView, cancellation);
+                EnrollmentView view = await inviter.PresentAsync(query, ApiJson.Default.EnrollmentView, cancellation);
                 if (view.IsConnected is null || view.IsConnected == isRunning || poll == MaxPolls)
                 {
                     return view;
@@ -119,11 +119,11 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
         catch (JobNodeException failure) when (failure.IsTransient && !isRunning)
         {
             // The cluster may need this very node to elect a leader, and a greeting works without one.
-            return new AdmissionView(Certificate: null, ClusterId: "", Voters: []);
+            return new EnrollmentView(Certificate: null, ClusterId: "", Voters: []);
         }
     }
 
-    private bool IsStale(DataDirectory directory, AdmissionView view)
+    private bool IsStale(DataDirectory directory, EnrollmentView view)
     {
         if (view.IsConnected is not { } isRunningElsewhere)
         {
@@ -147,7 +147,7 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
 
     /// <summary>Greets the voters wherever they may be, and records where they answer.</summary>
     private async Task<JoinStatus> FindVotersAsync(
-        Inviter inviter, DataDirectory directory, AdmissionView view, CancellationToken cancellation)
+        Inviter inviter, DataDirectory directory, EnrollmentView view, CancellationToken cancellation)
     {
         using X509Certificate2 certificate = CertificateFile.ReadPair(credentials.Tls.Certificate, credentials.Tls.Key).Leaf;
         var port = new ClusterPort(certificate, inviter.Ca, parsed.Time);

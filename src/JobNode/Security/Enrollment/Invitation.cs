@@ -6,12 +6,12 @@ using JobNode.Protocol;
 
 namespace JobNode.Security.Enrollment;
 
-/// <summary>The word that admits a node or a client. The cluster stores only the hash of its secret.</summary>
+/// <summary>The word that enrolls a node or a client. The cluster stores only the hash of its secret.</summary>
 /// <remarks>
 /// After its prefix, it is the base64url form of: the CA's fingerprint, the secret, the addresses with commas between them, and a
 /// CRC-32 of the prefix and all of those. The checksum only tells a typing error from a refusal.
 /// </remarks>
-/// <param name="Kind">What it admits. The cluster goes by its own record of that.</param>
+/// <param name="Kind">What it enrolls. The cluster goes by its own record of that.</param>
 /// <param name="Fingerprint">See <see cref="NodeCredentials.FingerprintOf"/>.</param>
 /// <param name="Secret">See <see cref="Secrets.Create"/>.</param>
 /// <param name="Addresses">The API addresses of some voters.</param>

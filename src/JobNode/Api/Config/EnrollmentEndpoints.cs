@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using Google.Protobuf;
+using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Membership;
@@ -16,7 +17,7 @@ namespace JobNode.Api.Config;
 /// The routes behind <c>jobnode join</c> and <c>jobnode login</c>. A request carries its invitation's secret where others carry
 /// their token, so it is forwarded to the leader like those, and is in no URL.
 /// </summary>
-internal sealed class AdmissionEndpoints(
+internal sealed class EnrollmentEndpoints(
     LeaderConfig config,
     GrantIssuer issuer,
     Registrar registrar,
@@ -36,20 +37,23 @@ internal sealed class AdmissionEndpoints(
     {
         routes.MapGet("/ca.pem", ReadCa)
             .AllowAnonymous()
+            .WithTags(GeneratedClients.EnrollmentTag)
             .WithName("ReadCa")
             .WithSummary("Get the certificate of the CA that 'jobnode init' has created")
             .Produces<string>(contentType: "text/plain");
         onLeader.MapPost(
                 "/join",
-                (HttpContext http, string? request, string? identity, AdmissionEndpoints admission) =>
-                    admission.JoinAsync(http, request, identity))
+                (HttpContext http, string? request, string? identity, EnrollmentEndpoints enrollment) =>
+                    enrollment.JoinAsync(http, request, identity))
             .AllowAnonymous()
+            .WithTags(GeneratedClients.EnrollmentTag)
             .WithName("Join")
             .WithSummary("Admit a node that has an invitation; for 'jobnode join'")
-            .Produces<AdmissionView>();
-        onLeader.MapPost("/login", (HttpContext http, AdmissionEndpoints admission) => admission.LogInAsync(http))
+            .Produces<EnrollmentView>();
+        onLeader.MapPost("/login", (HttpContext http, EnrollmentEndpoints enrollment) => enrollment.LogInAsync(http))
             .AllowAnonymous()
             .WithMetadata(new FieldNames())
+            .WithTags(GeneratedClients.EnrollmentTag)
             .WithName("LogIn")
             .WithSummary("Give a token to a client that has an invitation; for 'jobnode login'")
             .Produces<LoginView>();
@@ -96,14 +100,14 @@ internal sealed class AdmissionEndpoints(
 
         string role = node.IsComputeOnly ? "a compute-only node" : "a node that may vote";
         log.Add(http, $"was admitted at {address} as {role}, with the invitation {Secrets.IdOf(invitation)}", request.Node);
-        return new JsonResponse(new AdmissionView(certificate, cluster.Id, ListVoters()));
+        return new JsonResponse(new EnrollmentView(certificate, cluster.Id, ListVoters()));
     }
 
     /// <summary>Anybody may learn of a revocation, but more only with a valid invitation for nodes.</summary>
-    private AdmissionView DescribeIdentity(HttpContext http, ClusterConfig stored, string identity)
+    private EnrollmentView DescribeIdentity(HttpContext http, ClusterConfig stored, string identity)
     {
         EnrolledNode? enrolled = stored.Nodes.FirstOrDefault(node => node.Identity == identity);
-        var view = new AdmissionView(Certificate: null, ClusterId: "", Voters: [], enrolled is { IsRevoked: true });
+        var view = new EnrollmentView(Certificate: null, ClusterId: "", Voters: [], enrolled is { IsRevoked: true });
         if (view.IsRevoked || CheckInvitation(http, stored, isForClient: false, out _) is not null)
         {
             return view;
