@@ -7,7 +7,7 @@ using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 

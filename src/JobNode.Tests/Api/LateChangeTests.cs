@@ -7,7 +7,7 @@ using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Jobs;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;

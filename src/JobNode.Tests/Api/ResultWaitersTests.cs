@@ -3,6 +3,7 @@ using JobNode.Api.LongPolling;
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Jobs;

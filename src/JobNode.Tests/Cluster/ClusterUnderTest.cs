@@ -13,6 +13,7 @@ using JobNode.Health;
 using JobNode.Hosting;
 using JobNode.Membership;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Storage;

@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api.Proxying;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;

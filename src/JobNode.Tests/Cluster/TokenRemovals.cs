@@ -4,7 +4,7 @@ using System.Net.Sockets;
 using JobNode.Harness;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Security;
 
 namespace JobNode.Tests.Cluster;

@@ -1,6 +1,6 @@
 using JobNode.Health;
 using JobNode.Platform;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;

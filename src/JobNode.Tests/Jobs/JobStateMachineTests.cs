@@ -5,7 +5,7 @@ using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 

@@ -1,5 +1,5 @@
 using JobNode.Membership;
-using JobNode.Raft;
+using JobNode.Raft.Replication;
 
 namespace JobNode.Tests.Membership;
 

@@ -7,6 +7,7 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 using JobNode.Scheduler.Runners;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 

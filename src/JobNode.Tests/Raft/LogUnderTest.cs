@@ -4,6 +4,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;

@@ -2,6 +2,7 @@ using System.Text;
 using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;

@@ -3,6 +3,7 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Replication;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

@@ -1,6 +1,6 @@
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Replication;
 using JobNode.Storage;
 
 namespace JobNode.Tests.Raft;

@@ -1,6 +1,9 @@
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
+using JobNode.Raft.Applying;
+using JobNode.Raft.Proposing;
 using JobNode.Scheduler;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
@@ -91,7 +94,7 @@ public sealed class RetentionSweeperTests
             jobs,
             cluster.Get<FrozenStates>(0),
             proposer,
-            cluster.Get<Admission>(0),
+            cluster.Get<AdmissionControl>(0),
             cluster.Get<EvictionNotices>(0),
             settings,
             cluster.Get<EntryClock>(0),

@@ -7,6 +7,7 @@ using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Scheduler;

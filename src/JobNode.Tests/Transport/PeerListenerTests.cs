@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using JobNode.Api;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Replication;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Api;

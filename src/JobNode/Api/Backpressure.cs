@@ -2,6 +2,7 @@ using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
@@ -9,8 +10,8 @@ using JobNode.Transport;
 namespace JobNode.Api;
 
 /// <summary>
-/// Explains the leader's refusals (<see cref="Admission"/>). While its report shows that it would refuse a job, this node does so
-/// itself, before the job's body is read.
+/// Explains the leader's refusals (<see cref="AdmissionControl"/>). While its report shows that it would refuse a job, this node
+/// does so itself, before the job's body is read.
 /// </summary>
 internal sealed class Backpressure(
     EffectiveSettings settings,

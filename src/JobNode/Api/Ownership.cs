@@ -3,7 +3,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 
 namespace JobNode.Api;
 

@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 
 namespace JobNode.Forwarding;
 

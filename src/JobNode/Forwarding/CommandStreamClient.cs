@@ -1,7 +1,7 @@
 using System.Threading.Channels;
 using Grpc.Core;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 
 namespace JobNode.Forwarding;
 

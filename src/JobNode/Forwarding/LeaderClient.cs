@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using Grpc.Core;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Runtime;
 using JobNode.Transport;
 

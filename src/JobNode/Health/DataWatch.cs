@@ -1,5 +1,6 @@
 using JobNode.Membership;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

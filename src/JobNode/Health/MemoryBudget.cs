@@ -1,4 +1,5 @@
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Settings;
 
 namespace JobNode.Health;

@@ -5,6 +5,8 @@ using JobNode.Membership.Config;
 using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;

@@ -1,5 +1,5 @@
 using JobNode.Platform;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;

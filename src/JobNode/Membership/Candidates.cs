@@ -1,5 +1,6 @@
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
 
 namespace JobNode.Membership;
 

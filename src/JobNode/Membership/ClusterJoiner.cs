@@ -1,7 +1,9 @@
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Replication;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;

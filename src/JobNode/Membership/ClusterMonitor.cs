@@ -4,6 +4,8 @@ using JobNode.Forwarding;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Security;
@@ -23,7 +25,7 @@ internal sealed partial class ClusterMonitor(
     VoterSet voters,
     VoterStorage voterStorage,
     ReplicatedJobs jobs,
-    Admission admission,
+    AdmissionControl admission,
     DowngradeGuard downgrades,
     LeaderClient leader,
     LeaderDiscovery discovery,

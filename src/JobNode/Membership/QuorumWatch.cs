@@ -1,6 +1,7 @@
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;

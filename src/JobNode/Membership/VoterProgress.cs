@@ -1,4 +1,4 @@
-using JobNode.Raft;
+using JobNode.Raft.Replication;
 
 namespace JobNode.Membership;
 

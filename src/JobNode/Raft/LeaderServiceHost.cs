@@ -1,4 +1,5 @@
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 
 namespace JobNode.Raft;
 

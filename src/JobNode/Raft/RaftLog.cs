@@ -2,6 +2,8 @@ using DotNext.IO.Log;
 using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Raft.Proposing;
+using JobNode.Raft.Replication;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Transport;

@@ -1,6 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
+using JobNode.Raft.Admission;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Legacy;
+using JobNode.Raft.Proposing;
+using JobNode.Raft.Replication;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -41,7 +45,7 @@ internal static class RaftRegistration
             .AddSingleton<EntryClock>()
             .AddSingleton<EarlyEviction>()
             .AddSingleton<EvictionNotices>()
-            .AddSingleton(provider => new Admission(
+            .AddSingleton(provider => new AdmissionControl(
                 provider.GetRequiredService<EarlyEviction>(),
                 new EvictionGrace(provider.GetRequiredService<TimeProvider>()),
                 () => provider.GetRequiredService<VoterSet>().Protocol,

@@ -5,7 +5,7 @@ using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Scheduler;
 using JobNode.Transport;
 

@@ -2,17 +2,20 @@ using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
+using JobNode.Raft.Applying;
+using JobNode.Raft.Proposing;
 using JobNode.Settings;
 
 namespace JobNode.Scheduler;
 
-/// <summary>Evicts finished jobs when their retention ends, or sooner if the queue is nearly full (<see cref="Admission"/>).
-/// </summary>
+/// <summary>Evicts finished jobs when their retention ends, or sooner if the queue is nearly full
+/// (<see cref="AdmissionControl"/>).</summary>
 internal sealed class RetentionSweeper(
     ReplicatedJobs jobs,
     FrozenStates frozen,
     Proposer proposer,
-    Admission admission,
+    AdmissionControl admission,
     EvictionNotices notices,
     EffectiveSettings settings,
     EntryClock clock,

@@ -7,6 +7,7 @@ using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Scheduler;
 

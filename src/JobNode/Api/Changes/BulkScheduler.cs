@@ -1,6 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 
 namespace JobNode.Api.Changes;
 

@@ -1,6 +1,6 @@
 using JobNode.Api.Queries;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Settings;
 
 namespace JobNode.Api.Changes;

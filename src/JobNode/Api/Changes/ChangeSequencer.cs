@@ -5,8 +5,9 @@ using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Jobs;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 
 namespace JobNode.Api.Changes;
 

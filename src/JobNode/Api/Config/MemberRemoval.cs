@@ -4,6 +4,7 @@ using JobNode.Membership;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;

@@ -10,7 +10,7 @@ using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Scheduler;
 
 namespace JobNode.Api.Endpoints;

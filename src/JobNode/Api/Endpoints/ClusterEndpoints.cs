@@ -9,6 +9,7 @@ using JobNode.Membership;
 using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;

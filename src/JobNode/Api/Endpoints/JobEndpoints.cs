@@ -15,6 +15,8 @@ using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
+using JobNode.Raft.Proposing;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
 using JobNode.Settings;

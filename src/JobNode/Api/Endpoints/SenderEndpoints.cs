@@ -6,6 +6,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Mvc;
 

@@ -9,6 +9,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Settings;
 using JobNode.Storage;
 

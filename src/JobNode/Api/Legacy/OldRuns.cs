@@ -1,7 +1,7 @@
 // Needed for runs of 'jobnode enqueue --hash sha256' that version 0.13 began.
 using JobNode.Api.Proxying;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 
 namespace JobNode.Api.Legacy;
 

@@ -4,6 +4,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 
 namespace JobNode.Api.LongPolling;

@@ -4,7 +4,7 @@ using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 
 namespace JobNode.Api.Queries;
 

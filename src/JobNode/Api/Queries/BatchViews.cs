@@ -6,7 +6,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;

@@ -1,7 +1,7 @@
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Scheduler;
 
 namespace JobNode.Api.Queries;

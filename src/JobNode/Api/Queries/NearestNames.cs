@@ -1,5 +1,5 @@
 using JobNode.Api.Parsing;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Settings;
 
 namespace JobNode.Api.Queries;

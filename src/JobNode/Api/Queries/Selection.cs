@@ -3,7 +3,7 @@ using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Scheduler;
 using Microsoft.AspNetCore.Mvc;
 

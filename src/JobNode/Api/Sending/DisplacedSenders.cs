@@ -2,7 +2,7 @@ using JobNode.Api.Endpoints;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 
 namespace JobNode.Api.Sending;
 

@@ -8,6 +8,7 @@ using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Settings;
 
 namespace JobNode.Api.Sending;

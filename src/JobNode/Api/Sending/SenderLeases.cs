@@ -3,7 +3,9 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 using JobNode.Settings;
 
 namespace JobNode.Api.Sending;

@@ -5,7 +5,7 @@ using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 
 namespace JobNode.Api.Sending;
 

@@ -1,6 +1,8 @@
 using JobNode.Health;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;

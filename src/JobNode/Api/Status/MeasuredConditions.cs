@@ -3,6 +3,7 @@ using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Runner;
 using JobNode.Runtime;
 

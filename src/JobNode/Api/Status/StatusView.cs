@@ -6,6 +6,8 @@ using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Admission;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;

@@ -4,7 +4,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Protocol;
-using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;

@@ -1,6 +1,8 @@
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Proposing;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;

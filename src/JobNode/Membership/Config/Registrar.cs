@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.Proposing;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

@@ -1,4 +1,6 @@
 using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Raft.Applying;
+using JobNode.Raft.Replication;
 using JobNode.Runtime;
 using JobNode.Storage;
 

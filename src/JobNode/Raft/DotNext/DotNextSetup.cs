@@ -4,6 +4,7 @@ using DotNext.Net.Cluster.Consensus.Raft.Http;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using DotNext.Net.Http;
 using JobNode.Protocol;
+using JobNode.Raft.Replication;
 using JobNode.Runtime;
 using JobNode.Storage;
 using Microsoft.AspNetCore.Connections;

@@ -3,6 +3,7 @@ using DotNext.IO.Log;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
+using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using JobNode.Protocol;
+using JobNode.Raft.Replication;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Transport;

@@ -2,6 +2,8 @@ using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Extensions;
 using DotNext.Net.Cluster.Consensus.Raft.Http;
+using JobNode.Raft.Applying;
+using JobNode.Raft.Replication;
 using JobNode.Storage;
 using AsyncLock = DotNext.Threading.AsyncLock;
 

@@ -1,6 +1,7 @@
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Http;
+using JobNode.Raft.Applying;
 using JobNode.Storage;
 using JobNode.Transport;
 

@@ -2,6 +2,8 @@ using System.Runtime.CompilerServices;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Raft.Applying;
+using JobNode.Raft.Replication;
 using JobNode.Storage;
 
 namespace JobNode.Raft.DotNext;

@@ -1,5 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Raft;
+using JobNode.Raft.Applying;
 
 namespace JobNode.Scheduler.Eta;
 

@@ -2,7 +2,7 @@
 using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Raft;
+using JobNode.Raft.Applying;
 using JobNode.Storage;
 
 namespace JobNode.Hosting.Telemetry.Legacy;

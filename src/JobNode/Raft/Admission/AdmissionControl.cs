@@ -1,0 +1,169 @@
+using JobNode.Jobs;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Raft.Admission;
+
+/// <summary>
+/// The one place where work is admitted: the leader checks each entry before it is logged, against all the memory and disk space
+/// that its jobs will ever need. The previous entry has been applied by then, so no admitted work goes uncounted. Refused work is
+/// not logged, so the voters need not agree on these rules.
+/// </summary>
+/// <remarks>It is called under the state lock.</remarks>
+/// <param name="history">Makes room.</param>
+/// <param name="grace">Keeps the history when the room shrinks.</param>
+/// <param name="protocol">Returns the voters' protocol, which limits the commands that may do that.</param>
+/// <param name="ownRoom">The memory that applies until the voters have reported theirs.</param>
+/// <param name="maxJobs">The capacity of the state machine.</param>
+internal sealed class AdmissionControl(
+    EarlyEviction history, EvictionGrace grace, Func<uint> protocol, long ownRoom, int maxJobs = Limits.MaxJobs)
+{
+    private volatile QueueRoom _room = new(ownRoom);
+
+    public QueueRoom Room
+    {
+        get => _room;
+        set => _room = value;
+    }
+
+    /// <inheritdoc cref="EvictionGrace.OnElected"/>
+    public void OnElected() => grace.OnElected();
+
+    /// <summary>Whether the commands fit even if every job is new and as large as it could be. This looks up no job.</summary>
+    public bool SurelyFit(JobTables tables, IReadOnlyList<Command> commands)
+    {
+        long bytes = 0;
+        long weight = 0;
+        long unpulled = tables.Queues.UnpulledCount;
+        for (int i = 0; i < commands.Count; i++)
+        {
+            if (commands[i].NewJobSettings is not { } settings)
+            {
+                bytes += commands[i].AddsSender ? Table<Run>.ItemBytes : 0;
+                continue;
+            }
+
+            int jobs = commands[i].Weight;
+            int points = Footprint.ProofPointsOf(commands[i]);
+            bytes += jobs * Footprint.MaxBytesOf(points);
+            weight += jobs * (1L + points + Limits.BatchWeight);
+            unpulled += jobs;
+            if (settings.JobsMax > 0 && unpulled > settings.JobsMax)
+            {
+                return false;
+            }
+        }
+
+        if (bytes == 0)
+        {
+            return true;
+        }
+
+        bool hasCapacity = tables.Capacity.Load + weight <= tables.Capacity.Unreserved(maxJobs);
+        return hasCapacity && tables.Footprint.Bytes + bytes <= Room.Bytes;
+    }
+
+    /// <summary>Returns an eviction to log before the commands, or null if they need none or none would help.</summary>
+    public Eviction? MakeRoom(JobTables tables, IReadOnlyList<Command> commands)
+    {
+        QueueRoom room = Room;
+        if (room.Bytes == 0)
+        {
+            return null;
+        }
+
+        Demand[] demands = [.. Demand.Of(tables, commands)];
+        if (demands.Length == 0)
+        {
+            return null;
+        }
+
+        // The state machine would make room in its capacity itself, but it takes cancellations first, and leaves no tombstones.
+        long limit = demands.Min(demand => demand.Settings is { } job ? tables.Capacity.LimitFor(job, maxJobs) : maxJobs);
+        long excessWeight = tables.Capacity.Load + demands.Sum(demand => demand.Weight) - limit;
+        long excessBytes = tables.Footprint.Bytes + demands.Sum(demand => demand.Bytes) - room.Bytes;
+        if (excessBytes > 0 && room.IsOwnLimit)
+        {
+            return Free(tables, room, excessBytes);
+        }
+
+        return excessWeight > 0
+            ? Eviction.Of(history.FindAny(tables, excessWeight * EarlyEviction.MinJobBytes, protocol()), EvictionReason.Jobs)
+            : null;
+    }
+
+    /// <summary>Refuses the work that does not fit. A job that the cluster already has always does.</summary>
+    public AdmittedCommands Admit(JobTables tables, IReadOnlyList<Command> commands)
+    {
+        QueueRoom room = Room;
+        var admitted = new AdmittedCommands(commands);
+        long bytes = tables.Footprint.Bytes;
+        long unpulled = tables.Queues.UnpulledCount;
+        foreach (Demand demand in Demand.Of(tables, commands))
+        {
+            if (admitted.TryRefuseAfterEarlier(demand))
+            {
+                continue;
+            }
+
+            if (bytes + demand.Bytes > room.Bytes)
+            {
+                admitted.Refuse(demand, room.Shortage);
+            }
+            else if (demand.Settings is { JobsMax: > 0 } job && unpulled >= job.JobsMax)
+            {
+                admitted.Refuse(demand, Shortage.JobsMax);
+            }
+            else
+            {
+                bytes += demand.Bytes;
+                unpulled += demand.Settings is null ? 0 : 1;
+            }
+        }
+
+        return admitted;
+    }
+
+    /// <summary>Returns an eviction that is due although no job is waiting for it, or null.</summary>
+    public Eviction? FindEviction(JobTables tables)
+    {
+        long bytes = tables.Footprint.Bytes;
+        QueueRoom room = Room;
+        if (bytes > room.HardLimit)
+        {
+            // The room has shrunk, and the nodes refuse jobs before they reach the leader.
+            return Free(tables, room, bytes - room.HardLimit);
+        }
+
+        // It frees a little more than the excess, or every entry of a busy cluster would be followed by an eviction.
+        long slack = room.SoftLimit / 100;
+        long target = Math.Max(room.SoftLimit - slack, grace.Update(room, bytes, needsRoom: false));
+        return bytes > target + slack ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;
+    }
+
+    /// <summary>Whether the next job may be refused, and no history can give way to it.</summary>
+    public bool IsFull(JobTables tables)
+    {
+        QueueRoom room = Room;
+        long nextJob = Math.Clamp(room.Bytes / 100, Footprint.MaxBytesOf(proofPoints: 0), Footprint.MaxJobBytes);
+        if (tables.Footprint.Bytes + nextJob <= room.Bytes)
+        {
+            return false;
+        }
+
+        return !room.IsOwnLimit || history.FindAny(tables, bytes: 1, protocol()) is null;
+    }
+
+    /// <summary>If the room has just shrunk below the queue, this spares pulled jobs. Cancelling still makes room.</summary>
+    private Eviction? Free(JobTables tables, QueueRoom room, long excessBytes)
+    {
+        long bytes = tables.Footprint.Bytes;
+        bool hasShrunk = Math.Min(bytes, grace.Update(room, bytes, needsRoom: true)) > room.HardLimit;
+        Command? command = hasShrunk
+            ? history.FindCancelled(tables, excessBytes, protocol())
+            : history.FindAny(tables, excessBytes, protocol());
+        return Eviction.Of(command, room.Reason);
+    }
+}

@@ -1,0 +1,86 @@
+using JobNode.Jobs;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Raft.Admission;
+
+/// <summary>
+/// Chooses the history, the pulled and cancelled jobs, that gives way before its retention ends. It is called under the state
+/// lock.
+/// </summary>
+internal sealed class EarlyEviction(EntryClock clock)
+{
+    private static readonly TimeSpan MinAge = TimeSpan.FromMilliseconds(Limits.MinPulledRetentionMs);
+
+    /// <summary>The cancelled jobs before this sequence number must stay (<see cref="JobTables.MayBury"/>).</summary>
+    private ulong _firstToBury;
+
+    /// <summary>What an evicted job frees at least, even if it leaves a tombstone.</summary>
+    public static long MinJobBytes => Table<JobRecord>.ItemBytes + Table<KeyRecord>.ItemBytes - Table<Tombstone>.ItemBytes;
+
+    /// <summary>Returns a command that evicts the oldest history, if that is too old for a retry to need it.</summary>
+    public Command? FindOld(JobTables tables, long bytes)
+    {
+        long?[] oldestOfEachKind = [tables.OldestPullMs, tables.OldestCancellationMs, tables.Jobs.Tombstones.OldestMs];
+        long oldEnoughMs = clock.SettledMs(tables, MinAge) - Limits.MinPulledRetentionMs;
+        if (oldestOfEachKind.Min() is not { } oldestMs || oldestMs >= oldEnoughMs)
+        {
+            return null;
+        }
+
+        // A command evicts one kind after the other, so it covers only the oldest hundredth of the time.
+        long beforeMs = Math.Min(oldEnoughMs, oldestMs + Math.Max(1_000, (oldEnoughMs - oldestMs) / 100));
+        uint max = Math.Min(
+            CountToFree(tables, tables.Queues.Pulled, first: 0, bytes),
+            CountToFree(tables, tables.Queues.Cancelled, first: 0, bytes));
+        return new Command { Expire = new Expire { FinishedBeforeMs = beforeMs, Max = max } };
+    }
+
+    /// <summary>Like <see cref="FindOld"/>, but resorts to recent cancellations. This is for a job that needs room.</summary>
+    public Command? FindAny(JobTables tables, long bytes, uint protocol) =>
+        FindOld(tables, bytes) ?? FindCancelled(tables, bytes, protocol);
+
+    /// <summary>Returns a command that evicts the oldest cancelled jobs, however recent, and keeps their keys.</summary>
+    /// <param name="tables">The state.</param>
+    /// <param name="bytes">How much to free. That may take several commands.</param>
+    /// <param name="protocol">That of the voters. Beside older ones, cancelled jobs stay for as long as pulled ones.</param>
+    public Command? FindCancelled(JobTables tables, long bytes, uint protocol)
+    {
+        if (protocol < LogProtocol.Tombstones)
+        {
+            return null;
+        }
+
+        SequenceQueue cancelled = tables.Queues.Cancelled;
+        for (int left = Limits.MaxJobsPerCommand; cancelled.TryNext(_firstToBury, out ulong sequence, out int slot); left--)
+        {
+            // The search is bounded, but later jobs may give way. So it ends with a command, and the next call goes on.
+            if (tables.MayBury(slot) || left == 0)
+            {
+                uint max = CountToFree(tables, cancelled, sequence, bytes);
+                return new Command { Bury = new Bury { First = sequence, Max = max } };
+            }
+
+            _firstToBury = sequence + 1;
+        }
+
+        return null;
+    }
+
+    /// <summary>How many jobs of a queue free this much. One with a proof can be as large as a thousand others.</summary>
+    private static uint CountToFree(JobTables tables, SequenceQueue queue, ulong first, long bytes)
+    {
+        uint count = 0;
+        while (bytes > 0 && count < Limits.MaxJobsPerCommand)
+        {
+            // Beyond the end of the queue, a command goes on with other kinds of record.
+            bool isJob = queue.TryStep(isBackward: false, ref first, out int slot, JobState.None);
+            int points = isJob ? tables.Jobs[slot].Weight - 1 : 0;
+            bytes -= MinJobBytes + (points * Table<ProofPoint>.ItemBytes);
+            count++;
+        }
+
+        return count;
+    }
+}

@@ -1,0 +1,124 @@
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Raft.Admission;
+
+/// <summary>
+/// How large the queue may grow (<see cref="Footprint.Bytes"/>). Every voter holds all of it in memory, so the smallest live one
+/// sets that limit. The disks set theirs by a majority, because the cluster goes on without a voter whose disk is full.
+/// </summary>
+/// <param name="Memory">The memory that the voters have for the queue.</param>
+/// <param name="Disk">The queue that their disks can keep beside the files of other programs.</param>
+/// <param name="Blocker">What refuses new jobs whatever the size of the queue.</param>
+/// <param name="DiskCapacity">The queue that their disks could keep without those files.</param>
+internal sealed record QueueRoom(
+    long Memory, long Disk = long.MaxValue, Shortage Blocker = Shortage.None, long DiskCapacity = long.MaxValue)
+{
+    /// <summary>The size up to which new jobs are admitted.</summary>
+    public long Bytes => Blocker == Shortage.None ? Math.Min(Memory, Disk) : 0;
+
+    /// <summary>The size up to which all history stays, whatever other programs do to the disks. Above it, old history is
+    /// evicted ahead of time, so that enqueues need not wait.</summary>
+    public long SoftLimit => Capacity - (Capacity / 5);
+
+    /// <summary>
+    /// The size for which even recent cancellations give way. No disk is entirely free, so this follows <see cref="Disk"/>, but
+    /// only as far as <see cref="SoftLimit"/>. A greater shortage is another program's doing.
+    /// </summary>
+    public long HardLimit => Disk >= SoftLimit ? Math.Min(Capacity, Disk) : Capacity;
+
+    /// <summary>Whether jobs are refused for the queue's own growth, to which history gives way.</summary>
+    public bool IsOwnLimit => Bytes >= HardLimit;
+
+    /// <summary>What sets the limits of the history.</summary>
+    public EvictionReason Reason => HardLimit < Memory ? EvictionReason.Disk : EvictionReason.Memory;
+
+    /// <summary>What a job that does not fit is refused for.</summary>
+    public Shortage Shortage => Blocker switch
+    {
+        Shortage.None when Disk < Memory => Shortage.Disk,
+        Shortage.None => Shortage.Memory,
+        _ => Blocker,
+    };
+
+    private long Capacity => Math.Min(Memory, DiskCapacity);
+
+    /// <summary>Returns null if no live voter has said how much room it has.</summary>
+    public static QueueRoom? Of(Report report)
+    {
+        Member[] live = [.. report.Members.Where(IsLiveVoter)];
+        if (live.Min(MemoryOf) is not { } memory)
+        {
+            return null;
+        }
+
+        int mayBeFull = MinorityOf(report.Members.Count(member => member.IsVoter));
+        long disk = OfMajority(live.Where(voter => voter.HasDiskRoom).Select(voter => voter.DiskRoom));
+
+        // An unknown size must cost no history, and no eviction helps a disk that is smaller than --min-free-disk.
+        long capacity = OfMajority(live.Select(voter => voter.DiskCapacity).Where(bytes => bytes > 0));
+        return new QueueRoom(memory, disk, FindBlocker(report), capacity);
+
+        long OfMajority(IEnumerable<long> sizes) => sizes.Order().Skip(mayBeFull).FirstOrDefault(long.MaxValue);
+    }
+
+    /// <summary>Returns what the voters lack for any new job, apart from memory.</summary>
+    public static Shortage FindBlocker(Report report)
+    {
+        int voters = 0;
+        int withLowDisk = 0;
+        bool hasFailedSnapshot = false;
+        for (int i = 0; i < report.Members.Count; i++)
+        {
+            Member node = report.Members[i];
+            voters += node.IsVoter ? 1 : 0;
+            withLowDisk += IsLiveVoter(node) && node.DiskLow ? 1 : 0;
+            hasFailedSnapshot |= HasFailedSnapshot(node);
+        }
+
+        if (withLowDisk > MinorityOf(voters))
+        {
+            return Shortage.Disk;
+        }
+
+        return hasFailedSnapshot ? Shortage.Snapshot : Shortage.None;
+    }
+
+    /// <summary>What an unreachable voter last said about its memory or disk no longer limits anybody.</summary>
+    public static bool IsLiveVoter(Member node) => node is { IsVoter: true, IsUnreachable: false };
+
+    public static bool HasFailedSnapshot(Member node) => IsLiveVoter(node) && node.HasSnapshotFailureSeconds;
+
+    /// <summary>
+    /// Says in a report which voters limit a full queue. They cannot tell themselves, since it never exceeds their room.
+    /// </summary>
+    public void MarkLimitingVoters(Report report)
+    {
+        if (Blocker != Shortage.None)
+        {
+            return;
+        }
+
+        foreach (Member voter in report.Members.Where(IsLiveVoter))
+        {
+            if (Shortage == Shortage.Memory)
+            {
+                voter.MemoryLow |= voter.HasQueueRoom && voter.QueueRoom <= Memory;
+            }
+            else
+            {
+                voter.DiskLow |= voter.HasDiskRoom && voter.DiskRoom <= Disk;
+            }
+        }
+    }
+
+    private static int MinorityOf(int voters) => (voters - 1) / 2;
+
+    /// <summary>Up to 0.19, a node says only whether it has run out.</summary>
+    private static long? MemoryOf(Member voter) => voter switch
+    {
+        { HasQueueRoom: true } => Math.Max(0, voter.QueueRoom),
+        { MemoryLow: true } => 0,
+        _ => null,
+    };
+}

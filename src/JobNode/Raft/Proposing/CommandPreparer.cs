@@ -1,0 +1,66 @@
+using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
+using JobNode.Protocol;
+using JobNode.Raft.Legacy;
+
+namespace JobNode.Raft.Proposing;
+
+/// <summary>
+/// Turns the commands that nodes sent to the leader into those that are logged. The leader chooses each key by looking at its
+/// state, and then removes the fields that were sent only for that choice.
+/// </summary>
+internal static class CommandPreparer
+{
+    /// <summary>Rewrites the commands in place. The caller holds the state lock.</summary>
+    public static void Prepare(JobTables tables, Entry entry)
+    {
+        for (int i = 0; i < entry.Commands.Count; i++)
+        {
+            Command command = entry.Commands[i];
+            if (tables.LegacyRules.MayHaveOldKeys)
+            {
+                LegacyKeys.Resolve(tables, command);
+            }
+
+            if (tables.LegacyRules.MayHaveContentKeys)
+            {
+                ContentKeys.Resolve(tables, command);
+            }
+
+            command.NewJobSettings?.JobsMax = 0;
+            RemovePaths(command);
+            RemoveOldKeys(command);
+        }
+
+        ConfinedKeys.Resolve(tables, entry);
+        for (int i = 0; i < entry.Commands.Count; i++)
+        {
+            entry.Commands[i] = SupersededKeys.Resolve(tables, entry.Commands[i]);
+        }
+    }
+
+    /// <summary>Users are promised that a file's absolute path is not stored, and the log is storage too.</summary>
+    private static void RemovePaths(Command command)
+    {
+        command.NewJob?.Path = "";
+        command.EnqueueFiles?.Paths.Clear();
+    }
+
+    private static void RemoveOldKeys(Command command)
+    {
+        if (command.NewJob is { } job)
+        {
+            job.LegacyKey = "";
+            job.OldKeys.Clear();
+        }
+        else if (command.EnqueueFiles is { } files)
+        {
+            files.LegacyKeys.Clear();
+        }
+        else if ((command.Pull ?? command.Lease?.Pull) is { } pull)
+        {
+            pull.OldKeys.Clear();
+            pull.OldBatchKeys.Clear();
+        }
+    }
+}
