@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net.Http.Json;
 using System.Text;
 using JobNode.Api;
+using JobNode.Client.Api;
 
 namespace JobNode.Bench;
 

@@ -1,5 +1,5 @@
 using System.Globalization;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Settings;
 

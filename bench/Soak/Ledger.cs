@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using JobNode.Api;
+using JobNode.Client.Api;
 
 namespace JobNode.Bench.Soak;
 

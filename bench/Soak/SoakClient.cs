@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Client.Api;
 
 namespace JobNode.Bench.Soak;
 

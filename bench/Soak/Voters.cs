@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Harness;
 
 namespace JobNode.Bench.Soak;

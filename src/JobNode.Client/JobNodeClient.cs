@@ -1,11 +1,11 @@
 using System.Diagnostics;
 using System.Globalization;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Client.Consuming;
 using JobNode.Client.Http;
+using JobNode.Client.Platform;
 using JobNode.Client.Runtime;
 using JobNode.Client.Sending;
-using JobNode.Platform;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 

@@ -1,4 +1,4 @@
-using JobNode.Api;
+using JobNode.Client.Api;
 
 namespace JobNode.Client;
 

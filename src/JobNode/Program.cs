@@ -1,5 +1,6 @@
 using System.Runtime;
 using JobNode.Cli;
+using JobNode.Client.Platform;
 using JobNode.Hosting;
 using JobNode.Platform;
 

@@ -1,4 +1,4 @@
-namespace JobNode.Api;
+namespace JobNode.Client.Api;
 
 /// <summary>The headers that clients and nodes both name, and their values.</summary>
 internal static class ApiHeaders

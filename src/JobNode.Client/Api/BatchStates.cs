@@ -1,4 +1,4 @@
-namespace JobNode.Api;
+namespace JobNode.Client.Api;
 
 /// <summary>The states of a batch in the API, as strings like those of a job. The first that applies wins.</summary>
 internal static class BatchStates

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace JobNode.Api;
+namespace JobNode.Client.Api;
 
 /// <summary>The parts of <c>GET /status</c> that a client reads.</summary>
 /// <param name="Node">The responding node.</param>

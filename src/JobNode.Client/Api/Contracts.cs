@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Serialization;
 
-namespace JobNode.Api;
+namespace JobNode.Client.Api;
 
 /// <summary>The response to an enqueue, and to each line of <c>POST /jobs</c>.</summary>
 /// <param name="Id">The job's UUID.</param>

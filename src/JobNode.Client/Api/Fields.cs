@@ -1,6 +1,6 @@
 using JobNode.Client.Http;
 
-namespace JobNode.Api;
+namespace JobNode.Client.Api;
 
 /// <summary>Converts the fields of responses to the library's public types.</summary>
 internal static class Fields

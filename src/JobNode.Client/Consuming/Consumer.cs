@@ -1,5 +1,5 @@
-using JobNode.Api;
-using JobNode.Protocol;
+using JobNode.Client.Api;
+using JobNode.Client.Protocol;
 
 namespace JobNode.Client.Consuming;
 

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Runtime.CompilerServices;
-using JobNode.Api;
-using JobNode.Runtime;
+using JobNode.Client.Api;
+using JobNode.Client.Runtime;
 
 namespace JobNode.Client.Consuming;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 
 namespace JobNode.Client.Consuming;

@@ -1,7 +1,7 @@
 using System.Runtime.ExceptionServices;
 using System.Threading.Channels;
-using JobNode.Api;
-using JobNode.Runtime;
+using JobNode.Client.Api;
+using JobNode.Client.Runtime;
 
 namespace JobNode.Client.Consuming;
 

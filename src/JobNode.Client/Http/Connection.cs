@@ -1,5 +1,5 @@
-using JobNode.Api;
-using JobNode.Runtime;
+using JobNode.Client.Api;
+using JobNode.Client.Runtime;
 
 namespace JobNode.Client.Http;
 

@@ -1,8 +1,8 @@
 using System.Text.Json;
-using JobNode.Api;
-using JobNode.Protocol;
-using JobNode.Security;
-using JobNode.Settings;
+using JobNode.Client.Api;
+using JobNode.Client.Protocol;
+using JobNode.Client.Security;
+using JobNode.Client.Settings;
 
 namespace JobNode.Client.Http;
 

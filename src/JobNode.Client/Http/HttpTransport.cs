@@ -1,7 +1,7 @@
 using System.Net.Http.Headers;
 using System.Net.Sockets;
-using JobNode.Api;
-using JobNode.Runtime;
+using JobNode.Client.Api;
+using JobNode.Client.Runtime;
 
 namespace JobNode.Client.Http;
 

@@ -1,5 +1,5 @@
-using JobNode.Platform;
-using JobNode.Security.Enrollment;
+using JobNode.Client.Platform;
+using JobNode.Client.Security.Enrollment;
 
 namespace JobNode.Client.Http;
 

@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using JobNode.Security;
+using JobNode.Client.Security;
 
 namespace JobNode.Client.Http;
 

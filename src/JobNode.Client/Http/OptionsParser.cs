@@ -1,6 +1,6 @@
+using JobNode.Client.Platform;
 using JobNode.Client.Runtime;
-using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Client.Settings;
 
 namespace JobNode.Client.Http;
 

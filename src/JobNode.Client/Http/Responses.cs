@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using JobNode.Api;
+using JobNode.Client.Api;
 
 namespace JobNode.Client.Http;
 

@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Text.Json.Serialization.Metadata;
-using JobNode.Api;
+using JobNode.Client.Api;
+using JobNode.Client.Runtime;
 using JobNode.Client.Sending;
-using JobNode.Runtime;
 
 namespace JobNode.Client.Http;
 

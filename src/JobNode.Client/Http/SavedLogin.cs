@@ -1,6 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
-using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Client.Platform;
+using JobNode.Client.Settings;
 
 namespace JobNode.Client.Http;
 

@@ -1,6 +1,6 @@
 using System.Text;
-using JobNode.Api;
-using JobNode.Platform;
+using JobNode.Client.Api;
+using JobNode.Client.Platform;
 
 namespace JobNode.Client.Http;
 

@@ -1,5 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
-using JobNode.Security;
+using JobNode.Client.Security;
 
 namespace JobNode.Client.Http;
 

@@ -1,5 +1,5 @@
 using System.Net.Sockets;
-using JobNode.Runtime;
+using JobNode.Client.Runtime;
 
 namespace JobNode.Client.Http;
 

@@ -1,4 +1,4 @@
-namespace JobNode.Platform;
+namespace JobNode.Client.Platform;
 
 /// <summary>Compares the paths of directories that may lead through symbolic links, and need not exist.</summary>
 internal static class FullPaths

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace JobNode.Platform;
+namespace JobNode.Client.Platform;
 
 /// <summary>.NET's cryptography is part of Windows and macOS. On Linux it is OpenSSL, which may not be installed.</summary>
 internal static class OpenSsl

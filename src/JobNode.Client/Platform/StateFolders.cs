@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Text;
 using JobNode.Client.Http;
 
-namespace JobNode.Platform;
+namespace JobNode.Client.Platform;
 
 /// <summary>Where a machine's nodes are, and what outlasts their data. A place that this process lacks is null.</summary>
 internal sealed record StateFolders

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
 
-namespace JobNode.Platform;
+namespace JobNode.Client.Platform;
 
 /// <summary>Users, and whose files are whose, for which .NET has no API. On Windows, every user and owner is 0.</summary>
 [SuppressMessage("Interoperability", "SYSLIB1054", Justification = "Generated imports need unsafe code.")]

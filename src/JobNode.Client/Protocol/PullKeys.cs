@@ -1,4 +1,4 @@
-namespace JobNode.Protocol;
+namespace JobNode.Client.Protocol;
 
 internal static class PullKeys
 {

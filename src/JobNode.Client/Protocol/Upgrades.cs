@@ -1,4 +1,4 @@
-namespace JobNode.Protocol;
+namespace JobNode.Client.Protocol;
 
 /// <summary>Which versions may run beside this one, as nodes of its cluster or as the cluster of its CLI.</summary>
 internal static class Upgrades

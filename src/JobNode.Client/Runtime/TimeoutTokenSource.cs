@@ -1,4 +1,4 @@
-namespace JobNode.Runtime;
+namespace JobNode.Client.Runtime;
 
 /// <summary>
 /// A linked token source with a timeout. Unlike a source from

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
 
-namespace JobNode.Security;
+namespace JobNode.Client.Security;
 
 /// <summary>Describes the validity periods of certificates, for the messages of nodes and clients.</summary>
 internal static class CertificateDates

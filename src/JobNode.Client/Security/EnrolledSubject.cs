@@ -1,6 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 
-namespace JobNode.Security;
+namespace JobNode.Client.Security;
 
 /// <summary>The organizational units in the certificates of a cluster from <c>jobnode init</c>.</summary>
 internal static class EnrolledSubject

@@ -1,6 +1,6 @@
 using System.Security.Authentication;
 
-namespace JobNode.Security;
+namespace JobNode.Client.Security;
 
 /// <summary>A node or client rejects the certificate or join token of a node that it connected to.</summary>
 /// <param name="reason">A clause about that node, followed by the remedy.</param>

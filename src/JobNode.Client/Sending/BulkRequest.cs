@@ -1,6 +1,6 @@
 using System.Net.Http.Headers;
 using System.Text;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 
 namespace JobNode.Client.Sending;

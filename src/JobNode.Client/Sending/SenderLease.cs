@@ -1,5 +1,5 @@
 using JobNode.Client.Http;
-using JobNode.Runtime;
+using JobNode.Client.Runtime;
 
 namespace JobNode.Client.Sending;
 

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 
 namespace JobNode.Client.Sending;

@@ -3,7 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
 
-namespace JobNode.Settings;
+namespace JobNode.Client.Settings;
 
 /// <summary>
 /// An endpoint: <c>host:port</c>, <c>1.2.3.4:port</c> or <c>[v6]:port</c>. <see cref="ToString"/> is canonical, so that nodes can

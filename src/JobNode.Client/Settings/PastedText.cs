@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace JobNode.Settings;
+namespace JobNode.Client.Settings;
 
 /// <summary>Cleans up a value that was copied into a variable or a file.</summary>
 internal static partial class PastedText

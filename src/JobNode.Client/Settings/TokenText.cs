@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace JobNode.Settings;
+namespace JobNode.Client.Settings;
 
 /// <summary>Reads a token as people write it: alone, as a whole header, or as a line of a node's token file.</summary>
 internal static partial class TokenText

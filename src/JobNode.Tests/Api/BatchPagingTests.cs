@@ -2,6 +2,7 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Api.Queries;
+using JobNode.Client.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Processes;

@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Hashing.Messages;
 using JobNode.Tests.Support;
 

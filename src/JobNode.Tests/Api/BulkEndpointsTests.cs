@@ -1,5 +1,6 @@
 using System.Net.Http.Headers;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
-using JobNode.Api;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Membership;

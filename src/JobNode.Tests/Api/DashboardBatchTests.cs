@@ -1,5 +1,5 @@
 using System.Text;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;

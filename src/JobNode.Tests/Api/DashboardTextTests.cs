@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;

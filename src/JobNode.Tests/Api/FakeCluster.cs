@@ -4,6 +4,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
+using JobNode.Client.Api;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;

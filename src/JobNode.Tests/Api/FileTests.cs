@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;

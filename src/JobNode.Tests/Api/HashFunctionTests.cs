@@ -1,6 +1,7 @@
 using System.Net.Http.Headers;
 using System.Text;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Settings;
 using JobNode.Tests.Cli;

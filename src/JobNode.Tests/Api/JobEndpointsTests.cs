@@ -6,6 +6,7 @@ using JobNode.Api;
 using JobNode.Api.LongPolling;
 using JobNode.Api.Parsing;
 using JobNode.Api.Queries;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;

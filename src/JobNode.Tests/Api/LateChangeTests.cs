@@ -5,6 +5,7 @@ using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;

@@ -1,6 +1,7 @@
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
+using JobNode.Client.Api;
 
 namespace JobNode.Tests.Api;
 

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Client.Settings;
 using JobNode.Jobs.Text;
 using JobNode.Settings;
 using JobNode.Tests.Support;

@@ -3,6 +3,7 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using Google.Protobuf;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;

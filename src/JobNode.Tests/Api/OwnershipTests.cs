@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;

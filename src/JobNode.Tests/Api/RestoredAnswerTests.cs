@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;

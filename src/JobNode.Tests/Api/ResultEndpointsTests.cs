@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

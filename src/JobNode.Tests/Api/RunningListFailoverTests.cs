@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Membership;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Client.Api;
 
 namespace JobNode.Tests.Api;
 

@@ -1,6 +1,7 @@
 using System.Net.Http.Headers;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
 

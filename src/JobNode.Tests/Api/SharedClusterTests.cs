@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Tests.Support;

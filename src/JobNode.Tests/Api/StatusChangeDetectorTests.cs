@@ -1,5 +1,6 @@
 using JobNode.Api;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Api;

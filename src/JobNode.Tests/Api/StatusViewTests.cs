@@ -1,5 +1,6 @@
 using JobNode.Api;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Storage;

@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Tests.Support;
 

@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Api;

@@ -1,5 +1,5 @@
 using JobNode.Cli;
-using JobNode.Platform;
+using JobNode.Client.Platform;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 

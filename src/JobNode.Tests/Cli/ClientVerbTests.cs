@@ -4,6 +4,7 @@ using JobNode.Api.Endpoints;
 using JobNode.Cli;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

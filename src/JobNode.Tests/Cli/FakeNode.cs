@@ -1,6 +1,7 @@
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;

@@ -1,6 +1,7 @@
 using JobNode.Api;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 using static JobNode.Tests.Api.TestStatus;

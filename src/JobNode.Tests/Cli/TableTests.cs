@@ -2,6 +2,7 @@ using JobNode.Api;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
+using JobNode.Client.Api;
 using JobNode.Tests.Api;
 using Spectre.Console;
 using Spectre.Console.Rendering;

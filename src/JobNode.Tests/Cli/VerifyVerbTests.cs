@@ -3,6 +3,7 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Chains;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Tests.Hashing;

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Client.Api;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;

@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 using JobNode.Tests.Api;
 using JobNode.Tests.Support;

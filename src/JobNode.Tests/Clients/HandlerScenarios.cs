@@ -1,4 +1,4 @@
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 

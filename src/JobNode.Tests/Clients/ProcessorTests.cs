@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
-using JobNode.Api;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Client.Consuming;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

@@ -6,6 +6,8 @@ using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Api.LongPolling;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
+using JobNode.Client.Settings;
 using JobNode.Forwarding;
 using JobNode.Harness;
 using JobNode.Hashing.Kernels;

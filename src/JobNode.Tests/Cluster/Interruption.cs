@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

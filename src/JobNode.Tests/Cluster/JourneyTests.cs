@@ -1,10 +1,10 @@
 using JobNode.Api.Status;
+using JobNode.Client.Settings;
 using JobNode.Forwarding;
 using JobNode.Harness;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Runtime;
-using JobNode.Settings;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 

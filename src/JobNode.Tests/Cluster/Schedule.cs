@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Membership;
 using JobNode.Membership.Config;

@@ -1,6 +1,7 @@
 using System.Net;
 using JobNode.Api;
 using JobNode.Api.Status;
+using JobNode.Client.Settings;
 using JobNode.Forwarding;
 using JobNode.Health;
 using JobNode.Jobs;
@@ -8,7 +9,6 @@ using JobNode.Jobs.Snapshots;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
-using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Raft;

@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Tests.Api;
 
 namespace JobNode.Tests.Cluster;

@@ -4,6 +4,7 @@ using System.IO.Compression;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
+using JobNode.Client.Settings;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 

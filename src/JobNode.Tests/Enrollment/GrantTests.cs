@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;

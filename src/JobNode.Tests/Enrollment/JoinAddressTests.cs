@@ -1,7 +1,7 @@
 using JobNode.Cli.Enrollment;
+using JobNode.Client.Settings;
 using JobNode.Harness;
 using JobNode.Security.Enrollment;
-using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;

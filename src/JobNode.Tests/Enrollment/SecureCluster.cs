@@ -1,6 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
-using JobNode.Platform;
+using JobNode.Client.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Tests.Cli;

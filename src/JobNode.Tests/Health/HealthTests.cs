@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using JobNode.Api.Status;
+using JobNode.Client.Settings;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Runtime;

@@ -1,5 +1,5 @@
+using JobNode.Client.Platform;
 using JobNode.Health;
-using JobNode.Platform;
 using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Chaos.Checking;
+using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Histories;

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using JobNode.Client.Settings;
 using JobNode.Hosting;
 using JobNode.Settings;
 using JobNode.Storage;

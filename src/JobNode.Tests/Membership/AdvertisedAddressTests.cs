@@ -1,8 +1,8 @@
+using JobNode.Client.Settings;
 using JobNode.Harness;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Runtime;
-using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;

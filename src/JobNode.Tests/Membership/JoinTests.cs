@@ -1,7 +1,7 @@
+using JobNode.Client.Settings;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 

@@ -1,5 +1,7 @@
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api;
+using JobNode.Client.Api;
+using JobNode.Client.Settings;
 using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Protocol;

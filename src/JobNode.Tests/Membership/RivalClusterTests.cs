@@ -1,6 +1,6 @@
+using JobNode.Client.Settings;
 using JobNode.Membership;
 using JobNode.Runtime;
-using JobNode.Settings;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

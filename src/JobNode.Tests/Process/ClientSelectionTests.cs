@@ -1,5 +1,5 @@
 using System.Text.Json;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;

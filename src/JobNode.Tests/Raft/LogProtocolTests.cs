@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Net;
-using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;

@@ -1,4 +1,4 @@
-using JobNode.Runtime;
+using JobNode.Client.Runtime;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Runtime;

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Grpc.Core;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Jobs;
 using JobNode.Membership;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
+using JobNode.Client.Protocol;
 using JobNode.Harness;
-using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Hosting;

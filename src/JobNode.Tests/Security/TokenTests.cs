@@ -3,6 +3,7 @@ using System.Net.Http.Headers;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Proxying;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Membership;
 using JobNode.Protocol;

@@ -1,4 +1,4 @@
-using JobNode.Settings;
+using JobNode.Client.Settings;
 
 namespace JobNode.Tests.Settings;
 

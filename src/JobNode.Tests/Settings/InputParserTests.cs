@@ -1,3 +1,4 @@
+using JobNode.Client.Settings;
 using JobNode.Settings;
 
 namespace JobNode.Tests.Settings;

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Settings;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cli;

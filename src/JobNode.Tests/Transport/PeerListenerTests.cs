@@ -1,9 +1,9 @@
 using System.Net.Sockets;
 using JobNode.Api;
+using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Replication;
-using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;

@@ -1,5 +1,6 @@
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 

@@ -2,6 +2,7 @@ using System.Text.Json.Serialization;
 using JobNode.Api.Config;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 
 namespace JobNode.Api;
 

@@ -11,6 +11,7 @@ using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
 using JobNode.Api.Sending;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Membership;

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using JobNode.Client.Api;
 using JobNode.Membership;
 using JobNode.Security;
 using JobNode.Security.Enrollment;

@@ -1,4 +1,5 @@
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 
 namespace JobNode.Api;
 

@@ -1,5 +1,5 @@
+using JobNode.Client.Runtime;
 using JobNode.Membership.Config;
-using JobNode.Runtime;
 using JobNode.Security;
 using Microsoft.AspNetCore.Authorization;
 

@@ -1,4 +1,5 @@
 using JobNode.Api.Queries;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;

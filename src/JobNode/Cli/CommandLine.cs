@@ -4,6 +4,7 @@ using System.ComponentModel;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Platform;
 using JobNode.Platform;
 using JobNode.Settings;
 

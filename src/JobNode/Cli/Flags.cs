@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Numerics;
+using JobNode.Client.Settings;
 using JobNode.Hashing;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;

@@ -3,6 +3,7 @@ using System.CommandLine;
 using System.Text.RegularExpressions;
 using JobNode.Cli.Legacy;
 using JobNode.Client.Http;
+using JobNode.Client.Settings;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

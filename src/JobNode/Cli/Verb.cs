@@ -1,7 +1,7 @@
 using System.CommandLine;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
-using JobNode.Platform;
+using JobNode.Client.Platform;
 
 namespace JobNode.Cli;
 

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Grpc.Core;
+using JobNode.Client.Runtime;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Runtime;

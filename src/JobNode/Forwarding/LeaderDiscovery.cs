@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Grpc.Core;
+using JobNode.Client.Runtime;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

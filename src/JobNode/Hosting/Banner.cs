@@ -1,3 +1,4 @@
+using JobNode.Client.Settings;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Runtime;

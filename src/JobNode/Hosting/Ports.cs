@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

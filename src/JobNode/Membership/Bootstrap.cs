@@ -1,3 +1,4 @@
+using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;

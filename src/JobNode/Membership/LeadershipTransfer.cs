@@ -1,4 +1,5 @@
 using Grpc.Core;
+using JobNode.Client.Runtime;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

@@ -1,12 +1,12 @@
 using System.Collections.Immutable;
 using Grpc.Core;
+using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
-using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using JobNode.Client.Platform;
 using JobNode.Platform.Posix;
 
 namespace JobNode.Platform;

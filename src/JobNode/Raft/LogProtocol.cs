@@ -1,3 +1,4 @@
+using JobNode.Client.Protocol;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;

@@ -1,4 +1,5 @@
 using Grpc.Core;
+using JobNode.Client.Runtime;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;

@@ -1,4 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
+using JobNode.Client.Security;
 using JobNode.Settings;
 
 namespace JobNode.Security;

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using JobNode.Client.Security;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

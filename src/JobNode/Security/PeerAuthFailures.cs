@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using JobNode.Client.Security;
 using JobNode.Protocol;
 using JobNode.Settings;
 

@@ -1,5 +1,6 @@
+using JobNode.Client.Platform;
+using JobNode.Client.Settings;
 using JobNode.Jobs.Sharing;
-using JobNode.Platform;
 
 namespace JobNode.Settings;
 

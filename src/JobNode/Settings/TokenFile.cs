@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.RegularExpressions;
+using JobNode.Client.Settings;
 using JobNode.Hashing;
 using JobNode.Jobs;
 

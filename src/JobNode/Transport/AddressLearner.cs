@@ -1,4 +1,5 @@
 using System.Net;
+using JobNode.Client.Settings;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;

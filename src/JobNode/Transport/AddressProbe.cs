@@ -1,5 +1,6 @@
 using System.Net;
 using Grpc.Net.Client;
+using JobNode.Client.Runtime;
 using JobNode.Protocol;
 using JobNode.Runtime;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using JobNode.Client.Http;
-using JobNode.Settings;
+using JobNode.Client.Settings;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
 namespace JobNode.Transport;

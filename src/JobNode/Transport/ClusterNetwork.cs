@@ -5,8 +5,8 @@ using System.Security.Authentication;
 using Grpc.Core;
 using Grpc.Net.Client;
 using JobNode.Client.Http;
+using JobNode.Client.Runtime;
 using JobNode.Protocol;
-using JobNode.Runtime;
 
 namespace JobNode.Transport;
 

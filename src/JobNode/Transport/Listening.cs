@@ -1,3 +1,4 @@
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security;
 using JobNode.Security.Enrollment;

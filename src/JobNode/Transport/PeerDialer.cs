@@ -1,8 +1,8 @@
 using System.Net.Security;
 using System.Net.Sockets;
+using JobNode.Client.Runtime;
 using JobNode.Platform;
 using JobNode.Protocol;
-using JobNode.Runtime;
 using JobNode.Security;
 
 namespace JobNode.Transport;

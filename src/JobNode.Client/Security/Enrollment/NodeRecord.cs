@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 using JobNode.Client.Http;
-using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Client.Platform;
+using JobNode.Client.Settings;
 
-namespace JobNode.Security.Enrollment;
+namespace JobNode.Client.Security.Enrollment;
 
 /// <summary>What a machine remembers about an enrolled node, outside its data directory. Nothing in it is secret.</summary>
 /// <param name="Directory">The full path of the data directory.</param>

@@ -1,6 +1,6 @@
-using JobNode.Platform;
+using JobNode.Client.Platform;
 
-namespace JobNode.Security.Enrollment;
+namespace JobNode.Client.Security.Enrollment;
 
 /// <summary>
 /// A <see cref="NodeRecord"/> in one of the <see cref="StateFolders"/>, named <c>node-PORT-RANDOM</c>. The port outlasts damage

@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;

@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Hashing.Messages;
 using JobNode.Protocol;
 using JobNode.Settings;

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Unicode;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;

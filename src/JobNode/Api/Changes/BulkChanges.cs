@@ -2,6 +2,7 @@ using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;

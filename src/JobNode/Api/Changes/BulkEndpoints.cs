@@ -1,6 +1,7 @@
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
+using JobNode.Client.Api;
 using JobNode.Protocol;
 using JobNode.Raft;
 using Microsoft.AspNetCore.Mvc;

@@ -3,6 +3,7 @@ using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft.Applying;

@@ -1,6 +1,7 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Membership;
 using JobNode.Membership.Config;
 using JobNode.Protocol;

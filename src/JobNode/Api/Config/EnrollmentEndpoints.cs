@@ -3,6 +3,7 @@ using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
+using JobNode.Client.Settings;
 using JobNode.Membership;
 using JobNode.Membership.Config;
 using JobNode.Protocol;

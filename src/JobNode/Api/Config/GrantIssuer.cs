@@ -1,5 +1,6 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Membership.Config;
 using JobNode.Protocol;

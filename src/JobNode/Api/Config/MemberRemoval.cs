@@ -1,5 +1,6 @@
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Membership;
 using JobNode.Membership.Config;
 using JobNode.Protocol;

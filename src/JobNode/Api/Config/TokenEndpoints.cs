@@ -2,6 +2,7 @@ using Google.Protobuf;
 using JobNode.Api.Changes;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Security;

@@ -4,6 +4,7 @@ using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
 using JobNode.Api.Sending;
+using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;

@@ -3,6 +3,7 @@ using JobNode.Api.Config;
 using JobNode.Api.Legacy;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Health;
 using JobNode.Membership;

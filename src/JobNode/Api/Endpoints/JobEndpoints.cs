@@ -6,6 +6,7 @@ using JobNode.Api.LongPolling;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;

@@ -4,6 +4,8 @@ using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.LongPolling;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
+using JobNode.Client.Protocol;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Jobs;

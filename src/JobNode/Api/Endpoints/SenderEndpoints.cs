@@ -1,6 +1,7 @@
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Sending;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;

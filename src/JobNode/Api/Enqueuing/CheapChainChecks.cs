@@ -1,9 +1,9 @@
+using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Storage;
 using JobNode.Transport;

@@ -2,6 +2,7 @@
 using JobNode.Api.Config;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 

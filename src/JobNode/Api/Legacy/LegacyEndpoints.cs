@@ -1,6 +1,7 @@
 // Needed for clients written against version 0.1.
 using System.Text.Json;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 
 namespace JobNode.Api.Legacy;
 

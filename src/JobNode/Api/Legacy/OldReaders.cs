@@ -1,4 +1,5 @@
 // Needed for clients up to 0.25 that read GET /results.
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 

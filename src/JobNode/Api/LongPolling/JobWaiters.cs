@@ -1,7 +1,7 @@
+using JobNode.Client.Runtime;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft.Applying;
-using JobNode.Runtime;
 
 namespace JobNode.Api.LongPolling;
 

@@ -1,11 +1,11 @@
 using Grpc.Core;
+using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
-using JobNode.Runtime;
 
 namespace JobNode.Api.LongPolling;
 

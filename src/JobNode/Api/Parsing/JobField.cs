@@ -1,5 +1,6 @@
 using System.Collections.Frozen;
 using System.Text;
+using JobNode.Client.Api;
 using JobNode.Settings;
 
 namespace JobNode.Api.Parsing;

@@ -1,10 +1,11 @@
 using DotNext.IO.Log;
 using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
+using JobNode.Client.Api;
+using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
-using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Http.Features;

@@ -2,6 +2,7 @@ using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Sending;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;

@@ -1,4 +1,5 @@
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft.Applying;

@@ -1,5 +1,6 @@
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Jobs;

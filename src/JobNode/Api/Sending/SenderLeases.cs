@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Protocol;

@@ -1,3 +1,4 @@
+using JobNode.Client.Api;
 using JobNode.Health;
 using JobNode.Protocol;
 using JobNode.Raft;

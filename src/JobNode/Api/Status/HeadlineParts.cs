@@ -1,3 +1,4 @@
+using JobNode.Client.Api;
 using JobNode.Settings;
 
 namespace JobNode.Api.Status;

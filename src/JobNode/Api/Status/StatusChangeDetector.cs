@@ -1,3 +1,5 @@
+using JobNode.Client.Api;
+
 namespace JobNode.Api.Status;
 
 /// <summary>Derives events by diffing successive status samples, taken once a second.</summary>

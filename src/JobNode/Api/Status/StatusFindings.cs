@@ -1,5 +1,6 @@
+using JobNode.Client.Api;
+using JobNode.Client.Protocol;
 using JobNode.Membership;
-using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
 

@@ -1,4 +1,5 @@
 using System.Net;
+using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;

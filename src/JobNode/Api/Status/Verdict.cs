@@ -1,3 +1,4 @@
+using JobNode.Client.Api;
 using JobNode.Runtime;
 using JobNode.Settings;
 

@@ -5,12 +5,13 @@ using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
+using JobNode.Client.Runtime;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
-using JobNode.Runtime;
 using JobNode.Settings;
 using Spectre.Console;
 

@@ -1,9 +1,9 @@
 using System.Security.Cryptography.X509Certificates;
 using Grpc.Core;
 using Grpc.Net.Client;
+using JobNode.Client.Runtime;
 using JobNode.Platform;
 using JobNode.Protocol;
-using JobNode.Runtime;
 
 namespace JobNode.Cli.Enrollment;
 

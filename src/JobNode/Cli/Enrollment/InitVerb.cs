@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
 using JobNode.Cli.Output;
+using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
+using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

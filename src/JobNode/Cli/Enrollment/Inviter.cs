@@ -9,11 +9,11 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Http;
-using JobNode.Platform;
-using JobNode.Runtime;
-using JobNode.Security;
+using JobNode.Client.Platform;
+using JobNode.Client.Runtime;
+using JobNode.Client.Security;
+using JobNode.Client.Settings;
 using JobNode.Security.Enrollment;
-using JobNode.Settings;
 using JobNode.Transport;
 
 namespace JobNode.Cli.Enrollment;

@@ -1,6 +1,9 @@
 using System.CommandLine;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
+using JobNode.Client.Platform;
+using JobNode.Client.Security.Enrollment;
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

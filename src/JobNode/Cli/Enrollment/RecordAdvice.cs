@@ -1,4 +1,5 @@
-using JobNode.Platform;
+using JobNode.Client.Platform;
+using JobNode.Client.Security.Enrollment;
 using JobNode.Security.Enrollment;
 using JobNode.Storage;
 

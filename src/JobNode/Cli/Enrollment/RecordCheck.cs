@@ -1,3 +1,5 @@
+using JobNode.Client.Security.Enrollment;
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

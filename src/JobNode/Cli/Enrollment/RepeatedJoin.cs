@@ -4,6 +4,7 @@ using JobNode.Api;
 using JobNode.Api.Config;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

@@ -1,8 +1,8 @@
 using System.Text.Json;
-using JobNode.Api;
 using JobNode.Api.BulkEnqueue;
 using JobNode.Cli.Http;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Client.Sending;
 using JobNode.Hashing;
 using JobNode.Jobs;

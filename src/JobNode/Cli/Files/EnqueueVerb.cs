@@ -7,6 +7,8 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Client;
+using JobNode.Client.Api;
+using JobNode.Client.Runtime;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;

@@ -1,11 +1,11 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Client.Sending;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;

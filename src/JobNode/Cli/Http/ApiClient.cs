@@ -2,6 +2,7 @@ using System.Net.Http.Headers;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 
 namespace JobNode.Cli.Http;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 
 namespace JobNode.Cli.Http;

@@ -2,8 +2,10 @@ using System.CommandLine;
 using JobNode.Cli.Enrollment;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
+using JobNode.Client.Platform;
+using JobNode.Client.Security.Enrollment;
+using JobNode.Client.Settings;
 using JobNode.Platform;
-using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Http;

@@ -7,6 +7,7 @@ using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
+using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
 using JobNode.Protocol;

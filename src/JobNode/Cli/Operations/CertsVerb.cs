@@ -3,6 +3,8 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using JobNode.Cli.Output;
+using JobNode.Client.Platform;
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security;
 using JobNode.Settings;

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
-using JobNode.Settings;
+using JobNode.Client.Settings;
 
 namespace JobNode.Cli.Operations;
 

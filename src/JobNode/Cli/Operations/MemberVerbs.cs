@@ -6,6 +6,8 @@ using JobNode.Api.Status;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Api;
+using JobNode.Client.Settings;
 using JobNode.Settings;
 using Spectre.Console;
 

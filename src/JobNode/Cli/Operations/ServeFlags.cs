@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
+using JobNode.Client.Settings;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;

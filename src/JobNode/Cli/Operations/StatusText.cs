@@ -2,6 +2,7 @@ using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
+using JobNode.Client.Api;
 using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;

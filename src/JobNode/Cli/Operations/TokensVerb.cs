@@ -4,6 +4,7 @@ using JobNode.Api.Config;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
+using JobNode.Client.Settings;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

@@ -4,6 +4,8 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
+using JobNode.Client.Api;
+using JobNode.Client.Platform;
 using JobNode.Platform;
 using JobNode.Settings;
 using Spectre.Console;

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Jobs.Text;
 using JobNode.Platform;
 using JobNode.Settings;

@@ -3,6 +3,7 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Settings;
 using Spectre.Console;
 

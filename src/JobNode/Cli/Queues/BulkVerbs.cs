@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 using JobNode.Jobs.Sharing;
 

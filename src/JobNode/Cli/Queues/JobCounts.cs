@@ -1,6 +1,7 @@
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Client;
+using JobNode.Client.Api;
 
 namespace JobNode.Cli.Queues;
 

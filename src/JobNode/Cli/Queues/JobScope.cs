@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Api;
 
 namespace JobNode.Cli.Queues;
 

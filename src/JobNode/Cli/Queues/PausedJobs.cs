@@ -1,6 +1,6 @@
 using System.CommandLine;
-using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Client.Api;
 
 namespace JobNode.Cli.Queues;
 

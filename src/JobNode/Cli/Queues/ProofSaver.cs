@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.CommandLine;
-using JobNode.Api;
 using JobNode.Cli.Chains;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
 using JobNode.Hashing.Chains;
 

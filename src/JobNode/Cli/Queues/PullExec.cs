@@ -6,6 +6,7 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Client.Consuming;
 using JobNode.Client.Http;
 using JobNode.Platform;

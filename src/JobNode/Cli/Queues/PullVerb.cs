@@ -4,10 +4,11 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Client.Http;
+using JobNode.Client.Protocol;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
-using JobNode.Protocol;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;

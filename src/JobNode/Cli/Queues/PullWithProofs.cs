@@ -2,10 +2,11 @@ using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Client.Consuming;
 using JobNode.Client.Http;
+using JobNode.Client.Runtime;
 using JobNode.Jobs.Sharing;
-using JobNode.Runtime;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;

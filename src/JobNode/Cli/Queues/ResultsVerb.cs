@@ -7,6 +7,7 @@ using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
 using JobNode.Settings;

@@ -1,5 +1,6 @@
 using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Client.Api;
 using JobNode.Jobs;
 
 namespace JobNode.Cli.Queues;

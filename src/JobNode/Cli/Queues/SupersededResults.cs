@@ -2,6 +2,7 @@ using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Client.Api;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;

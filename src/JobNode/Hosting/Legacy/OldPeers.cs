@@ -2,6 +2,7 @@
 using System.Net;
 using Grpc.Core;
 using JobNode.Api.Proxying;
+using JobNode.Client.Protocol;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security;

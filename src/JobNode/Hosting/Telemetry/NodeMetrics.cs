@@ -3,6 +3,7 @@ using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry.Legacy;

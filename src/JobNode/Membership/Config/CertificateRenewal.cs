@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
 using Grpc.Core;
+using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;

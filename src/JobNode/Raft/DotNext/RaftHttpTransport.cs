@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using JobNode.Client.Runtime;
 using JobNode.Protocol;
 using JobNode.Raft.Replication;
 using JobNode.Runtime;

@@ -1,4 +1,5 @@
 using System.Net;
+using JobNode.Client.Runtime;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;

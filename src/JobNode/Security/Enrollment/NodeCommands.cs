@@ -1,3 +1,4 @@
+using JobNode.Client.Platform;
 using JobNode.Platform;
 
 namespace JobNode.Security.Enrollment;

@@ -2,6 +2,8 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
 using JobNode.Client.Http;
+using JobNode.Client.Security;
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Settings;

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using JobNode.Client.Security;
 
 namespace JobNode.Security.Enrollment;
 

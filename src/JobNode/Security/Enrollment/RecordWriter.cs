@@ -1,6 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Client.Http;
+using JobNode.Client.Platform;
+using JobNode.Client.Security.Enrollment;
+using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Settings;
 using JobNode.Storage;

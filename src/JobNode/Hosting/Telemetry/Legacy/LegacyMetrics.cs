@@ -2,6 +2,7 @@
 using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Raft.Applying;
 using JobNode.Storage;
 
