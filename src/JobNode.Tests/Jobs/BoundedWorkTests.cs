@@ -36,6 +36,27 @@ public sealed class BoundedWorkTests
         long ScanSteps() => Tables.Batches.Find(2)!.Jobs.ScanSteps + Tables.Clients.Find("ana")!.Results.Queue.ScanSteps;
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_result_that_is_never_pulled_does_not_slow_later_pulls(bool isNewestFirst)
+    {
+        Enqueue("ana", batch: 1, count: 1);
+        long steps = 0;
+        for (int round = 0; round < 20; round++)
+        {
+            Enqueue("ana", batch: 2, count: 1_000);
+            steps = ScanSteps();
+            Pull pull = PullOf("ana", 2, top: 1_000);
+            pull.Newest = isNewestFirst;
+            Assert.Equal(1_000, Apply(new Command { Pull = pull }).Jobs.Count);
+        }
+
+        Assert.InRange(ScanSteps() - steps, 1_000, 8_000);
+
+        long ScanSteps() => Tables.Batches.Find(2)!.Jobs.ScanSteps + Tables.Clients.Find("ana")!.Results.Queue.ScanSteps;
+    }
+
     [Fact]
     public void A_key_that_is_reused_for_leases_does_not_walk_its_earlier_ones()
     {

@@ -1,4 +1,5 @@
 using JobNode.Jobs.Collections;
+using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs;
 
@@ -96,6 +97,81 @@ public sealed class SequenceQueueTests
             Assert.Equal((living.Count, first, next), (queue.Count, queue.First, queue.Next));
             Assert.All(living, sequence => Assert.Equal((int)sequence, queue.SlotAt(sequence)));
         }
+    }
+
+    [Fact]
+    public void A_search_crosses_any_gap_and_any_run_of_other_states_in_a_few_steps()
+    {
+        const ulong Age = 1_000_000_000_000;
+        var queue = new SequenceQueue();
+        queue.BeginRestore(0, Age);
+        Assert.True(queue.Restore(0, slot: 0));
+        queue.SetState(0, JobState.Pending);
+        for (int slot = 1; slot <= 100_000; slot++)
+        {
+            queue.SetState(queue.Append(slot), slot < 100_000 ? JobState.Pulled : JobState.Completed);
+        }
+
+        ulong cursor = 0;
+        Assert.True(queue.TryStep(isBackward: false, ref cursor, out int newest, JobState.Completed));
+        Assert.True(queue.TryStep(isBackward: true, ref cursor, out int oldest, JobState.Pending));
+        Assert.Equal((0, 100_000), (oldest, newest));
+        Assert.InRange(queue.ScanSteps, 1, 30);
+    }
+
+    [Theory]
+    [InlineData(9)]
+    [InlineData(16)]
+    [InlineData(27)]
+    [InlineData(63)]
+    public void Every_filter_finds_what_a_plain_scan_finds_at_any_age(int bits)
+    {
+        var random = new Random(bits);
+        var queue = new SequenceQueue();
+        var model = new SortedList<ulong, JobState>();
+        queue.BeginRestore(0, (1UL << bits) - 100);
+        for (int i = 0; i < 200; i++)
+        {
+            ulong sequence = (ulong)random.NextInt64((long)queue.Next) >> random.Next(bits);
+            Assert.Equal(model.TryAdd(sequence, JobState.None), queue.Restore(sequence, slot: 1));
+        }
+
+        while (model.Count > 0)
+        {
+            ulong sequence = model.Keys[random.Next(model.Count)];
+            var state = (JobState)random.Next(6);
+            queue.SetState(sequence, state);
+            model[sequence] = state;
+            int change = random.Next(10);
+            if (change == 0)
+            {
+                queue.Remove(sequence, slot: 1);
+                model.Remove(sequence);
+            }
+            else if (change < 5)
+            {
+                model.Add(queue.MoveToBack(sequence), state);
+                model.Remove(sequence);
+            }
+
+            CheckFilter(queue, model, sequence + (ulong)random.Next(2), (JobState)random.Next(5), random.Next(2) == 0);
+            CheckFilter(queue, model, (ulong)random.NextInt64() >> random.Next(64), SequenceQueue.Hidden, skipHidden: false);
+        }
+    }
+
+    private static void CheckFilter(
+        SequenceQueue queue, SortedList<ulong, JobState> model, ulong from, JobState state, bool skipHidden)
+    {
+        ulong?[] matches = [.. model.Where(item => Matches(item.Value)).Select(item => item.Key)];
+        bool hasNext = queue.TryNext(from, out ulong next, out _, state, skipHidden);
+        Assert.Equal(Array.Find(matches, sequence => sequence >= from), hasNext ? next : null);
+        ulong previous = from;
+        bool hasPrevious = queue.TryStep(isBackward: true, ref previous, out _, state, skipHidden);
+        Assert.Equal(Array.FindLast(matches, sequence => sequence < from), hasPrevious ? previous : null);
+
+        bool Matches(JobState tag) => tag == SequenceQueue.Hidden
+            ? !skipHidden && state is JobState.None or JobState.Completed or SequenceQueue.Hidden
+            : state == JobState.None || state == tag;
     }
 
     private static void RemoveSome(Random random, SequenceQueue queue, SortedDictionary<ulong, int> model, int count)

@@ -128,7 +128,7 @@ public sealed class SnapshotTests
                     continue;
                 }
 
-                // A queue's First is only an allocation hint, so a bit flip there is harmless.
+                // A queue's First is only a lower bound, so a bit flip there is harmless.
                 Assert.Equal(HeaderWithoutFirst(good), HeaderWithoutFirst(bad));
             }
         }

@@ -1,52 +1,37 @@
 using JobNode.Protocol;
+using static JobNode.Jobs.Collections.SequenceNode;
 
 namespace JobNode.Jobs.Collections;
 
 /// <summary>
 /// A queue of table slots with stable sequence numbers: each item gets the next number, and removals leave gaps. A snapshot can
-/// therefore store the order as one number per record, and cursors survive removals. Items can be tagged with a job state; a scan
-/// for one state skips chunks that do not contain it.
+/// therefore store the order as one number per record, and cursors survive removals. Items can be tagged with a job state.
 /// </summary>
 /// <remarks>
-/// Uses 4 bytes per item, in chunks of 256. Empty chunks are released, but the chunk directory spans the oldest to the newest
-/// item, so a long-lived item costs another 16 bytes per 256 items appended after it. The first chunk starts small, because most
-/// batches and clients have only a few jobs.
+/// Uses 4 bytes per item, in chunks of 256. They are the leaves of a radix tree whose branches know the tags below them. So a
+/// search crosses any gap, or any run of other states, in a few steps, and an old item holds no memory for those that passed it.
 /// </remarks>
 internal sealed class SequenceQueue
 {
     /// <summary>Tags leased results and paused jobs, so that scans can skip them.</summary>
     public const JobState Hidden = JobState.Cancelled + 1;
 
-    private const int ChunkShift = 8;
-    private const int ChunkSlots = 1 << ChunkShift;
-    private const int MinChunkSlots = 4;
-    private const int MinDirectorySize = 4;
-    private const int StateShift = 28;
-    private const int CountBits = 10;
+    /// <summary>The root is null, a chunk, or a branch with several children.</summary>
+    private SequenceNode? _root;
 
-    /// <summary>Sanity limit on the span of a restored queue (about 25 billion jobs). Anything larger is corrupt.</summary>
-    private const ulong MaxRestoredChunks = 100_000_000;
+    /// <summary>The chunk of the last append. It alone stays while it is empty, so that single jobs allocate nothing.</summary>
+    private Chunk? _tail;
 
-    /// <summary>
-    /// The chunk directory, indexed by chunk number minus <see cref="_directoryBase"/>. Each element of a chunk is (state
-    /// &lt;&lt; StateShift) + slot + 1, or 0 for a gap.
-    /// </summary>
-    private int[]?[] _chunks = new int[MinDirectorySize][];
+    /// <summary>The chunk of the last lookup, where the next one usually ends too.</summary>
+    private Chunk? _recent;
+    private int[] _spare = [];
 
-    /// <summary>Per-chunk item counts, packed as <see cref="CountBits"/> bits per state.</summary>
-    private ulong[] _counts = new ulong[MinDirectorySize];
-    private ulong _directoryBase;
-    private int[]? _spare;
-
-    /// <summary>
-    /// Invariant: _firstHint &lt;= sequence &lt; _endHint for every item. This makes dequeuing from either end amortized O(1).
-    /// </summary>
-    private ulong _firstHint;
-    private ulong _endHint;
+    /// <summary>No restored item may have a lower sequence number.</summary>
+    private ulong _restoredFrom;
 
     public int Count { get; private set; }
 
-    /// <summary>The total number of items and chunks visited by scans. Used by tests.</summary>
+    /// <summary>The total number of tree nodes visited by scans. Used by tests.</summary>
     public long ScanSteps { get; private set; }
 
     /// <summary>The sequence number of the next item. Part of the replicated state.</summary>
@@ -63,9 +48,7 @@ internal sealed class SequenceQueue
     {
         Invariant.That(Count == 0 && Next == 0, "only a new queue is restored");
         Invariant.That(first <= next, "the first item is not after the last");
-        _directoryBase = first >> ChunkShift;
-        _firstHint = _directoryBase << ChunkShift;
-        _endHint = next;
+        _restoredFrom = first - (first % Chunk.Size);
         Next = next;
     }
 
@@ -74,87 +57,52 @@ internal sealed class SequenceQueue
     /// </summary>
     public bool Restore(ulong sequence, int slot)
     {
-        ulong chunk = sequence >> ChunkShift;
-        if (sequence >= Next
-            || chunk < _directoryBase
-            || chunk - _directoryBase >= MaxRestoredChunks
-            || SlotAt(sequence) >= 0)
+        if (sequence >= Next || sequence < _restoredFrom || SlotAt(sequence) >= 0)
         {
             return false;
         }
 
-        // Items are restored in arbitrary order, so leading empty chunks may still be needed.
-        Put(sequence, slot, mayDropFront: false);
+        GetOrAddChunk(sequence).Add(sequence, slot, TagOf(JobState.None));
+        Count++;
         return true;
     }
 
     /// <summary>Appends an item and returns its sequence number.</summary>
-    public ulong Append(int slot)
-    {
-        Invariant.That(slot >= 0, "a queued slot exists");
-        ulong sequence = Next++;
-        Put(sequence, slot, mayDropFront: true);
-        _endHint = Next;
-        return sequence;
-    }
+    public ulong Append(int slot) => Append(slot, TagOf(JobState.None));
 
     /// <summary>Removes an item, asserting that it has the given slot.</summary>
     public void Remove(ulong sequence, int slot)
     {
-        Invariant.That(SlotAt(sequence) == slot, "a removed item is at its recorded sequence number");
-        int chunk = (int)((sequence >> ChunkShift) - _directoryBase);
-        ref int item = ref _chunks[chunk]![(int)sequence & (ChunkSlots - 1)];
-        _counts[chunk] -= CountUnit(StateOf(item));
-        item = 0;
+        Chunk? chunk = FindChunk(sequence);
+        Invariant.That(chunk?.SlotAt(sequence) == slot, "a removed item is at its recorded sequence number");
+        chunk.Remove(sequence);
         Count--;
-        if (_counts[chunk] == 0)
+        if (chunk.Count == 0 && chunk != _tail)
         {
-            _spare = _chunks[chunk];
-            _chunks[chunk] = null;
-        }
-
-        if (Count == 0)
-        {
-            _firstHint = Next;
-            _endHint = Next;
-            if (_chunks.Length > MinDirectorySize)
-            {
-                _chunks = new int[MinDirectorySize][];
-                _counts = new ulong[MinDirectorySize];
-            }
+            Release(chunk);
         }
     }
 
     /// <summary>Moves an item to the back with its tag, and returns its new sequence number.</summary>
     public ulong MoveToBack(ulong sequence)
     {
-        int item = ItemAt(ChunkOf(sequence, ulong.MaxValue), sequence);
-        Remove(sequence, SlotOf(item));
-        sequence = Append(SlotOf(item));
-        SetState(sequence, StateOf(item));
-        return sequence;
+        int slot = SlotAt(sequence);
+        int tag = FindChunk(sequence)!.TagAt(sequence);
+        Remove(sequence, slot);
+        return Append(slot, tag);
     }
 
     public void SetState(ulong sequence, JobState state)
     {
-        Invariant.That(SlotAt(sequence) >= 0, "a tagged item exists");
-        int chunk = (int)((sequence >> ChunkShift) - _directoryBase);
-        ref int item = ref _chunks[chunk]![(int)sequence & (ChunkSlots - 1)];
-        _counts[chunk] += CountUnit(state) - CountUnit(StateOf(item));
-        item = SlotOf(item) + 1 + ((int)state << StateShift);
+        int slot = SlotAt(sequence);
+        Invariant.That(slot >= 0, "a tagged item exists");
+        Chunk chunk = FindChunk(sequence)!;
+        chunk.Remove(sequence);
+        chunk.Add(sequence, slot, TagOf(state));
     }
 
     /// <summary>Returns the slot of the item with this sequence number, or -1.</summary>
-    public int SlotAt(ulong sequence)
-    {
-        ulong chunk = sequence >> ChunkShift;
-        if (sequence >= Next || chunk < _directoryBase || chunk - _directoryBase >= (ulong)_chunks.Length)
-        {
-            return -1;
-        }
-
-        return SlotOf(ItemAt(_chunks[(int)(chunk - _directoryBase)], sequence));
-    }
+    public int SlotAt(ulong sequence) => FindChunk(sequence)?.SlotAt(sequence) ?? -1;
 
     /// <summary>
     /// Finds the first item at or after a sequence number, optionally filtered by state. <see cref="Hidden"/> items count as
@@ -195,168 +143,99 @@ internal sealed class SequenceQueue
             }
         }
 
-        return CountBefore(low);
+        return _root?.CountBefore(low) ?? 0;
     }
 
-    /// <summary>
-    /// Exclusive upper bound of the sequence numbers covered by the directory. It bounds scans when a corrupt snapshot claims a
-    /// far larger <see cref="Next"/>.
-    /// </summary>
-    private ulong DirectoryEnd => (_directoryBase + (ulong)_chunks.Length) << ChunkShift;
-
-    private static int ItemAt(int[]? slots, ulong sequence)
+    /// <summary>Completed comes just before <see cref="Hidden"/>, so that every filter is a range of tags.</summary>
+    private static int TagOf(JobState state) => state switch
     {
-        int index = (int)sequence & (ChunkSlots - 1);
-        return slots is not null && index < slots.Length ? slots[index] : 0;
-    }
+        JobState.Completed => (int)JobState.Cancelled,
+        JobState.Cancelled => (int)JobState.Completed,
+        _ => (int)state,
+    };
 
-    private static JobState StateOf(int item) => (JobState)(item >> StateShift);
-
-    /// <summary>Returns a mask that selects the packed counts of all matching states.</summary>
-    private static ulong StateMask(JobState state, bool skipHidden)
+    private ulong Append(int slot, int tag)
     {
-        ulong mask = state switch
+        Invariant.That(slot >= 0, "a queued slot exists");
+        ulong sequence = Next++;
+        if (_tail is null || !_tail.Covers(sequence))
         {
-            JobState.None => ulong.MaxValue,
-            JobState.Completed => CountMask(state) | CountMask(Hidden),
-            _ => CountMask(state),
-        };
-        return skipHidden ? mask & ~CountMask(Hidden) : mask;
-    }
-
-    private static bool Matches(ulong mask, int item) => item != 0 && (mask & CountUnit(StateOf(item))) != 0;
-
-    private static int SlotOf(int item) => (item & ((1 << StateShift) - 1)) - 1;
-
-    private static ulong CountUnit(JobState state) => 1UL << (CountBits * (int)state);
-
-    private static ulong CountMask(JobState state) => CountUnit(state) * ((1 << CountBits) - 1);
-
-    /// <summary>Visits the items of only one chunk.</summary>
-    private int CountBefore(ulong end)
-    {
-        int count = 0;
-        ulong lastChunk = end >> ChunkShift;
-        for (ulong chunk = First >> ChunkShift; chunk < lastChunk; chunk++)
-        {
-            for (ulong packed = _counts[(int)(chunk - _directoryBase)]; packed != 0; packed >>= CountBits)
+            if (_tail is { Count: 0 })
             {
-                count += (int)(packed & CountMask(JobState.None));
+                Release(_tail);
             }
+
+            _tail = GetOrAddChunk(sequence);
         }
 
-        for (ulong sequence = lastChunk << ChunkShift; sequence < end; sequence++)
-        {
-            count += SlotAt(sequence) >= 0 ? 1 : 0;
-        }
-
-        return count;
+        _tail.Add(sequence, slot, tag);
+        Count++;
+        return sequence;
     }
 
     private bool TryFind(bool isBackward, ulong from, out ulong sequence, out int slot, JobState state, bool skipHidden)
     {
-        ulong mask = StateMask(state, skipHidden);
-        ulong first = isBackward ? _firstHint : Math.Max(from, _firstHint);
-        ulong end = isBackward ? Math.Min(from, _endHint) : _endHint;
         sequence = Next;
         slot = -1;
-        while (slot < 0 && first < end)
+        if (Count == 0 || (isBackward ? from <= _root!.First : from > _root!.Last))
         {
-            ScanSteps++;
-            ulong current = isBackward ? end - 1 : first;
-            int[]? slots = ChunkOf(current, mask);
-            int item = ItemAt(slots, current);
-            if (Matches(mask, item))
-            {
-                sequence = current;
-                slot = SlotOf(item);
-            }
-            else if (isBackward)
-            {
-                end = slots is null ? SkipChunkBackward(current) : current;
-            }
-            else
-            {
-                first = slots is null ? SkipChunkForward(current, end) : current + 1;
-            }
+            return false;
         }
 
-        // Only an unfiltered scan from one end of the queue finds the item at that end.
-        bool isUnfiltered = mask == ulong.MaxValue;
-        if (isUnfiltered && !isBackward && from <= _firstHint)
+        var search = new Search(isBackward ? from - 1 : from, isBackward, MinTag: TagOf(state), MaxTag: TagOf(state));
+        if (state is JobState.None or JobState.Completed)
         {
-            _firstHint = sequence;
-        }
-        else if (isUnfiltered && isBackward && from >= _endHint)
-        {
-            _endHint = slot >= 0 ? sequence + 1 : Next;
+            search.MaxTag = TagOf(skipHidden ? JobState.Completed : Hidden);
         }
 
-        return slot >= 0;
+        Chunk? chunk = _recent is { } recent && recent.Covers(search.Sequence) ? recent.Find(ref search) : null;
+        chunk ??= _root.Find(ref search);
+        ScanSteps += search.Steps;
+        if (chunk is null)
+        {
+            return false;
+        }
+
+        _recent = chunk;
+        sequence = search.Sequence;
+        slot = chunk.SlotAt(sequence);
+        return true;
     }
 
-    /// <summary>Returns the start of the next chunk, or the end of the scan if that has left the directory.</summary>
-    private ulong SkipChunkForward(ulong sequence, ulong end) =>
-        sequence >= DirectoryEnd ? end : ((sequence >> ChunkShift) + 1) << ChunkShift;
-
-    /// <summary>Returns the end of the previous chunk in the directory.</summary>
-    private ulong SkipChunkBackward(ulong sequence) => Math.Min((sequence >> ChunkShift) << ChunkShift, DirectoryEnd);
-
-    /// <summary>Returns the chunk for a sequence number, or null if none of its items match the mask.</summary>
-    private int[]? ChunkOf(ulong sequence, ulong mask)
+    private Chunk? FindChunk(ulong sequence)
     {
-        ulong chunk = (sequence >> ChunkShift) - _directoryBase;
-        return chunk < (ulong)_chunks.Length && (_counts[(int)chunk] & mask) != 0 ? _chunks[(int)chunk] : null;
+        if (_recent is { } recent && recent.Covers(sequence))
+        {
+            return recent;
+        }
+
+        SequenceNode? node = _root is not null && _root.Covers(sequence) ? _root : null;
+        while (node is Branch branch)
+        {
+            node = branch.ChildAt(sequence);
+        }
+
+        var chunk = (Chunk?)node;
+        _recent = chunk;
+        return chunk;
     }
 
-    private void Put(ulong sequence, int slot, bool mayDropFront)
+    private Chunk GetOrAddChunk(ulong sequence)
     {
-        int chunk = EnsureCapacity(sequence >> ChunkShift, mayDropFront);
-        int index = (int)sequence & (ChunkSlots - 1);
-        ref int[]? slots = ref _chunks[chunk];
-        if (slots is null)
+        if (FindChunk(sequence) is not { } chunk)
         {
-            slots = _spare ?? [];
-            _spare = null;
+            chunk = new Chunk(sequence, _spare);
+            _spare = [];
+            _root = _root is null ? chunk : Branch.Join(_root, chunk);
         }
 
-        if (index >= slots.Length)
-        {
-            Array.Resize(ref slots, (int)Math.Clamp(2 * sequence, MinChunkSlots, ChunkSlots));
-        }
-
-        slots[index] = slot + 1;
-        _counts[chunk] += CountUnit(JobState.None);
-        Count++;
+        return chunk;
     }
 
-    /// <summary>
-    /// Makes room for a chunk and returns its directory index. Prefers dropping leading empty chunks to growing.
-    /// </summary>
-    private int EnsureCapacity(ulong chunk, bool mayDropFront)
+    private void Release(Chunk empty)
     {
-        if (mayDropFront && chunk - _directoryBase >= (ulong)_chunks.Length)
-        {
-            int leadingEmpty = Count == 0 ? _chunks.Length : Array.FindIndex(_chunks, slots => slots is not null);
-            if (leadingEmpty >= (_chunks.Length + 1) / 2)
-            {
-                ulong newBase = Count == 0 ? chunk : _directoryBase + (ulong)leadingEmpty;
-                _chunks.AsSpan(leadingEmpty).CopyTo(_chunks);
-                _counts.AsSpan(leadingEmpty).CopyTo(_counts);
-                _chunks.AsSpan(_chunks.Length - leadingEmpty).Clear();
-                _counts.AsSpan(_chunks.Length - leadingEmpty).Clear();
-                _directoryBase = newBase;
-            }
-        }
-
-        int index = checked((int)(chunk - _directoryBase));
-        if (index >= _chunks.Length)
-        {
-            int length = Math.Max(2 * _chunks.Length, index + 1);
-            Array.Resize(ref _chunks, length);
-            Array.Resize(ref _counts, length);
-        }
-
-        return index;
+        _spare = empty.Release();
+        _recent = null;
+        _root = (_root as Branch)?.Collapse();
     }
 }

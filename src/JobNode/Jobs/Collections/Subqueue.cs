@@ -8,15 +8,15 @@ namespace JobNode.Jobs.Collections;
 /// </summary>
 internal sealed class Subqueue
 {
-    /// <summary>Where the last search ended. Jobs mostly leave in order, so the next one usually ends there.</summary>
+    /// <summary>Where the last job was found. Jobs mostly leave oldest or newest first, so the next is usually near.</summary>
     private ulong _hint;
 
     public SequenceQueue Queue { get; } = new();
 
-    public void Remove(Table<JobRecord> jobs, int slot) => Queue.Remove(Seek(jobs, jobs[slot].Sequence), slot);
+    public void Remove(Table<JobRecord> jobs, int slot) => Queue.Remove(Find(jobs, slot), slot);
 
     public void MarkLeased(Table<JobRecord> jobs, int slot, bool isLeased) =>
-        Queue.SetState(Seek(jobs, jobs[slot].Sequence), isLeased ? SequenceQueue.Hidden : JobState.None);
+        Queue.SetState(Find(jobs, slot), isLeased ? SequenceQueue.Hidden : JobState.None);
 
     /// <summary>
     /// Converts a position in the shared queue to one in <see cref="Queue"/>. A job has no room for a second sequence number, so
@@ -26,13 +26,12 @@ internal sealed class Subqueue
     {
         ulong low = Queue.First;
         ulong high = Queue.Next;
-        ulong probe = Math.Max(low, Math.Min(_hint, high - 1));
         while (low < high)
         {
+            ulong probe = low + ((high - low) / 2);
             bool isFound = Queue.TryNext(probe, out ulong sequence, out int slot);
             if (isFound && jobs[slot].Sequence == position)
             {
-                _hint = sequence + 1;
                 return sequence;
             }
 
@@ -44,10 +43,16 @@ internal sealed class Subqueue
             {
                 high = probe;
             }
-
-            probe = low + ((high - low) / 2);
         }
 
         return low;
+    }
+
+    private ulong Find(Table<JobRecord> jobs, int slot)
+    {
+        bool isNeighbor = (Queue.TryNext(_hint + 1, out ulong sequence, out int found) && found == slot)
+            || (Queue.TryPrevious(_hint, out sequence, out found) && found == slot);
+        _hint = isNeighbor ? sequence : Seek(jobs, jobs[slot].Sequence);
+        return _hint;
     }
 }
