@@ -219,6 +219,24 @@ public sealed class LocalQueueTests
     }
 
     [Fact]
+    public void A_short_call_that_stalls_is_sampled_with_some_of_the_work_before_it()
+    {
+        TestQueue queue = Create(threads: 1);
+        queue.Add([NewJob(1, Endless)]);
+        Lanes lanes = _threads[0].Lanes;
+        queue.Exchange(0, lanes);
+        ulong steps = (ulong)(0.000_5 / lanes.Kernel.ExpectedSeconds(1, 1));
+        for (int call = 0; call < 2_000; call++)
+        {
+            lanes.OnAdvanced(steps, TimeSpan.FromMilliseconds(1));
+        }
+
+        lanes.OnAdvanced(steps, TimeSpan.FromSeconds(3));
+        Assert.Equal(3.25, lanes.Work.Time.TotalSeconds, tolerance: 0.01);
+        Assert.Equal(0.25, lanes.Work.ExpectedSeconds, tolerance: 0.01);
+    }
+
+    [Fact]
     public async Task A_job_that_was_sent_ahead_stands_by_until_a_long_one_leaves()
     {
         TestQueue queue = Create(threads: 1);

@@ -59,7 +59,7 @@ public sealed class RateMeterTests
     }
 
     [Fact]
-    public void The_capacity_tracks_the_actual_speed_and_is_kept_when_the_node_goes_idle()
+    public void The_capacity_tracks_the_actual_speed_and_outlasts_a_short_idle_time_but_not_a_long_one()
     {
         RateMeter meter = AfterSeconds(100, iterationsPerSecond: 10_000_000, threads: 1, speed: 0.2);
         Assert.Equal(10_000_000, meter.Throughput, 1.0);
@@ -69,8 +69,39 @@ public sealed class RateMeterTests
         }
 
         Assert.Equal(0, meter.Throughput);
-        Assert.InRange(meter.FullRate, 0.2 * Full, 0.202 * Full);
-        Assert.InRange(meter.ChainRate, 0.2 * Chain, 0.202 * Chain);
+        Assert.InRange(meter.FullRate, 0.198 * Full, 0.202 * Full);
+        Assert.InRange(meter.ChainRate, 0.198 * Chain, 0.202 * Chain);
+
+        meter.Sample(TimeSpan.FromSeconds(300), Work(100, 10_000_000, 0.2));
+        Assert.InRange(meter.FullRate, 0.95 * Full, Full);
+    }
+
+    [Theory]
+    [InlineData(6, 0, 0)]
+    [InlineData(100, 0, 0.004)]
+    [InlineData(100, 0.5, 0)]
+    public void The_capacity_recovers_under_jobs_that_are_too_short_to_sample(int busySeconds, double speed, double sampled)
+    {
+        RateMeter meter = AfterSeconds(busySeconds, iterationsPerSecond: 0, threads: 1, speed);
+        Assert.Equal(speed, meter.RelativeRate, tolerance: 0.01);
+        for (uint second = 1; second <= 15; second++)
+        {
+            meter.Sample(
+                TimeSpan.FromSeconds(busySeconds + second),
+                (1_000 * second, TimeSpan.FromSeconds(busySeconds + (second * sampled)),
+                    (busySeconds * speed) + (second * sampled)));
+        }
+
+        Assert.InRange(meter.RelativeRate, 0.95, 1);
+    }
+
+    [Fact]
+    public void One_busy_thread_of_many_keeps_the_capacity_current()
+    {
+        RateMeter meter = AfterSeconds(600, iterationsPerSecond: 0, threads: 64, speed: 0.5);
+        Assert.Equal(0.5, meter.RelativeRate, tolerance: 0.01);
+        meter.Sample(TimeSpan.FromSeconds(690), (0, TimeSpan.FromSeconds(690), 300 + 90));
+        Assert.InRange(meter.RelativeRate, 0.95, 1);
     }
 
     private static RateMeter AfterSeconds(int seconds, double iterationsPerSecond, int threads, double speed)

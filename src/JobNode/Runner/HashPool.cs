@@ -10,9 +10,6 @@ internal sealed partial class HashPool : LocalQueue, IDisposable
     /// <summary>The target duration of a kernel call, which bounds how long a thread takes to react to changes.</summary>
     private static readonly TimeSpan Quantum = TimeSpan.FromMilliseconds(3);
 
-    /// <summary>A kernel call that takes longer than this is considered stalled, waiting for a core.</summary>
-    private static readonly TimeSpan MinStall = TimeSpan.FromMilliseconds(100);
-
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>The timestamp at which each thread began its current kernel call; 0 between calls.</summary>
@@ -60,7 +57,7 @@ internal sealed partial class HashPool : LocalQueue, IDisposable
     /// </summary>
     public TimeSpan Stalled => _calledAt
         .Select(at => at == 0 ? TimeSpan.Zero : Stopwatch.GetElapsedTime(at))
-        .Where(time => time > MinStall)
+        .Where(time => time > Lanes.MinStall)
         .Aggregate(TimeSpan.Zero, (sum, time) => sum + time);
 
     /// <summary>Stops all threads. Their jobs keep their progress.</summary>

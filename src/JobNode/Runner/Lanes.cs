@@ -10,7 +10,16 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     /// <summary>The timing of shorter kernel calls reflects context switches more than hashing speed.</summary>
     private const double MinSampleSeconds = 0.001;
 
+    /// <summary>Work from long before a stall must not hide that the node is starved now.</summary>
+    private const double MaxUnsampledSeconds = 0.25;
+
     private readonly Chain[] _chains = new Chain[kernels.Max(kernel => kernel.Lanes)];
+
+    /// <summary>The expected duration of the calls since the last sample.</summary>
+    private double _unsampledSeconds;
+
+    /// <summary>A kernel call that takes longer than this is considered stalled, waiting for a core.</summary>
+    public static TimeSpan MinStall { get; } = TimeSpan.FromMilliseconds(100);
 
     public HashFunction Function { get; private set; } = HashFunction.Baseline;
 
@@ -72,10 +81,17 @@ internal sealed class Lanes(params ChainLanes[] kernels)
         double expected = Kernel.ExpectedSeconds(Active, steps);
         (ulong iterations, TimeSpan time, double expectedSeconds) = Work;
         iterations += steps * (ulong)Active;
-        if (expected >= MinSampleSeconds)
+        if (expected >= MinSampleSeconds || elapsed > MinStall)
         {
-            time += elapsed;
-            expectedSeconds += expected;
+            // Of short calls, only the stalled ones are sampled. Without the work between them, the speed would seem to be 0.
+            double between = expected < MinSampleSeconds ? _unsampledSeconds : 0;
+            time += elapsed + TimeSpan.FromSeconds(between);
+            expectedSeconds += expected + between;
+            _unsampledSeconds = 0;
+        }
+        else
+        {
+            _unsampledSeconds = Math.Min(_unsampledSeconds + expected, MaxUnsampledSeconds);
         }
 
         Work = (iterations, time, expectedSeconds);
