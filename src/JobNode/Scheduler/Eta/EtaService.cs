@@ -50,7 +50,7 @@ internal sealed partial class EtaService(
                 catch (Exception error) when (error is not OperationCanceledException)
                 {
                     // ETAs are not essential, so a failure must not stop the leader.
-                    scheduler.Eta = null;
+                    ClearEstimates();
                     LogFailed(logger, error);
                 }
 
@@ -59,7 +59,7 @@ internal sealed partial class EtaService(
         }
         finally
         {
-            scheduler.Eta = null;
+            ClearEstimates();
         }
     }
 
@@ -72,7 +72,7 @@ internal sealed partial class EtaService(
         if (jobs.Read(tables => tables.Queues.Pending.Count) == 0
             || await scheduler.QueryAsync(ReadDispatcher, leading) is not { } state)
         {
-            scheduler.Eta = null;
+            ClearEstimates();
             return TimeSpan.Zero;
         }
 
@@ -104,6 +104,12 @@ internal sealed partial class EtaService(
             work += time.GetElapsedTime(startedAt);
             return result;
         }
+    }
+
+    private void ClearEstimates()
+    {
+        scheduler.Eta = null;
+        _overhead.Interrupt();
     }
 
     private async Task IdleAsync(TimeSpan work, Premises before, CancellationToken leading)

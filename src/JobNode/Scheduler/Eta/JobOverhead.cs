@@ -6,7 +6,7 @@ namespace JobNode.Scheduler.Eta;
 /// </summary>
 internal sealed class JobOverhead
 {
-    /// <summary>Smaller samples are too noisy.</summary>
+    /// <summary>Smaller samples are too noisy to raise the overhead. They may lower it, or it would outlast its cause.</summary>
     private const ulong MinJobs = 200;
 
     private (TimeSpan At, ulong Finished, double Rate) _last;
@@ -21,13 +21,17 @@ internal sealed class JobOverhead
     public void Update(TimeSpan now, ulong finished, double rate)
     {
         ulong jobs = finished - _last.Finished;
-        if (rate > 0 && _last.Rate > 0 && jobs >= MinJobs)
+        if (rate > 0 && _last.Rate > 0 && jobs > 0)
         {
             // Apply only half of the error, because one interval may be an outlier.
             double taken = (now - _last.At).TotalSeconds / jobs;
-            Seconds = Math.Max(0, Seconds + ((taken - (1 / _last.Rate)) / 2));
+            double limit = jobs >= MinJobs ? taken : Math.Min(taken, Seconds);
+            Seconds = Math.Clamp(Seconds + ((taken - (1 / _last.Rate)) / 2), 0, limit);
         }
 
         _last = (now, finished, rate);
     }
+
+    /// <summary>Call this when the simulations stop. The time until the next one says nothing about the cost of a job.</summary>
+    public void Interrupt() => _last = default;
 }
