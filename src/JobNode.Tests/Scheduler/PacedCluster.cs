@@ -44,6 +44,9 @@ internal sealed class PacedCluster(int seed = 1, double verifyShare = 0)
     /// <summary>Stands for an overloaded leader: it handles only one in this many steps.</summary>
     public int Slowdown { get; set; } = 1;
 
+    /// <summary>How much faster than <see cref="LaneRate"/> the lanes are. The lengths of jobs are given without it.</summary>
+    public double Speedup { get; init; } = 1;
+
     public long ProgressReports { get; private set; }
 
     public double Now => _steps * Step.TotalSeconds;
@@ -56,7 +59,7 @@ internal sealed class PacedCluster(int seed = 1, double verifyShare = 0)
     {
         for (int i = 0; i < workers; i++)
         {
-            var jobs = new TimedJobs(cores, lanesPerCore, LaneRate, () => Now)
+            var jobs = new TimedJobs(cores, lanesPerCore, Speedup * LaneRate, () => Now)
             {
                 OnWork = (chain, seconds) => Find(chain.Id)?.Seconds += seconds,
             };

@@ -14,6 +14,9 @@ internal sealed class SchedulerSimulation
 {
     private const double Endless = 1e6;
 
+    /// <summary>The SHA extensions have two lanes, in which even a long job may end before the leader can answer.</summary>
+    public const double TwoLaneSpeedup = 5.0 / 3;
+
     /// <summary>Each size is next to a threshold: a second runner, or an interval of <see cref="Pacing"/>.</summary>
     private static readonly int[] _usualSizes = [1, 2, 2, 3, 15, 16, 16, 17, 17, 31, 32, 63, 64];
     private static readonly int[] _largeSizes = [127, 128, 255, 256, 511, 512];
@@ -38,7 +41,7 @@ internal sealed class SchedulerSimulation
         _random = new Random(seed);
         int workers = Draw(_random.Next(12) == 0 ? _largeSizes : _usualSizes);
         _cores = workers < 20 ? Draw(1, 1, 2) : 1;
-        _lanesPerCore = workers < 20 ? Draw(4, 16) : 4;
+        _lanesPerCore = workers < 20 ? Draw(2, 4, 16) : Draw(2, 4);
         if (workers is 15 or 16 && _random.Next(8) == 0)
         {
             // The reports slow down from 5,000 running jobs.
@@ -47,7 +50,7 @@ internal sealed class SchedulerSimulation
         }
 
         double verifyShare = Draw(0, 0.001, 0.02);
-        _cluster = new PacedCluster(seed, verifyShare);
+        _cluster = new PacedCluster(seed, verifyShare) { Speedup = _lanesPerCore == 2 ? TwoLaneSpeedup : 1 };
 
         // Nodes without hash threads count toward the thresholds too.
         int computing = Math.Min(workers, Draw(2, workers, workers));

@@ -5,14 +5,19 @@ namespace JobNode.Scheduler.Runners;
 /// (<see cref="Pacing"/>), and they stand by on the runner until a lane is free.
 /// </summary>
 /// <remarks>
-/// A lane must count only once, both for the runner's capacity and for a client's share. So each job has a claim on the lanes. A
-/// started job claims one until it is about to end, when its successor takes over the claim. A successor that is shorter than
-/// the wait for the leader claims that fraction of a lane, so enough of them stand by to cover the wait.
+/// <para>A lane must count only once, both for the runner's capacity and for a client's share. So each job has a claim on the
+/// lanes. A started job claims one until it is about to end, when its successor takes over the claim. A successor that is shorter
+/// than the wait for the leader claims that fraction of a lane, so enough of them stand by to cover the wait.</para>
+/// <para>The last successor seldom fits exactly, so a single lane may be claimed almost twice. The successors' clients therefore
+/// divide the lanes that the started jobs leave, in proportion to their claims.</para>
 /// </remarks>
 internal sealed class Lookahead(RunnerLanes lanes)
 {
     /// <summary>Claims are multiples of a power of two, so that their sums are exact.</summary>
     private const double ClaimStep = 1.0 / 64;
+
+    /// <summary>A change of the weight visits all successors. It is coarse enough to stay at 1 where there are many.</summary>
+    private const double WeightStep = 1.0 / 32;
 
     private readonly Dictionary<DispatchedJob, Assignment> _assignments = [];
 
@@ -23,6 +28,10 @@ internal sealed class Lookahead(RunnerLanes lanes)
     private readonly PriorityQueue<Assignment, long> _watched = new();
 
     private long _tick;
+    private double _standbyClaims;
+
+    /// <summary>The fraction of a successor's claim that counts in its client's share.</summary>
+    private double _standbyWeight = 1;
 
     public IReadOnlyCollection<DispatchedJob> Jobs => _assignments.Keys;
 
@@ -44,13 +53,16 @@ internal sealed class Lookahead(RunnerLanes lanes)
         if (hasFreeLane)
         {
             Start(assignment);
-            return;
+        }
+        else
+        {
+            assignment.Standby = _standby.AddLast(assignment);
+            double wait = lanes.Runner.Pacing.LookaheadSeconds;
+            double seconds = SecondsLeft(job);
+            SetClaim(assignment, seconds < wait ? Math.Ceiling(seconds / wait / ClaimStep) * ClaimStep : 1);
         }
 
-        assignment.Standby = _standby.AddLast(assignment);
-        double wait = lanes.Runner.Pacing.LookaheadSeconds;
-        double seconds = SecondsLeft(job);
-        SetClaim(assignment, seconds < wait ? Math.Ceiling(seconds / wait / ClaimStep) * ClaimStep : 1);
+        WeighSuccessors();
     }
 
     public void Remove(DispatchedJob job)
@@ -65,9 +77,12 @@ internal sealed class Lookahead(RunnerLanes lanes)
         while (Started < lanes.Speed.Lanes && _standby.First?.Value is { } next)
         {
             _standby.RemoveFirst();
+            SetClaim(next, 0);
             next.Standby = null;
             Start(next);
         }
+
+        WeighSuccessors();
     }
 
     /// <summary>Call this when a job's progress has been reported.</summary>
@@ -76,6 +91,7 @@ internal sealed class Lookahead(RunnerLanes lanes)
         if (_assignments.GetValueOrDefault(job) is { Standby: null, Claim: > 0 } assignment)
         {
             Watch(assignment);
+            WeighSuccessors();
         }
     }
 
@@ -86,6 +102,8 @@ internal sealed class Lookahead(RunnerLanes lanes)
         {
             SetClaim(_watched.Dequeue(), 0);
         }
+
+        WeighSuccessors();
     }
 
     private void Start(Assignment assignment)
@@ -118,9 +136,33 @@ internal sealed class Lookahead(RunnerLanes lanes)
 
     private void SetClaim(Assignment assignment, double claim)
     {
-        ClaimedLanes += claim - assignment.Claim;
-        assignment.Job.ClientQueues.ClaimLanes(claim - assignment.Claim);
+        double change = claim - assignment.Claim;
         assignment.Claim = claim;
+        ClaimedLanes += change;
+        if (assignment.Standby is not null)
+        {
+            _standbyClaims += change;
+            change *= _standbyWeight;
+        }
+
+        assignment.Job.ClientQueues.ClaimLanes(change);
+    }
+
+    private void WeighSuccessors()
+    {
+        double excess = Math.Clamp(ClaimedLanes - lanes.Speed.Lanes, 0, _standbyClaims);
+        double weight = excess > 0 ? 1 - (Math.Round(excess / _standbyClaims / WeightStep) * WeightStep) : 1;
+        if (weight.Equals(_standbyWeight))
+        {
+            return;
+        }
+
+        foreach (Assignment successor in _standby)
+        {
+            successor.Job.ClientQueues.ClaimLanes(successor.Claim * (weight - _standbyWeight));
+        }
+
+        _standbyWeight = weight;
     }
 
     /// <summary>A job that returns to the runner gets a new one, so an old entry of <see cref="_watched"/> is harmless.</summary>
