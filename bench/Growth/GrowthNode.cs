@@ -55,6 +55,29 @@ internal sealed partial class GrowthNode(PublishedCluster cluster, GrowthState s
 
     public Task<string> ReadOpenApiAsync() => _http.GetStringAsync("/openapi.json");
 
+    /// <summary>
+    /// Lets jobs pass, of which a fifth are cancelled and the others pulled, and then adds new results. A snapshot cannot stand
+    /// in for this, because a node rebuilds its indexes from one without their gaps.
+    /// </summary>
+    public async Task AgeAsync(int jobs)
+    {
+        const int JobsPerRound = 20_000, Fifth = JobsPerRound / 5;
+        for (int passed = 0; passed < jobs; passed += JobsPerRound)
+        {
+            await LeaveJobsAsync();
+            await EnqueueAsync(Fifth, "iterations=1e12&batch=mistake");
+            await SendAsync(new("DELETE /batches/{name}") { Parameter = "mistake" });
+            await EnqueueAsync(4 * Fifth, "iterations=1&batch=stream");
+            for (int pull = 0; pull < 4; pull++)
+            {
+                await SendAsync(new("POST /pullCompleted", "", GrowthRequest.Large, $"top={Fifth}&batch=stream"));
+            }
+        }
+
+        await LeaveJobsAsync();
+        await EnqueueAsync(JobsPerRound, "iterations=1&batch=stream");
+    }
+
     /// <summary>Repeats a request for a moment, while another client enqueues.</summary>
     public async Task<GrowthCost> MeasureAsync(GrowthRequest request)
     {
@@ -93,6 +116,18 @@ internal sealed partial class GrowthNode(PublishedCluster cluster, GrowthState s
         """^jobnode_state_lock_hold_duration_seconds_bucket\{.*le="(?<bound>[^"]+)"\} (?<count>\d+)""",
         RegexOptions.Multiline | RegexOptions.ExplicitCapture)]
     private static partial Regex HoldBuckets();
+
+    /// <summary>Adds a job that stays pending, a paused one, a leased result and one that nobody pulls.</summary>
+    private async Task LeaveJobsAsync()
+    {
+        await EnqueueAsync(1, "iterations=1e12&batch=stream");
+        await EnqueueAsync(1, "iterations=1e12&batch=later");
+        await EnqueueAsync(2, "iterations=1&batch=forgotten");
+        await SendAsync(new("POST /pullCompleted", "", GrowthRequest.Large, "top=1&batch=forgotten&order=newest&lease=1h"));
+    }
+
+    private Task EnqueueAsync(int jobs, string query) =>
+        SendAsync(new("POST /jobs", "", GrowthRequest.Large, query) { Body = GrowthRequest.JobLines(jobs) });
 
     private async Task<double> MeasureCpuAsync(GrowthRequest request)
     {

@@ -60,11 +60,11 @@ internal sealed record GrowthRequest(string Route, string Case = "", string Clie
         new("GET /backup") { Times = 1 },
         new("PUT /enqueue", "", Small, "iterations=1e12&batch=course") { Body = "x" },
         new("POST /enqueue", "", Large, "iterations=1") { Body = "x" },
-        new("POST /jobs", "1,000 jobs", Large, "iterations=1e12")
-        {
-            Body = string.Concat(Enumerable.Repeat("{\"text\":\"x\"}\n", 1_000)),
-        },
+        new("POST /jobs", "1,000 jobs", Large, "iterations=1e12") { Body = JobLines(1_000) },
         new("POST /pullCompleted", "4,096 results", Operator, "top=4096") { Times = 3 },
+        new("POST /pullCompleted", "1,000, newest first", Large, "top=1000&order=newest") { Times = 5 },
+        new("POST /pullCompleted", "1,000 of a batch", Large, "top=1000&batch=stream") { Times = 5 },
+        new("POST /pullCompleted", "one of a batch", Large, "top=1&batch=stream"),
         new("POST /pullCompleted", "own part of a batch", Large, "top=1&batch=course"),
         new("POST /pullCompleted", "empty", Large, "top=1&batch=backlog"),
         new("POST /pullCompleted", "a reused key", Large, "top=1&lease=1h") { Key = LeaseKey },
@@ -115,6 +115,8 @@ internal sealed record GrowthRequest(string Route, string Case = "", string Clie
     public int Times { get; init; } = 15;
 
     public bool StopsNode { get; init; }
+
+    public static string JobLines(int count) => string.Concat(Enumerable.Repeat("{\"text\":\"x\"}\n", count));
 
     /// <summary>A long name that differs from the others only near its end, which is the worst case for a suggestion.</summary>
     public static string OrderName(int order) => $"{new string('n', 130)}.order-{order}";
