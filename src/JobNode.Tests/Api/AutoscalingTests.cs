@@ -106,14 +106,14 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
         Assert.InRange(cluster.MaxLatency, lostAt, target + cluster.LaunchDelay);
     }
 
-    /// <summary>Each stream keeps the voters and 17 workers busy.</summary>
+    /// <summary>Each stream keeps the voters and 17 workers busy. The group dips once the first backlog is gone.</summary>
     [Theory]
-    [InlineData(100, 2e8, 1)]
-    [InlineData(20, 1e9, 1)]
-    [InlineData(8, 2.5e9, 1)]
-    [InlineData(8, 2.5e9, 2.5)]
+    [InlineData(100, 2e8, 1, 16)]
+    [InlineData(20, 1e9, 1, 13)]
+    [InlineData(8, 2.5e9, 1, 16)]
+    [InlineData(8, 2.5e9, 2.5, 15)]
     [SystemTest]
-    public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(int jobs, double iterations, double speedup)
+    public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(int jobs, double iterations, double speedup, int floor)
     {
         var cluster = new AutoscaledCluster { ChainSpeedup = speedup };
         while (cluster.Now < 3_600)
@@ -125,6 +125,7 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
         Print(cluster);
         Assert.InRange(cluster.MaxLatency, 1, cluster.DrainTarget + cluster.LaunchDelay);
         Assert.InRange(cluster.Desired.Max(), 17, 26);
+        Assert.All(cluster.Desired[30..], workers => Assert.InRange(workers, floor, 20));
         Assert.All(cluster.Desired[45..], workers => Assert.InRange(workers, 15, 20));
     }
 
