@@ -135,6 +135,7 @@ internal sealed class TimedJobs(int cores, int lanesPerCore, double laneRate, Fu
             SetDone(chain, chain.Iterations);
             Finished++;
             ReportFinished(chain);
+            Flush();
         }
     }
 

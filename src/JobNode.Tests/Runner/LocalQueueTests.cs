@@ -169,6 +169,45 @@ public sealed class LocalQueueTests
     }
 
     [Fact]
+    public async Task Results_are_collected_behind_a_backlog_for_a_bounded_time_and_less_as_it_shrinks()
+    {
+        int lanes = Kernel.Baseline.Lanes;
+        TestQueue queue = Create(threads: 1);
+        queue.Add(Enumerable.Range(1, 64 * lanes).Select(id => NewJob(id, 20)));
+        List<int> turnsPerMessage = [];
+        for (int turn = 0; turn <= 64; turn++)
+        {
+            Turn(queue);
+            turnsPerMessage.Add((await TakeFinishedAsync(queue)).Finished.Count / lanes);
+        }
+
+        Assert.Equal([16, 16, 16, 8, 4, 2, 1, 1], turnsPerMessage.Where(turns => turns > 0));
+    }
+
+    [Theory]
+    [InlineData(20, Endless)]
+    [InlineData(Endless, 100_000)]
+    public async Task A_result_does_not_wait_if_its_job_or_those_of_the_backlog_are_long(ulong iterations, ulong others)
+    {
+        TestQueue queue = Create(threads: 1);
+        queue.Add([new ChainState(NewJob(1, iterations)) { Done = iterations - 1 }]);
+        queue.Add(Enumerable.Range(2, 100).Select(id => NewJob(id, others)));
+        RunTurns(queue, 2);
+        Assert.Equal(1, Number(Assert.Single((await TakeFinishedAsync(queue)).Finished)));
+    }
+
+    [Fact]
+    public async Task A_heartbeat_releases_the_results_that_a_starved_thread_has_collected()
+    {
+        TestQueue queue = Create(threads: 1);
+        queue.Add(Enumerable.Range(1, 100).Select(id => NewJob(id, 20)));
+        RunTurns(queue, 2);
+        Assert.Empty((await TakeFinishedAsync(queue)).Finished);
+        queue.TakeProgress();
+        Assert.Equal(Kernel.Baseline.Lanes, (await TakeFinishedAsync(queue)).Finished.Count);
+    }
+
+    [Fact]
     public void Progress_is_reported_only_once()
     {
         TestQueue queue = Create(threads: 1);

@@ -55,11 +55,14 @@ internal sealed class Chain(ChainState job, long order)
     /// <summary>Whether progress was published since the last <see cref="TakeProgress"/>.</summary>
     public bool HasProgress => _published.Done > _sentDone;
 
-    /// <summary>Returns the state as of the last <see cref="Publish"/> and marks it as sent.</summary>
+    /// <summary>Returns the state as of the last <see cref="Publish"/>.</summary>
+    public ChainState ToMessage() => _published.ToMessage(Id);
+
+    /// <summary>Like <see cref="ToMessage"/>, but marks the state as sent.</summary>
     public ChainState TakeProgress()
     {
         _sentDone = _published.Done;
         SilentHeartbeats = 0;
-        return _published.ToMessage(Id);
+        return ToMessage();
     }
 }

@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using Google.Protobuf;
+using Google.Protobuf.Collections;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
@@ -13,17 +14,17 @@ namespace JobNode.Runner;
 internal abstract class HeldJobs
 {
     private readonly Dictionary<JobId, Chain> _chains = [];
-    private readonly Dictionary<JobId, ChainState> _unacked = [];
+    private readonly Dictionary<JobId, Chain> _unacked = [];
 
     /// <summary>The chains that stand by, by <see cref="HashFunction.Index"/>.</summary>
     private readonly StandbyChains[] _standby;
 
-    /// <summary>This is signaled while the outbox has something to send.</summary>
+    /// <summary>This is signaled while the outbox has something that must not wait.</summary>
     private readonly Channel<bool> _outboxSignal = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
-    /// <summary>Results, and the final progress of dropped jobs.</summary>
-    private FromRunner _outbox = new();
+    /// <summary>The finished and the dropped chains that have yet to be reported. They no longer change.</summary>
+    private List<Chain> _outbox = [];
     private long _added;
     private long _heartbeats;
 
@@ -34,6 +35,8 @@ internal abstract class HeldJobs
     /// <summary>Guards all state, also that of subclasses. Protected methods are called under it.</summary>
     protected Lock Gate { get; } = new();
 
+    protected int OutboxCount => _outbox.Count;
+
     /// <summary>Adds jobs. Idempotent: an unfinished duplicate is ignored, and a finished one has its result resent.</summary>
     public void Add(IEnumerable<ChainState> jobs)
     {
@@ -42,10 +45,10 @@ internal abstract class HeldJobs
             foreach (ChainState job in jobs)
             {
                 JobId id = JobId.From(job.Id);
-                if (_unacked.TryGetValue(id, out ChainState? result))
+                if (_unacked.TryGetValue(id, out Chain? finished))
                 {
-                    _outbox.Finished.Add(result);
-                    _outboxSignal.Writer.TryWrite(true);
+                    _outbox.Add(finished);
+                    Flush();
                 }
                 else if (!_chains.ContainsKey(id))
                 {
@@ -112,12 +115,21 @@ internal abstract class HeldJobs
     /// <summary>Like <see cref="TakeFinishedAsync"/>, but the message may be empty.</summary>
     public FromRunner TakeFinished()
     {
+        List<Chain> ended;
         lock (Gate)
         {
-            FromRunner message = _outbox;
-            _outbox = new FromRunner();
-            return message;
+            ended = _outbox;
+            _outbox = [];
         }
+
+        var message = new FromRunner();
+        foreach (Chain chain in ended)
+        {
+            RepeatedField<ChainState> list = chain.Left == 0 ? message.Finished : message.Progress;
+            list.Add(chain.ToMessage());
+        }
+
+        return message;
     }
 
     /// <summary>Returns the progress for one heartbeat. The jobs take turns, so that the leader's load is even.</summary>
@@ -126,6 +138,8 @@ internal abstract class HeldJobs
     {
         lock (Gate)
         {
+            // A hash thread that other processes starve may not return to its collected results for seconds.
+            Flush();
             List<ChainState> progress = [];
             long turn = _heartbeats % heartbeatsPerReport;
             _heartbeats++;
@@ -151,14 +165,14 @@ internal abstract class HeldJobs
     {
         lock (Gate)
         {
-            _outbox.Finished.Clear();
+            _outbox.RemoveAll(chain => chain.Left == 0);
             return new FromRunner
             {
                 Node = node,
 
                 // From the order, the leader tells which chains stand by.
                 Assigned = { _chains.Values.OrderBy(chain => chain.Order).Select(chain => chain.TakeProgress()) },
-                Finished = { _unacked.Values },
+                Finished = { _unacked.Values.Select(chain => chain.ToMessage()) },
             };
         }
     }
@@ -172,7 +186,19 @@ internal abstract class HeldJobs
     /// <summary>Lets idle lanes take the chains that have been started.</summary>
     protected abstract void WakeIdle();
 
-    /// <summary>Reports a result. If the chain was dropped just as it finished, the leader decides whether it counts.</summary>
+    /// <summary>Lets the session send what the outbox has collected.</summary>
+    protected void Flush()
+    {
+        if (_outbox.Count > 0)
+        {
+            _outboxSignal.Writer.TryWrite(true);
+        }
+    }
+
+    /// <summary>
+    /// Reports a result with the next <see cref="Flush"/>. If the chain was dropped just as it finished, the leader decides
+    /// whether it counts.
+    /// </summary>
     protected void ReportFinished(Chain chain)
     {
         if (!chain.IsDropped)
@@ -182,17 +208,15 @@ internal abstract class HeldJobs
         }
 
         chain.Publish();
-        ChainState result = chain.TakeProgress();
-        _unacked[chain.Id] = result;
-        _outbox.Finished.Add(result);
-        _outboxSignal.Writer.TryWrite(true);
+        _unacked[chain.Id] = chain;
+        _outbox.Add(chain);
     }
 
     /// <summary>Reports a dropped chain's final progress, so that another runner can resume from there.</summary>
     protected void ReportDropped(Chain chain)
     {
         chain.Publish();
-        _outbox.Progress.Add(chain.TakeProgress());
-        _outboxSignal.Writer.TryWrite(true);
+        _outbox.Add(chain);
+        Flush();
     }
 }

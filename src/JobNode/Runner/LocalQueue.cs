@@ -18,6 +18,8 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     /// <summary>Each thread's <see cref="Lanes"/>, as of its last exchange.</summary>
     private readonly (HashFunction? Function, int Active, int Busy)[] _threads = new (HashFunction?, int, int)[threads];
 
+    /// <summary>The time that all threads together have hashed since they last flushed their results.</summary>
+    private TimeSpan _sinceFlush;
     private volatile int _waitingCount;
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
 
@@ -71,8 +73,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
                 _work.Time + lanes.Work.Time,
                 _work.ExpectedSeconds + lanes.Work.ExpectedSeconds);
             lanes.Work = default;
-            lanes.Ended.ForEach(Complete);
-            lanes.Ended.Clear();
+            ReportEnded(lanes);
             foreach (Chain chain in lanes.Chains)
             {
                 chain.Publish();
@@ -91,10 +92,13 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         }
     }
 
+    /// <summary>Whether more short chains of a thread's function wait than the node has lanes. It needs no lock.</summary>
+    protected bool HasBacklog(Lanes lanes) => _waiting[lanes.Function.Index].ShortCount > _threads.Length * lanes.Kernel.Lanes;
+
     protected override void Start(Chain chain)
     {
         _waiting[chain.Function.Index].Assigned++;
-        Enqueue(chain);
+        Enqueue(chain, isNew: true);
     }
 
     protected override void Stop(Chain chain)
@@ -116,6 +120,29 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             {
                 WakeEvents[thread].Set();
             }
+        }
+    }
+
+    /// <summary>
+    /// Reports a thread's ended chains, at the pace of the backlog. A message and its log entry cost as much as thirty short
+    /// jobs, so their results are collected while even more of them wait, and the leader need not send others yet.
+    /// </summary>
+    private void ReportEnded(Lanes lanes)
+    {
+        bool mayWait = true;
+        foreach (Chain chain in lanes.Ended)
+        {
+            Complete(chain);
+            mayWait &= chain.IsShort && HasBacklog(lanes) && OutboxCount < _waiting[lanes.Function.Index].ShortCount;
+        }
+
+        lanes.Ended.Clear();
+        _sinceFlush += lanes.Elapsed;
+        bool isOverdue = OutboxCount > 0 && _sinceFlush >= _threads.Length * SchedulingPolicy.MaxResultDelay;
+        if (!mayWait || isOverdue)
+        {
+            _sinceFlush = TimeSpan.Zero;
+            Flush();
         }
     }
 
@@ -216,13 +243,13 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
 
             chain.Publish();
-            Enqueue(chain);
+            Enqueue(chain, isNew: false);
         }
     }
 
-    private void Enqueue(Chain chain)
+    private void Enqueue(Chain chain, bool isNew)
     {
-        _waiting[chain.Function.Index].Enqueue(chain);
+        _waiting[chain.Function.Index].Enqueue(chain, isNew);
         _waitingCount++;
     }
 

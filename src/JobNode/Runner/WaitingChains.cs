@@ -9,12 +9,18 @@ internal sealed class WaitingChains
     private readonly Queue<Chain> _all = new();
 
     /// <summary>
-    /// The short chains in <see cref="_all"/>. Whenever one reaches the front, the earliest assigned runs in its place, so that
-    /// short jobs finish in the leader's order instead of all at once.
+    /// The short chains in <see cref="_all"/> that have had no lane yet. Whenever a short one reaches the front, the earliest
+    /// assigned runs in its place, so that short jobs finish in the leader's order instead of all at once.
     /// </summary>
-    private readonly PriorityQueue<Chain, long> _short = new();
+    private readonly Queue<Chain> _newShort = new();
+
+    /// <summary>The other short chains, which were all assigned before the new ones.</summary>
+    private readonly PriorityQueue<Chain, long> _preemptedShort = new();
 
     public int Count { get; private set; }
+
+    /// <summary>The part of <see cref="Count"/> that is short.</summary>
+    public int ShortCount { get; private set; }
 
     /// <summary>The number of the function's chains on this node, whether waiting or in a lane.</summary>
     public int Assigned { get; set; }
@@ -25,14 +31,24 @@ internal sealed class WaitingChains
     /// <summary>The seconds of hashing that it has had, divided by its share. The function with the least runs next.</summary>
     public double VirtualTime { get; set; }
 
-    public void Enqueue(Chain chain)
+    public void Enqueue(Chain chain, bool isNew)
     {
         chain.IsWaiting = true;
         _all.Enqueue(chain);
         Count++;
-        if (chain.IsShort)
+        if (!chain.IsShort)
         {
-            _short.Enqueue(chain, chain.Order);
+            return;
+        }
+
+        ShortCount++;
+        if (isNew)
+        {
+            _newShort.Enqueue(chain);
+        }
+        else
+        {
+            _preemptedShort.Enqueue(chain, chain.Order);
         }
     }
 
@@ -40,6 +56,10 @@ internal sealed class WaitingChains
     {
         chain.IsWaiting = false;
         Count--;
+        if (chain.IsShort)
+        {
+            ShortCount--;
+        }
     }
 
     /// <summary>Returns null if no chain is waiting.</summary>
@@ -47,9 +67,9 @@ internal sealed class WaitingChains
     {
         while (_all.TryDequeue(out Chain? chain))
         {
-            if (chain.IsShort)
+            if (chain.IsShort && !_preemptedShort.TryDequeue(out chain, out _))
             {
-                chain = _short.Dequeue();
+                chain = _newShort.Dequeue();
             }
 
             if (chain.IsWaiting)

@@ -13,8 +13,8 @@ internal static class SchedulingPolicy
     /// </summary>
     public const ulong MaxShortIterations = 1_000_000;
 
-    /// <summary>A runner prefetches enough short jobs to stay busy for this long.</summary>
-    public const double ShortPrefetchSeconds = 0.2;
+    /// <summary>A runner prefetches enough short jobs to stay busy for this long. A new job waits behind them.</summary>
+    public const double ShortPrefetchSeconds = 0.18;
 
     /// <summary>The minimum prefetch per lane, so that a runner does not run dry if its speed is underestimated.</summary>
     public const double MinShortIterationsPerLane = 2_000;
@@ -80,6 +80,9 @@ internal static class SchedulingPolicy
 
     /// <summary>The time slice within a runner: after this long in a lane, a chain yields to a waiting one.</summary>
     public static readonly TimeSpan LaneSlice = TimeSpan.FromMilliseconds(64);
+
+    /// <summary>A runner with a backlog of short jobs collects their results for at most this long.</summary>
+    public static readonly TimeSpan MaxResultDelay = TimeSpan.FromMilliseconds(16);
 
     /// <summary>How often the dispatcher considers preemption, and the lanes that will soon be free.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
