@@ -19,6 +19,10 @@ public sealed class IdleThreadTests
         Assert.False(RunsInline(expectedMs: 0.2, idleMs: 0.19));
     }
 
+    [Fact]
+    public void Work_that_is_shorter_than_its_handover_always_runs_inline() =>
+        Assert.True(RunsInline(expectedMs: 0.005, idleMs: 0));
+
     private static bool RunsInline(double expectedMs, double idleMs) =>
         IdleThread.ShouldRunInline(TimeSpan.FromMilliseconds(expectedMs), TimeSpan.FromMilliseconds(idleMs));
 }

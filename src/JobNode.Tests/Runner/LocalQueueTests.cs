@@ -208,6 +208,34 @@ public sealed class LocalQueueTests
     }
 
     [Fact]
+    public void Lanes_that_have_drifted_apart_fall_back_into_step_at_little_cost()
+    {
+        const int Rounds = 200;
+        int width = Kernel.Baseline.Lanes;
+        TestQueue queue = Create(threads: 1);
+        Lanes lanes = _threads[0].Lanes;
+        ulong[] lengths = [.. Enumerable.Range(1, Rounds * width).Select(id => (ulong)(id < width ? id * 100 : 500 + id))];
+        queue.Add(lengths.Select((length, index) => NewJob(index + 1, length)));
+        int exchanges = 0;
+        double allSteps = 0;
+        queue.Exchange(0, lanes);
+        while (lanes.Active > 0)
+        {
+            ulong steps = lanes.NextSteps(Endless);
+            allSteps += steps;
+            lanes.OnAdvanced(steps, TimeSpan.Zero);
+            if (!lanes.ShouldDrain(Endless))
+            {
+                queue.Exchange(0, lanes);
+                exchanges++;
+            }
+        }
+
+        Assert.InRange(exchanges, Rounds, 1.5 * Rounds);
+        Assert.InRange(queue.Work.Iterations / (allSteps * width), 0.97, 1);
+    }
+
+    [Fact]
     public void Progress_is_reported_only_once()
     {
         TestQueue queue = Create(threads: 1);

@@ -24,6 +24,9 @@ internal sealed unsafe partial class IdleThread : IDisposable
     /// <summary>Work this short has no noticeable effect on the latency of other threads.</summary>
     private static readonly TimeSpan MaxInlineDuration = TimeSpan.FromMilliseconds(0.4);
 
+    /// <summary>Handing work over takes about this long, at normal priority.</summary>
+    private static readonly TimeSpan HandoverDuration = TimeSpan.FromMicroseconds(15);
+
     private readonly nint _thread;
     private long _endedAt;
 
@@ -52,11 +55,11 @@ internal sealed unsafe partial class IdleThread : IDisposable
     public int Error { get; }
 
     /// <summary>
-    /// Whether the work is too short to justify two context switches. The caller must also have been idle for at least as long,
-    /// which caps inline hashing at a 50% duty cycle even with thousands of short jobs in a row.
+    /// Whether the work is too short to justify two context switches. Unless it is even shorter than they are, the caller must
+    /// also have been idle for as long, which caps inline hashing at a 50% duty cycle with thousands of short jobs in a row.
     /// </summary>
     public static bool ShouldRunInline(TimeSpan expected, TimeSpan idleTime) =>
-        expected <= MaxInlineDuration && expected <= idleTime;
+        expected <= HandoverDuration || (expected <= MaxInlineDuration && expected <= idleTime);
 
     /// <summary>Runs a kernel, inline if its expected duration is short, and blocks until it returns.</summary>
     public void Run(KernelCall call, TimeSpan expected)

@@ -70,6 +70,9 @@ internal sealed partial class HashPool : LocalQueue, IDisposable
 
     public void Dispose() => Stop();
 
+    private static ulong StepsPerQuantum(ChainLanes kernel, int chains) =>
+        (ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(chains, 1));
+
     private void Run(int thread)
     {
         try
@@ -95,7 +98,9 @@ internal sealed partial class HashPool : LocalQueue, IDisposable
         while (true)
         {
             bool needsChains = lanes.Active == 0 || (lanes.Free > 0 && HasWaiting);
-            if (needsChains || lanes.Ended.Count > 0 || Stopwatch.GetElapsedTime(exchangedAt) >= Quantum)
+            bool isDue = needsChains || lanes.Ended.Count > 0 || Stopwatch.GetElapsedTime(exchangedAt) >= Quantum;
+            bool isDraining = HasBacklog(lanes) && lanes.ShouldDrain(StepsPerQuantum(lanes.Kernel, lanes.Kernel.Lanes));
+            if (isDue && !isDraining)
             {
                 Exchange(thread, lanes);
                 exchangedAt = Stopwatch.GetTimestamp();
@@ -116,7 +121,7 @@ internal sealed partial class HashPool : LocalQueue, IDisposable
             }
 
             ChainLanes kernel = lanes.Kernel;
-            ulong steps = lanes.NextSteps((ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(lanes.Active, 1)));
+            ulong steps = lanes.NextSteps(StepsPerQuantum(kernel, lanes.Active));
             TimeSpan taken = Call(thread, kernel, lanes.Active, steps, idle);
             lanes.OnAdvanced(steps, taken);
         }
@@ -138,7 +143,7 @@ internal sealed partial class HashPool : LocalQueue, IDisposable
     private void Probe(int thread, ChainLanes kernel, Lanes lanes, IdleThread idle)
     {
         const int Calls = 10;
-        ulong steps = (ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(1, 1));
+        ulong steps = StepsPerQuantum(kernel, chains: 1);
         TimeSpan taken = TimeSpan.Zero;
         double expected = 0;
         for (int call = 0; call < Calls && taken < ProbeInterval && (call == 0 || !HasWaiting); call++)

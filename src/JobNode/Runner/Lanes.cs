@@ -13,7 +13,11 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     /// <summary>Work from long before a stall must not hide that the node is starved now.</summary>
     private const double MaxUnsampledSeconds = 0.25;
 
+    /// <summary>See <see cref="ShouldDrain"/>.</summary>
+    private const ulong StepsPerDrainStep = 12;
+
     private readonly Chain[] _chains = new Chain[kernels.Max(kernel => kernel.Lanes)];
+    private ulong _stepsSinceEmpty;
 
     /// <summary>The expected duration of the calls since the last sample.</summary>
     private double _unsampledSeconds;
@@ -75,6 +79,25 @@ internal sealed class Lanes(params ChainLanes[] kernels)
         return maxSteps;
     }
 
+    /// <summary>
+    /// Whether free lanes should stay free until all chains have ended. The leader sends jobs in the order of their lengths, so
+    /// chains that start together also end together, and share one handover to the <see cref="IdleThread"/>. Lanes that are
+    /// refilled singly drift apart, until each job needs its own. Draining takes a bounded share of the steps.
+    /// </summary>
+    public bool ShouldDrain(ulong maxSteps)
+    {
+        ulong limit = Math.Min(maxSteps, _stepsSinceEmpty / StepsPerDrainStep);
+        foreach (Chain chain in Chains)
+        {
+            if (chain.Left > limit)
+            {
+                return false;
+            }
+        }
+
+        return Active > 0;
+    }
+
     /// <summary>Accounts for a kernel call and evicts the chains that are finished or dropped.</summary>
     public void OnAdvanced(ulong steps, TimeSpan elapsed)
     {
@@ -109,6 +132,8 @@ internal sealed class Lanes(params ChainLanes[] kernels)
                 Ended.Add(Vacate(lane));
             }
         }
+
+        _stepsSinceEmpty = Active == 0 ? 0 : _stepsSinceEmpty + steps;
     }
 
     /// <summary>Copies the current digests to the chains, which stay in their lanes.</summary>
