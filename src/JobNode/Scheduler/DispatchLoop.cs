@@ -115,9 +115,10 @@ internal sealed partial class DispatchLoop(
     /// <summary>Forwards state machine events to the dispatcher.</summary>
     public void OnChanged(IReadOnlyList<JobEvent> changes) => Post(dispatcher =>
     {
+        Func<JobId, JobRecord?> findPending = FindPending;
         foreach (JobEvent change in changes)
         {
-            dispatcher.OnChanged(change, FindPending);
+            dispatcher.OnChanged(change, findPending);
             if (change.Kind == JobEventKind.QuarantineChanged)
             {
                 ReadQuarantined();
@@ -286,9 +287,9 @@ internal sealed partial class DispatchLoop(
 
         Propose(decisions.Commands);
         decisions.Disputes.ForEach(failed => _ = ArbitrateAsync(failed.Piece, failed.Dispute));
-        foreach (ComputedResult[] results in decisions.Results.Chunk(CommandsPerProposal))
+        for (int first = 0; first < decisions.Results.Count; first += CommandsPerProposal)
         {
-            _ = CommitResultsAsync(results);
+            _ = CommitResultsAsync(decisions.Results[first..Math.Min(first + CommandsPerProposal, decisions.Results.Count)]);
         }
     }
 
@@ -307,7 +308,7 @@ internal sealed partial class DispatchLoop(
         Post(dispatcher => dispatcher.Arbitrate(piece, dispute.Settle(reference)));
     }
 
-    private async Task CommitResultsAsync(ComputedResult[] results)
+    private async Task CommitResultsAsync(List<ComputedResult> results)
     {
         IReadOnlyList<Outcome> outcomes;
         try
@@ -320,7 +321,7 @@ internal sealed partial class DispatchLoop(
             return;
         }
 
-        for (int i = 0; i < results.Length; i++)
+        for (int i = 0; i < results.Count; i++)
         {
             if (outcomes[i].Code == Code.DifferentResult)
             {
@@ -328,7 +329,7 @@ internal sealed partial class DispatchLoop(
             }
         }
 
-        Post(_ => Array.ForEach(results, result => result.By.OnResultCommitted(result.Id)));
+        Post(_ => results.ForEach(result => result.By.OnResultCommitted(result.Id)));
     }
 
     private void ReadQuarantined() =>

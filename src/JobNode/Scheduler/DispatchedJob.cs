@@ -87,6 +87,15 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
     /// </summary>
     public SortKey ReadyKey { get; private set; }
 
+    /// <summary>The job's place in the list of <see cref="SortedJobs"/>, or null.</summary>
+    public LinkedListNode<DispatchedJob>? ReadyNode { get; set; }
+
+    /// <summary>An assigned short job's place in <see cref="RunnerLanes.ShortJobs"/>.</summary>
+    public int ShortIndex { get; set; }
+
+    /// <summary>Whether the job's assignment is still in its runner's <see cref="RunnerOutbox"/>.</summary>
+    public bool IsUnsent { get; set; }
+
     public ReadyQueue Queue => ClientQueues.QueueOf(Priority);
 
     /// <summary>Whether the job has no state beyond its replicated record, so that unloading it loses nothing.</summary>
@@ -153,7 +162,16 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
     public void Advance(Digest512 digest, ulong done, RunnerState by)
     {
         Queue.OnProgress(this, done - Done);
-        ClientQueues.AddUnsaved(this, done - Done);
+        if (IsShort && done == Iterations && SinceCheckpoint == 0)
+        {
+            // Its result is about to be logged, so this little progress is not worth tracking.
+            Checkpointed = done;
+        }
+        else
+        {
+            ClientQueues.AddUnsaved(this, done - Done);
+        }
+
         Digest = digest;
         Done = done;
         if (done == Iterations)
@@ -198,6 +216,7 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
         if (Stage == Stage.Assigned)
         {
             Runner!.Remove(this);
+            IsUnsent = false;
             ClientQueues.Assigned--;
             ClientQueues.Shares.Preemption.Remove(this);
         }

@@ -173,8 +173,9 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         }
     }
 
-    public void Finish(RunnerState runner, IEnumerable<ChainState> finished)
+    public void Finish(RunnerState runner, IReadOnlyCollection<ChainState> finished)
     {
+        _decisions.Results.EnsureCapacity(_decisions.Results.Count + finished.Count);
         foreach (ChainState message in finished)
         {
             JobId id = JobId.From(message.Id);

@@ -91,7 +91,10 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<ReadyQue
     /// <summary>Stops counting a job's unsaved progress. Call this before the job is checkpointed or removed.</summary>
     public void RemoveUnsaved(DispatchedJob job)
     {
-        shares.UnsavedIterations -= job.SinceCheckpoint;
-        _unsaved.Remove(job);
+        if (job.SinceCheckpoint > 0)
+        {
+            shares.UnsavedIterations -= job.SinceCheckpoint;
+            _unsaved.Remove(job);
+        }
     }
 }

@@ -45,6 +45,12 @@ internal sealed class FairShares(HashFunction function, bool isShort)
     /// <summary>Returns the next job of the client whose turn it is, or null.</summary>
     public DispatchedJob? Peek()
     {
+        // A client without competitors needs no place in the order until one appears.
+        if (_changed is [var only] && _order.Count == (only.Turn is null ? 0 : 1))
+        {
+            return only.First;
+        }
+
         foreach (ClientQueues queues in _changed)
         {
             Update(queues);

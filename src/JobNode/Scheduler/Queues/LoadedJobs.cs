@@ -51,7 +51,7 @@ internal sealed class LoadedJobs
 
     public Preemption PreemptionOf(HashFunction function) => _shares[KindOf(function, isShort: false)].Preemption;
 
-    public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
+    public DispatchedJob? Find(JobId id) => _jobs.TryGetValue(id, out DispatchedJob? job) ? job : null;
 
     /// <summary>Returns a client's jobs that have made progress since their last checkpoint, without visiting others.</summary>
     public IEnumerable<DispatchedJob> UnsavedOf(int clientNumber) => Enumerable.Range(0, _shares.Length)

@@ -12,10 +12,7 @@ namespace JobNode.Scheduler.Queues;
 /// <param name="stale">The queue adds itself here when it may need a refill.</param>
 internal sealed class ReadyQueue(ClientQueues queues, int priority, Queue<ReadyQueue> stale)
 {
-    private static readonly Comparer<DispatchedJob> _order =
-        Comparer<DispatchedJob>.Create((one, other) => one.ReadyKey.CompareTo(other.ReadyKey));
-
-    private readonly SortedSet<DispatchedJob> _ready = new(_order);
+    private readonly SortedJobs _ready = new();
 
     public ClientQueues ClientQueues => queues;
 
@@ -31,16 +28,14 @@ internal sealed class ReadyQueue(ClientQueues queues, int priority, Queue<ReadyQ
 
     public int ReadyCount => _ready.Count;
 
-    public DispatchedJob? First => _ready.Min;
+    public DispatchedJob? First => _ready.First;
 
     /// <summary>The lowest-ranked ready job that can be unloaded without losing state, or null.</summary>
-    public DispatchedJob? LastUnstarted =>
-        _ready.Max is null or { IsUnstarted: true } ? _ready.Max : _ready.Reverse().FirstOrDefault(job => job.IsUnstarted);
+    public DispatchedJob? LastUnstarted => _ready.FindLast(job => job.IsUnstarted);
 
     public void Add(DispatchedJob job)
     {
-        bool isNew = _ready.Add(job);
-        Invariant.That(isNew, "ready jobs have distinct keys");
+        _ready.Add(job);
         queues.OnChanged();
         MarkStale();
     }

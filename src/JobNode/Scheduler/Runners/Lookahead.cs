@@ -35,7 +35,9 @@ internal sealed class Lookahead(RunnerLanes lanes)
 
     public IReadOnlyCollection<DispatchedJob> Jobs => _assignments.Keys;
 
-    public int Started => _assignments.Count - _standby.Count;
+    public int Count => _assignments.Count;
+
+    public int Started => Count - _standby.Count;
 
     /// <summary>The sum of the claims.</summary>
     public double ClaimedLanes { get; private set; }

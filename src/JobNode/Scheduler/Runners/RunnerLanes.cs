@@ -9,7 +9,7 @@ namespace JobNode.Scheduler.Runners;
 /// </summary>
 internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 {
-    private readonly HashSet<DispatchedJob> _shortJobs = [];
+    private readonly List<DispatchedJob> _shortJobs = [];
 
     /// <summary>Progress is ignored: it hardly matters within the prefetch window.</summary>
     private double _shortIterations;
@@ -24,7 +24,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
     public IReadOnlyCollection<DispatchedJob> LongJobs => Lookahead.Jobs;
 
-    public int JobCount => LongJobs.Count + _shortJobs.Count;
+    public int JobCount => Lookahead.Count + _shortJobs.Count;
 
     /// <summary>The fraction of the CPU time that the other functions leave. Each of their jobs can take one thread.</summary>
     public double CpuShare =>
@@ -52,7 +52,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
         }
 
         // Jobs of other functions occupy threads, but not these lanes.
-        int jobs = LongJobs.Count + (isShort ? ShortJobs.Count : 0);
+        int jobs = Lookahead.Count + (isShort ? _shortJobs.Count : 0);
         int busy = jobs + allJobs - JobCount;
         if (busy < speed.Threads)
         {
@@ -73,6 +73,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     {
         if (job.IsShort)
         {
+            job.ShortIndex = _shortJobs.Count;
             _shortJobs.Add(job);
             _shortIterations += job.Iterations;
         }
@@ -86,7 +87,10 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     {
         if (job.IsShort)
         {
-            _shortJobs.Remove(job);
+            DispatchedJob last = _shortJobs[^1];
+            last.ShortIndex = job.ShortIndex;
+            _shortJobs[job.ShortIndex] = last;
+            _shortJobs.RemoveAt(_shortJobs.Count - 1);
             _shortIterations -= job.Iterations;
         }
         else
@@ -101,7 +105,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     /// </summary>
     private double ShortPrefetch()
     {
-        long freeLanes = Math.Max(0, Speed.Lanes - LongJobs.Count);
+        long freeLanes = Math.Max(0, Speed.Lanes - Lookahead.Count);
         return Speed.ShortPrefetch + (freeLanes * Speed.LaneRate * runner.Pacing.LookaheadSeconds);
     }
 }

@@ -11,9 +11,7 @@ internal sealed class RunnerOutbox(RunnerState runner)
 {
     private const int JobsPerMessage = 4_096;
 
-    private readonly HashSet<DispatchedJob> _unsent = [];
-
-    /// <summary>The order of <see cref="_unsent"/>. Jobs that have left that set are skipped.</summary>
+    /// <summary>The assignments to send. Jobs that have left the runner meanwhile are skipped.</summary>
     private readonly Queue<DispatchedJob> _assigned = new();
     private readonly List<JobId> _acked = [];
 
@@ -28,7 +26,7 @@ internal sealed class RunnerOutbox(RunnerState runner)
 
     public void Assign(DispatchedJob job)
     {
-        _unsent.Add(job);
+        job.IsUnsent = true;
         _assigned.Enqueue(job);
         _isUrgent = true;
     }
@@ -37,7 +35,8 @@ internal sealed class RunnerOutbox(RunnerState runner)
     /// <returns>Whether the runner will report the job's final progress.</returns>
     public bool Revoke(DispatchedJob job)
     {
-        bool wasSent = !_unsent.Remove(job);
+        bool wasSent = !job.IsUnsent;
+        job.IsUnsent = false;
         if (wasSent)
         {
             Drop(job.ChainId);
@@ -45,8 +44,6 @@ internal sealed class RunnerOutbox(RunnerState runner)
 
         return wasSent;
     }
-
-    public void Forget(DispatchedJob job) => _unsent.Remove(job);
 
     public void AssignSpotCheck(ChainState piece)
     {
@@ -90,8 +87,9 @@ internal sealed class RunnerOutbox(RunnerState runner)
         int jobs = 0;
         while (jobs < JobsPerMessage && _assigned.TryDequeue(out DispatchedJob? job))
         {
-            if (_unsent.Remove(job))
+            if (job.IsUnsent && job.Runner == runner)
             {
+                job.IsUnsent = false;
                 Next.Assigned.Add(ToAssignment(job));
                 onAssigned?.Invoke(job);
                 jobs++;
@@ -114,7 +112,7 @@ internal sealed class RunnerOutbox(RunnerState runner)
     {
         ChainState message = job.ToMessage(job.ChainId);
         message.HasProof = job.HasProof;
-        message.IsStandby = runner.LanesOf(job.Function).Lookahead.IsStandby(job);
+        message.IsStandby = !job.IsShort && runner.LanesOf(job.Function).Lookahead.IsStandby(job);
         return message;
     }
 }

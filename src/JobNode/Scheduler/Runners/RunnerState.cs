@@ -149,7 +149,6 @@ internal sealed class RunnerState
     public void Remove(DispatchedJob job)
     {
         LanesOf(job.Function).Remove(job);
-        Outbox.Forget(job);
         _hasChanged = true;
     }
 
