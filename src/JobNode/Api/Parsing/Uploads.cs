@@ -266,7 +266,13 @@ internal static class Uploads
     {
         await using ITimer timer = http.Time.CreateTimer(
             static http => ((HttpContext)http!).Abort(), http, idleTimeout, Timeout.InfiniteTimeSpan);
-        return await transfer;
+        T result = await transfer;
+        if (Runtime.Variant.Has(1))
+        {
+            await Task.Yield();
+        }
+
+        return result;
     }
 
     private sealed record DecodedBody(PipeReader Reader) : IRequestBodyPipeFeature;

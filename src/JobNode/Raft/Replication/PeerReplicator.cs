@@ -41,6 +41,7 @@ internal sealed partial class PeerReplicator(
 
     private readonly CancellationTokenSource _stopping = new();
     private readonly SemaphoreSlim _hasLargeMessage = new(0);
+    private readonly AutoResetEvent _wake = new(false);
 
     /// <summary>Guards the fields below. Only the log may be called under it.</summary>
     private readonly Lock _lock = new();
@@ -105,6 +106,10 @@ internal sealed partial class PeerReplicator(
         {
             Send(message);
         }
+        else if (Runtime.Variant.Has(4))
+        {
+            _wake.Set();
+        }
         else
         {
             _hasLargeMessage.Release();
@@ -166,6 +171,7 @@ internal sealed partial class PeerReplicator(
     public void Dispose()
     {
         _stopping.Cancel();
+        _wake.Set();
         lock (_lock)
         {
             _connection?.Dispose();
@@ -201,7 +207,16 @@ internal sealed partial class PeerReplicator(
         {
             while (true)
             {
-                _hasLargeMessage.Wait(_stopping.Token);
+                if (Runtime.Variant.Has(4))
+                {
+                    _wake.WaitOne();
+                    _stopping.Token.ThrowIfCancellationRequested();
+                }
+                else
+                {
+                    _hasLargeMessage.Wait(_stopping.Token);
+                }
+
                 Message? message = null;
                 lock (_lock)
                 {
