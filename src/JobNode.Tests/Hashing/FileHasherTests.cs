@@ -92,6 +92,19 @@ public sealed partial class FileHasherTests : IDisposable
     }
 
     [Fact]
+    public async Task A_short_read_does_not_end_a_regular_file()
+    {
+        Needs.Linux();
+
+        // Each read of this file returns at most a page.
+        var hasher = new FileHasher(HashFunction.Sha512, 1, _ => Open("/proc/self/smaps"));
+
+        HashedFile file = await hasher.Start(_stop.Token).ReadAsync();
+
+        Assert.InRange(file.Length, 2 * Environment.SystemPageSize, long.MaxValue);
+    }
+
+    [Fact]
     public async Task An_endless_file_does_not_delay_the_others_even_with_one_thread_and_one_lane()
     {
         Needs.Unix();

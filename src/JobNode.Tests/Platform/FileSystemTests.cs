@@ -1,6 +1,7 @@
 using System.Text;
 using JobNode.Platform;
 using JobNode.Platform.Windows;
+using JobNode.Tests.Support;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Platform;
@@ -54,6 +55,21 @@ public sealed class FileSystemTests : IDisposable
         byte[] buffer = new byte[2];
         Assert.Equal([2, 1, 0], [Files.Read(file, buffer), Files.Read(file, buffer), Files.Read(file, buffer)]);
         Assert.Throws<FileNotFoundException>(() => Files.OpenRead(Bytes($"{_root}/none/a")));
+    }
+
+    [Fact]
+    public void Closing_several_files_releases_them_and_none_that_was_opened_in_between()
+    {
+        Needs.Linux();
+        byte[] path = Files.Resolve(Bytes(Create("a")))!;
+        SafeFileHandle[] files = [.. Enumerable.Range(0, 9).Select(_ => Files.OpenRead(path))];
+        byte[][] links = Array.ConvertAll(files, file => Bytes($"/proc/self/fd/{file.DangerousGetHandle()}"));
+
+        Files.Close([.. files[1..4], files[7], .. files[5..7]]);
+
+        Assert.Equal([0, 4, 8], Enumerable.Range(0, 9).Where(i => !files[i].IsClosed));
+        Assert.Equal([0, 4, 8], Enumerable.Range(0, 9).Where(i => path.AsSpan().SequenceEqual(Files.Resolve(links[i]))));
+        Array.ForEach(files, file => file.Dispose());
     }
 
     [Fact]

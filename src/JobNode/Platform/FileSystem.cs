@@ -75,6 +75,15 @@ internal abstract class FileSystem
     /// <exception cref="IOException">The read failed.</exception>
     public abstract int Read(SafeFileHandle file, Span<byte> buffer);
 
+    /// <summary>Closes files from <see cref="OpenRead"/> that are still open, and that no other thread uses.</summary>
+    public virtual void Close(ReadOnlySpan<SafeFileHandle> files)
+    {
+        foreach (SafeFileHandle file in files)
+        {
+            file.Dispose();
+        }
+    }
+
     /// <summary>Asks the system to read a part of a file into its cache in one go, if it can do that.</summary>
     public virtual void ReadAhead(SafeFileHandle file, long offset, int length)
     {

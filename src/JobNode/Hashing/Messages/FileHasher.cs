@@ -26,7 +26,7 @@ internal readonly record struct HashedFile(int Index, Digest512 Digest, long Len
 /// <param name="open">Opens a file by index, on any thread. An <see cref="IOException"/> or
 /// <see cref="UnauthorizedAccessException"/> fails only that file, with the exception's message.</param>
 /// <param name="mayBlock">Whether opening or reading a file may wait indefinitely, as with a pipe. Such a file gets its own
-/// thread. This is called under a lock, so it must not do I/O.</param>
+/// thread, and only its handle may be a borrowed one. This is called under a lock, so it must not do I/O.</param>
 internal sealed class FileHasher(
     HashFunction function, int count, Func<int, SafeFileHandle> open, Func<int, bool>? mayBlock = null)
 {
@@ -167,6 +167,7 @@ internal sealed class FileHasher(
                     FileLane.Absorb(function.Stream, [lane]);
                 }
 
+                lane.Close();
                 Publish([lane.Result]);
             }
         }
@@ -226,6 +227,7 @@ internal sealed class FileHasher(
         private readonly List<FileLane> _lanes = [];
         private readonly Stack<FileLane> _free = [];
         private readonly List<HashedFile> _results = [];
+        private readonly List<SafeFileHandle> _toClose = [];
 
         /// <summary>Files that other readers have handed over.</summary>
         private readonly List<FileLane> _inbox = [];
@@ -259,6 +261,7 @@ internal sealed class FileHasher(
             finally
             {
                 _lanes.Concat(_inbox).ToList().ForEach(lane => lane.Close());
+                _toClose.ForEach(file => file.Dispose());
             }
         }
 
@@ -266,11 +269,7 @@ internal sealed class FileHasher(
         /// <returns>False if this reader has no files.</returns>
         private bool Refill()
         {
-            for (int i = _lanes.Count - 1; i >= 0; i--)
-            {
-                FillOrRetire(i);
-            }
-
+            FillOrRetire(first: 0);
             for (int index = TakeIndexOrRebalance(); index >= 0; index = TakeIndexOrRebalance())
             {
                 if (!_free.TryPop(out FileLane? lane))
@@ -280,7 +279,7 @@ internal sealed class FileHasher(
 
                 _lanes.Add(lane);
                 hasher.Open(lane, index);
-                FillOrRetire(_lanes.Count - 1);
+                FillOrRetire(first: _lanes.Count - 1);
                 PublishIfDue();
             }
 
@@ -288,15 +287,31 @@ internal sealed class FileHasher(
             return _lanes.Count > 0;
         }
 
-        private void FillOrRetire(int position)
+        /// <summary>Files that end together are retired in the order in which they were opened.</summary>
+        private void FillOrRetire(int first)
         {
-            FileLane lane = _lanes[position];
-            if (!hasher.Fill(lane))
+            int kept = first;
+            for (int i = first; i < _lanes.Count; i++)
             {
+                FileLane lane = _lanes[i];
+                if (hasher.Fill(lane))
+                {
+                    _lanes[kept] = lane;
+                    kept++;
+                    continue;
+                }
+
                 _results.Add(lane.Result);
-                _lanes.RemoveAt(position);
                 _free.Push(lane);
+                if (lane.TakeFile() is { } file)
+                {
+                    _toClose.Add(file);
+                }
             }
+
+            _lanes.RemoveRange(kept, _lanes.Count - kept);
+            FileSystem.Current.Close(CollectionsMarshal.AsSpan(_toClose));
+            _toClose.Clear();
         }
 
         /// <returns>The next file to open, or -1 if this reader is full or resting, or all files are started.</returns>

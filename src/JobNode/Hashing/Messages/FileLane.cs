@@ -26,8 +26,9 @@ internal sealed unsafe class FileLane
     /// <summary>The buffer is pinned. It has room for the padding and for aligning the start to a cache line.</summary>
     private readonly byte[] _buffer;
 
-    /// <summary>The open file; null once it has ended or failed.</summary>
+    /// <summary>The file stays open after its end, so that several can be closed together.</summary>
     private SafeFileHandle? _file;
+    private bool _hasEnded;
     private int _index;
     private long _length;
     private long _readAheadEnd;
@@ -44,7 +45,7 @@ internal sealed unsafe class FileLane
         _buffer = GC.AllocateUninitializedArray<byte>(CacheLineBytes + _capacity + function.BlockBytes, pinned: true);
     }
 
-    public bool IsDone => _file is null && _blocks == 0;
+    public bool IsDone => _hasEnded && _blocks == 0;
 
     public HashedFile Result
     {
@@ -99,13 +100,15 @@ internal sealed unsafe class FileLane
         {
             _error = e.Message;
         }
+
+        _hasEnded = _file is null;
     }
 
     /// <summary>Refills the buffer if it is empty. Afterwards, the lane either has a block or is done.</summary>
     /// <returns>The number of bytes read.</returns>
     public int Fill(CancellationToken cancellation)
     {
-        if (_blocks > 0 || _file is null)
+        if (_blocks > 0 || _hasEnded || _file is null)
         {
             return 0;
         }
@@ -115,7 +118,8 @@ internal sealed unsafe class FileLane
 
         try
         {
-            // Only an empty read marks the end: pipes and files in /proc also return short ones.
+            // Only an empty read marks the end: pipes and files in /proc also return short ones, and so does a
+            // disk before a bad sector. Asking for the size would cost as much as that read.
             for (int read = -1; filled < _capacity && read != 0; filled += read)
             {
                 cancellation.ThrowIfCancellationRequested();
@@ -143,7 +147,7 @@ internal sealed unsafe class FileLane
 
         if (filled < _capacity)
         {
-            Close();
+            _hasEnded = true;
         }
         else if (_readAheadEnd - _length < ReadAheadBytes / 4)
         {
@@ -154,11 +158,15 @@ internal sealed unsafe class FileLane
         return filled;
     }
 
-    public void Close()
+    /// <summary>Hands over the file for closing, if it is open.</summary>
+    public SafeFileHandle? TakeFile()
     {
-        _file?.Dispose();
+        SafeFileHandle? file = _file;
         _file = null;
+        return file;
     }
+
+    public void Close() => TakeFile()?.Dispose();
 
     /// <summary>Appends the padding, so that the last blocks also run in a lane.</summary>
     /// <returns>The new number of buffered bytes.</returns>

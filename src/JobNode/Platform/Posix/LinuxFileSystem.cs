@@ -12,6 +12,10 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
     private const int NoFollow = 0x100;
     private const int EmptyPath = 0x1000;
 
+    /// <summary>Zero before glibc 2.34.</summary>
+    private readonly nint _closeRange =
+        NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "close_range", out nint address) ? address : 0;
+
     /// <summary>Keeps the read-ahead of one file from being interleaved with another's.</summary>
     private readonly Lock _readAhead = new();
 
@@ -82,6 +86,26 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
         }
     }
 
+    /// <summary>Consecutive descriptors share a system call, which costs more than closing a file does.</summary>
+    public override void Close(ReadOnlySpan<SafeFileHandle> files)
+    {
+        while (!files.IsEmpty)
+        {
+            int count = 1;
+            while (count < files.Length && files[count].DangerousGetHandle() == files[0].DangerousGetHandle() + count)
+            {
+                count++;
+            }
+
+            if (count == 1 || !TryCloseRange(files[..count]))
+            {
+                base.Close(files[..count]);
+            }
+
+            files = files[count..];
+        }
+    }
+
     public override void ReadAhead(SafeFileHandle file, long offset, int length)
     {
         const int WillNeed = 3;
@@ -106,6 +130,23 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
         }
 
         return Libc.FSync(file) == 0;
+    }
+
+    /// <returns>False if nothing was closed, as before Linux 5.9 and in some containers.</returns>
+    private bool TryCloseRange(ReadOnlySpan<SafeFileHandle> files)
+    {
+        var closeRange = (delegate* unmanaged<int, int, int, int>)_closeRange;
+        if (_closeRange == 0 || closeRange((int)files[0].DangerousGetHandle(), (int)files[^1].DangerousGetHandle(), 0) != 0)
+        {
+            return false;
+        }
+
+        foreach (SafeFileHandle file in files)
+        {
+            file.SetHandleAsInvalid();
+        }
+
+        return true;
     }
 
     private static FileStatus Stat(int directory, ReadOnlySpan<byte> path, int flags)
