@@ -18,16 +18,20 @@ internal static class StoredName
 
     private static readonly SearchValues<char> HexDigits = SearchValues.Create("0123456789ABCDEF");
 
+    /// <summary>Whether a path is printable ASCII and not blank, so that <see cref="Escape"/> leaves it as it is.</summary>
+    public static bool IsPlain(ReadOnlySpan<byte> path) =>
+        !path.ContainsAnyExceptInRange((byte)' ', (byte)'~') && path.ContainsAnyExcept((byte)' ');
+
     /// <summary>Escapes control characters, invalid UTF-8 and the marker itself. The result may still be too long.</summary>
     public static string Escape(ReadOnlySpan<byte> path)
     {
         string text = Encoding.UTF8.GetString(path);
-        bool isBlank = string.IsNullOrWhiteSpace(text);
-        if (!isBlank && !path.ContainsAnyExceptInRange((byte)' ', (byte)'~'))
+        if (IsPlain(path))
         {
             return text;
         }
 
+        bool isBlank = string.IsNullOrWhiteSpace(text);
         var name = new StringBuilder();
         while (!path.IsEmpty)
         {

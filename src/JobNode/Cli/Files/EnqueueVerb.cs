@@ -154,17 +154,18 @@ internal sealed class EnqueueVerb(
         }
 
         int total = inputs.Files.Count + inputs.Errors.Count + inputs.Special.Count;
-        int sent = await parsed.WithProgressAsync(
+        RunSummary summary = await parsed.WithProgressAsync(
             $"Sending {HumanFormat.Count(inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
+        int sent = summary.Files;
         WriteFileNotices();
-        WriteRunNotices();
+        WriteRunNotices(summary);
         JobView? last = null;
         if (!waits && _fatal is null && sent > 0)
         {
             last = await TryReadAsync(Array.FindLast(_run.Jobs, job => job.Exists).Id, cancellation);
         }
 
-        WriteSummary(last, sent, total);
+        WriteSummary(summary, last, total);
         if (last is { Paused: true })
         {
             // A paused batch or client holds new jobs too, so the last job stands for all.
@@ -265,8 +266,7 @@ internal sealed class EnqueueVerb(
             + $"jobnode wait {(sent == 1 ? Sent.First().Job.Id : "ID...")}{ConnectionFlags.Repeat(parsed)}";
     }
 
-    /// <returns>The number of files that are in the cluster.</returns>
-    private async Task<int> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
+    private async Task<RunSummary> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
     {
         try
         {
@@ -300,7 +300,7 @@ internal sealed class EnqueueVerb(
             _hasLostReader = true;
         }
 
-        return _run.Jobs.Count(job => job.Exists);
+        return RunSummary.Of(_run.Jobs, _finished?.Superseded ?? 0);
     }
 
     private async Task SendAsync(ProgressTask bar, CancellationToken cancellation)
@@ -514,10 +514,11 @@ internal sealed class EnqueueVerb(
     }
 
     /// <summary>Says which files the batch does not list, and what it has besides the finished run.</summary>
-    private void WriteRunNotices()
+    private void WriteRunNotices(RunSummary summary)
     {
-        foreach (IGrouping<string?, string> names in Sent.Where(file => file.Job.Warning is not null)
-            .GroupBy(file => file.Job.Warning, file => file.File.Name))
+        IEnumerable<(InputFile File, SentJob Job)> unlisted =
+            Sent.Where(file => file.Job.Warning is not null).Take(summary.Unlisted);
+        foreach (IGrouping<string?, string> names in unlisted.GroupBy(file => file.Job.Warning, file => file.File.Name))
         {
             int others = names.Count() - 1;
             parsed.WriteNotice($"{names.First()}{(others > 0 ? $" and {others} more" : "")}: {names.Key}");
@@ -545,16 +546,11 @@ internal sealed class EnqueueVerb(
     }
 
     /// <summary>Sums up a finished run, and names the command that comes next. Otherwise, only counts the known files.</summary>
+    /// <param name="summary">The counts.</param>
     /// <param name="last">The last job, for its estimate; null if it was not read.</param>
-    /// <param name="sent">The number of files that are in the cluster.</param>
-    /// <param name="total">The number of files that should be.</param>
-    private void WriteSummary(JobView? last, int sent, int total)
+    /// <param name="total">The number of files that should be in the cluster.</param>
+    private void WriteSummary(RunSummary summary, JobView? last, int total)
     {
-        var summary = new RunSummary(
-            sent,
-            Unchanged: _run.Jobs.Count(job => job is { IsReplay: true, Warning: null }),
-            _finished?.Superseded ?? 0,
-            Unlisted: _run.Jobs.Count(job => job.Warning is not null));
         if (_finished is null)
         {
             if (summary.Unchanged > 0)
@@ -566,7 +562,7 @@ internal sealed class EnqueueVerb(
             return;
         }
 
-        bool hasNextStep = !waits && !parsed.AsJson && _fatal is null && _failures.Count == 0 && sent == total;
+        bool hasNextStep = !waits && !parsed.AsJson && _fatal is null && _failures.Count == 0 && summary.Files == total;
         if (hasNextStep)
         {
             string estimate = last?.EtaSeconds is { } left ? $"; {HumanFormat.Estimate(left)} to go" : "";

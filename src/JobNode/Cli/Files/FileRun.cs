@@ -9,7 +9,6 @@ using JobNode.Client.Api;
 using JobNode.Client.Sending;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
-using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli.Files;
@@ -30,6 +29,11 @@ internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions opti
 {
     /// <summary>In the progress bar, submitting a file weighs as much as hashing this many bytes.</summary>
     private const int BytesPerFile = 16 << 10;
+    private const int UsualPathBytes = 256;
+
+    private static readonly JsonEncodedText DigestField = JsonEncodedText.Encode("digest");
+    private static readonly JsonEncodedText NameField = JsonEncodedText.Encode("name");
+    private static readonly JsonEncodedText PathField = JsonEncodedText.Encode("path");
 
     private readonly LegacyRun _legacy = new(parsed, api, options, inputs);
     private readonly BulkEnqueue _bulk = new(api, options.Function, wantsResults);
@@ -104,7 +108,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions opti
             await foreach (List<HashedFile> chunk in chunks.WithCancellation(cancellation))
             {
                 int count = chunk.Count;
-                inputs.Errors.AddRange(chunk.Where(file => file.Error is not null)
+                inputs.Errors.AddRange(chunk.FindAll(file => file.Error is not null)
                     .Select(file => $"{inputs.Files[file.Index].Name} cannot be read: {file.Error!.TrimEnd('.')}."));
                 chunk.RemoveAll(file => file.Error is not null);
                 if (chunk.Count > 0)
@@ -185,19 +189,24 @@ internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions opti
         Digest512 digest = hashed.Digest;
         Span<byte> hex = stackalloc byte[2 * options.Function.DigestBytes];
         Convert.TryToHexStringLower(digest.Bytes[..options.Function.DigestBytes], hex, out _);
-        json.WriteString("digest"u8, hex);
-        WriteUnlessNull("name"u8, file.IsStream ? null : StoredName.Shorten(file.Name));
-        string? key = options.KeyOf(file, hashed.Index);
-        WriteUnlessNull("idempotencyKey"u8, key);
-        WriteUnlessNull("path"u8, key is null ? file.Identity : null);
-        WriteUnlessNull("legacyKey"u8, _legacy.KeyOf(hashed.Index));
-
-        void WriteUnlessNull(ReadOnlySpan<byte> field, string? value)
+        json.WriteString(DigestField, hex);
+        if (!file.IsStream)
         {
-            if (value is not null)
-            {
-                json.WriteString(field, value);
-            }
+            json.WriteString(NameField, file.EncodeName());
+        }
+
+        if (options.KeyOf(file, hashed.Index) is { } key)
+        {
+            json.WriteString("idempotencyKey"u8, key);
+        }
+        else
+        {
+            json.WriteString(PathField, file.EncodeIdentity(stackalloc byte[UsualPathBytes]));
+        }
+
+        if (_legacy.KeyOf(hashed.Index) is { } legacyKey)
+        {
+            json.WriteString("legacyKey"u8, legacyKey);
         }
     }
 }

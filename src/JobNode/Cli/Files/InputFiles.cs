@@ -1,7 +1,9 @@
 using System.IO.Enumeration;
 using System.Text;
+using System.Text.Unicode;
 using JobNode.Cli.Chains;
 using JobNode.Hashing;
+using JobNode.Jobs.Sharing;
 using JobNode.Platform;
 using JobNode.Settings;
 using Microsoft.Win32.SafeHandles;
@@ -22,21 +24,7 @@ internal readonly record struct InputFile(byte[] Path, InputRoot Root)
     public string Name => StoredName.Escape(Path);
 
     /// <inheritdoc cref="InputRoot.Identity"/>
-    public string? Identity
-    {
-        get
-        {
-            bool isRoot = Path.Length == Root.Path.Length;
-            if (isRoot)
-            {
-                return Root.Identity;
-            }
-
-            // The part below the root starts at a slash, which may be the root's last byte.
-            int slash = Root.Path[^1] == '/' ? Root.Path.Length - 1 : Root.Path.Length;
-            return Root.Identity!.TrimEnd('/') + StoredName.Escape(Path.AsSpan(slash));
-        }
-    }
+    public string? Identity => IsRoot ? Root.Identity : string.Concat(RootPrefix, StoredName.Escape(BelowRoot));
 
     public bool IsStream => Root.Identity is null;
 
@@ -44,6 +32,28 @@ internal readonly record struct InputFile(byte[] Path, InputRoot Root)
 
     /// <summary>Reading the size takes a system call. It may be wrong for files in /proc.</summary>
     public long Size => FileSystem.Current.Stat(Path).Size;
+
+    private bool IsRoot => Path.Length == Root.Path.Length;
+
+    private ReadOnlySpan<char> RootPrefix => Root.Identity.AsSpan().TrimEnd('/');
+
+    /// <summary>It starts at a slash, which may be the root's last byte.</summary>
+    private ReadOnlySpan<byte> BelowRoot => Path.AsSpan(Root.Path[^1] == '/' ? Root.Path.Length - 1 : Root.Path.Length);
+
+    /// <summary>Returns the job's name in UTF-8, usually without allocating.</summary>
+    public ReadOnlySpan<byte> EncodeName() =>
+        Path.Length <= Limits.MaxNameBytes && StoredName.IsPlain(Path) ? Path : Encoding.UTF8.GetBytes(StoredName.Shorten(Name));
+
+    /// <summary>Returns <see cref="Identity"/> in UTF-8, usually in the buffer. The file must not be a stream.</summary>
+    public ReadOnlySpan<byte> EncodeIdentity(Span<byte> buffer)
+    {
+        if (!IsRoot && StoredName.IsPlain(BelowRoot) && Utf8.TryWrite(buffer, $"{RootPrefix}{BelowRoot}", out int length))
+        {
+            return buffer[..length];
+        }
+
+        return Encoding.UTF8.GetBytes(Identity!);
+    }
 
     public SafeFileHandle Open() =>
         IsStandardInput ? FileSystem.Current.Open(StandardStream.Input) : FileSystem.Current.OpenRead(Path);
