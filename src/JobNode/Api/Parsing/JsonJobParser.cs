@@ -16,10 +16,14 @@ internal sealed class JsonJobParser
 {
     private const string Example = "for example {\"text\":\"hello\",\"iterations\":3}";
 
+    /// <summary>The fields of the job that is being parsed.</summary>
+    private readonly JobFields _fields = new();
+
     /// <summary>Bytes of the next object already scanned for its end.</summary>
     private long _scanned;
     private int _depth;
     private bool _isInString;
+    private bool _isEscaped;
     private bool _isAtLineStart;
 
     /// <summary>Line number at which the unconsumed input starts.</summary>
@@ -52,6 +56,7 @@ internal sealed class JsonJobParser
         _scanned = 0;
         _depth = 0;
         _isInString = false;
+        _isEscaped = false;
         _isAtLineStart = false;
         return true;
     }
@@ -61,7 +66,7 @@ internal sealed class JsonJobParser
     /// include the line number.
     /// </summary>
     /// <returns>The job, and the data to hash unless the line gives the digest.</returns>
-    public static (NewJob Job, ReadOnlyMemory<byte>? Data) Parse(
+    public (NewJob Job, ReadOnlyMemory<byte>? Data) Parse(
         byte[] json, int line, JobFields defaults, int part, ulong maxIterations)
     {
         try
@@ -81,7 +86,7 @@ internal sealed class JsonJobParser
         }
     }
 
-    private static (NewJob, ReadOnlyMemory<byte>?) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
+    private (NewJob, ReadOnlyMemory<byte>?) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
     {
         if (!Utf8.IsValid(json))
         {
@@ -89,7 +94,7 @@ internal sealed class JsonJobParser
                 "The text is not valid UTF-8: save the file as UTF-8 and send it again."));
         }
 
-        var fields = new JobFields();
+        _fields.Clear();
         ReadOnlyMemory<byte>? data = null;
         bool isDigest = false;
         var reader = new Utf8JsonReader(
@@ -101,7 +106,8 @@ internal sealed class JsonJobParser
 
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
-            (JobField field, string property) = FindField(ref reader);
+            (int index, string property) = FindField(ref reader);
+            JobField field = JobField.All[index];
             reader.Read();
             if (reader.TokenType == JsonTokenType.Null)
             {
@@ -122,7 +128,7 @@ internal sealed class JsonJobParser
 
             if (!field.IsData)
             {
-                fields.Set(field.Name, isString ? reader.GetString()! : Encoding.UTF8.GetString(reader.ValueSpan));
+                _fields.Set(index, isString ? reader.GetString()! : Encoding.UTF8.GetString(reader.ValueSpan));
                 continue;
             }
 
@@ -141,7 +147,7 @@ internal sealed class JsonJobParser
         // This read throws if anything follows the object.
         reader.Read();
 
-        NewJob job = defaults.ToJob(fields, maxIterations, part);
+        NewJob job = defaults.ToJob(_fields, maxIterations, part);
         if (data is not { } content)
         {
             throw new ProblemException(Problems.LineInvalid(
@@ -156,19 +162,21 @@ internal sealed class JsonJobParser
         return (job, content);
     }
 
-    /// <returns>The field, and its name as the line spells it.</returns>
-    private static (JobField, string) FindField(ref Utf8JsonReader reader)
+    /// <returns>The field's position in <see cref="JobField.All"/>, and its name as the line spells it.</returns>
+    private static (int, string) FindField(ref Utf8JsonReader reader)
     {
-        foreach (JobField field in JobField.All)
+        ReadOnlySpan<byte> name = reader.ValueSpan;
+        JobField[] fields = JobField.All;
+        for (int i = 0; i < fields.Length; i++)
         {
-            if (field.IsIn(Places.Json) && reader.ValueSpan.SequenceEqual(field.Utf8Name))
+            if (name.SequenceEqual(fields[i].Utf8Name) && fields[i].IsIn(Places.Json))
             {
-                return (field, field.Name);
+                return (i, fields[i].Name);
             }
         }
 
         string property = reader.GetString()!;
-        return (JobField.Named(JobField.JsonNames.Find(property, "field")), property);
+        return (JobField.IndexOf(JobField.JsonNames.Find(property, "field")), property);
     }
 
     private static Digest512 ParseDigest(ReadOnlySpan<byte> utf8, HashFunction function)
@@ -237,42 +245,50 @@ internal sealed class JsonJobParser
             return null;
         }
 
-        var reader = new SequenceReader<byte>(body);
-        reader.Advance(_scanned);
-        if (body.FirstSpan[0] != '{')
+        bool isObject = body.FirstSpan[0] == '{';
+        foreach (ReadOnlyMemory<byte> segment in body.Slice(_scanned))
         {
-            if (reader.TryAdvanceTo((byte)'\n', advancePastDelimiter: false))
+            int end = isObject ? FindObjectEnd(segment.Span) : segment.Span.IndexOf((byte)'\n');
+            if (end >= 0)
             {
-                return reader.Consumed;
+                return _scanned + end;
             }
 
-            _scanned = body.Length;
-            return null;
+            _scanned += segment.Length;
         }
 
-        while (!reader.End)
+        return null;
+    }
+
+    /// <summary>Scans the next part of an object. Returns the position of its end, or -1 if it goes on.</summary>
+    private int FindObjectEnd(ReadOnlySpan<byte> text)
+    {
+        for (int i = 0; i < text.Length; i++)
         {
+            if (_isEscaped)
+            {
+                _isEscaped = false;
+                continue;
+            }
+
             // Within a string, only these three characters matter.
-            if (_isInString && !reader.TryAdvanceToAny("\"\\\n"u8, advancePastDelimiter: false))
+            int skipped = _isInString ? text[i..].IndexOfAny((byte)'"', (byte)'\\', (byte)'\n') : 0;
+            if (skipped < 0)
             {
                 break;
             }
 
-            reader.TryRead(out byte next);
-            switch ((char)next)
+            i += skipped;
+            switch ((char)text[i])
             {
                 // JSON strings cannot contain a raw newline, so the closing quote is missing.
                 case '\n' when _isInString:
-                    return reader.Consumed;
+                    return i + 1;
                 case '\n':
                     _isAtLineStart = true;
                     continue;
-                case '\\' when _isInString && reader.End:
-                    // The escaped character has not arrived yet.
-                    _scanned = reader.Consumed - 1;
-                    return null;
                 case '\\' when _isInString:
-                    reader.Advance(1);
+                    _isEscaped = true;
                     break;
                 case '"':
                     _isInString = !_isInString;
@@ -280,21 +296,20 @@ internal sealed class JsonJobParser
 
                 // A brace at the start of a line begins the next job, so the current one is unterminated.
                 case '{' when _isAtLineStart:
-                    return reader.Consumed - 1;
+                    return i;
                 case '{':
                     _depth++;
                     break;
                 case '}' when _depth == 1:
-                    return reader.Consumed;
+                    return i + 1;
                 case '}':
                     _depth--;
                     break;
             }
 
-            _isAtLineStart &= next <= ' ';
+            _isAtLineStart &= text[i] <= ' ';
         }
 
-        _scanned = body.Length;
-        return null;
+        return -1;
     }
 }
