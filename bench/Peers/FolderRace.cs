@@ -92,7 +92,7 @@ internal static class FolderRace
         return results + $"""
 
             - jobnode: default settings, so every job and result is fsynced. Its output must equal the script's.
-              Three nodes share the same cores. A relay adds the 20 ms to every round trip.
+              A relay adds the 20 ms to every round trip.
             - {Script}: `bench/Peers/folder_script.py`, with a process per core.
             - {Sha512Sum}: `find | xargs -P`, with a process per core. It computes only the first iteration, and cannot iterate.
             """;
@@ -145,7 +145,7 @@ internal static class FolderRace
 
         public string Row => $"{Folder.Files:N0} files of {Folder.Size}"
             + (Iterations != 3 ? $", {Iterations:N0} iterations" : "")
-            + (Nodes > 1 ? $", {Nodes} nodes" : "")
+            + (Nodes > 1 ? $", {Nodes} nodes that share the CLI's cores" : "")
             + (IsDistant ? $", node {RoundTrip.TotalMilliseconds} ms away" : "")
             + (IsCold ? ", cold cache" : "");
     }
