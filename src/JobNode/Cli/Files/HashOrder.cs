@@ -11,13 +11,15 @@ namespace JobNode.Cli.Files;
 internal sealed class HashOrder
 {
     /// <summary>A request with this many files has about 4 MB, and takes the node a tenth of a second.</summary>
-    public const int MaxChunkFiles = 16_384;
+    public static readonly int MaxChunkFiles =
+        int.Parse(Environment.GetEnvironmentVariable("TUNE_REQUEST") ?? "16384", System.Globalization.CultureInfo.InvariantCulture);
 
     /// <summary>
     /// A request costs as much as two hundred files, so a chunk waits for this many. The first takes no more, so that a refusal
     /// comes before much was sent.
     /// </summary>
-    private const int UsualChunkFiles = 1_024;
+    private static readonly int UsualChunkFiles =
+        int.Parse(Environment.GetEnvironmentVariable("TUNE_USUAL") ?? "1024", System.Globalization.CultureInfo.InvariantCulture);
 
     /// <summary>Chunks shrink to this towards the end, since nothing else runs during the last request.</summary>
     private const int MinChunkFiles = 128;
