@@ -29,7 +29,8 @@ check_settings() {
 
 has_alarm() { [ "$(parameter Alarm)" != no ]; }
 
-# The settings that docs/ec2.md calls fixed. An update that changed one could only roll back, while it is replacing nodes.
+# The settings that docs/ec2-reference.md calls fixed. An update that changed one could only roll back, while it is replacing
+# nodes.
 check_fixed_settings() {
     ! changes VpcId ||
         fail "VpcId cannot be changed: the new nodes could not reach the existing ones. Deploy another STACK there."

@@ -1,7 +1,7 @@
 # Sourced by deploy.sh. Chooses the package, the processor, the instance types, the subnets and the machine image.
 # shellcheck shell=bash disable=SC2154,SC2034
 
-# By iterations per dollar (docs/ec2.md). Burstable types come last, because hashing exhausts their CPU credits.
+# By iterations per dollar (docs/ec2-reference.md). Burstable types come last, because hashing exhausts their CPU credits.
 x86_64_types=({c8a,c7a,m8a,m7a,c8i,c7i,c7i-flex,c6i,m7i,m7i-flex,m6i,c6a,c5}.large {c8a,c7a}.medium)
 arm64_types=({c8g,c7g,m8g,m7g,c6g,m6g}.large {c8g,c7g,c6g}.medium)
 burstable_types=(t3.small t4g.small t2.small)

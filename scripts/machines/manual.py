@@ -6,7 +6,7 @@ from pathlib import Path
 from machine import Machine
 from report import Finding
 
-PAGE = Path("docs/operations.md")
+PAGE = Path("docs/machines.md")
 HEADING = "Three machines"
 
 

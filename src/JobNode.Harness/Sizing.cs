@@ -3,7 +3,7 @@ using JobNode.Settings;
 
 namespace JobNode.Harness;
 
-/// <summary>A row of the sizing table in docs/operations.md: what a voter in a container of this size holds.</summary>
+/// <summary>A row of the sizing table in docs/sizing.md: what a voter in a container of this size holds.</summary>
 internal sealed record Sizing(long ContainerBytes)
 {
     /// <summary>The time that a job has to be computed and pulled.</summary>

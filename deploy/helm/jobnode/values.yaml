@@ -13,7 +13,7 @@ voters:
   seeds: [0, 1, 2]
   # Hash threads per pod. 0 computes nothing, and null uses every core of the machine.
   threads: 1
-  # There is no CPU limit, because throttling would stall the API too. docs/operations.md has a table for sizing the memory.
+  # There is no CPU limit, because throttling would stall the API too. docs/sizing.md has a table for sizing the memory.
   resources:
     requests: {cpu: 250m, memory: 1Gi}
     limits: {memory: 1Gi}

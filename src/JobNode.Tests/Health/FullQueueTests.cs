@@ -188,7 +188,7 @@ public sealed class FullQueueTests
             from gibibytes in (double[])[0.5, 1, 2, 4, 8, 16]
             let size = new Sizing((long)(gibibytes * (1 << 30)))
             select $"| {gibibytes} GiB | {Cells(size.PlainJobs, size.PlainRate)} | {Cells(size.NamedJobs, size.NamedRate)} |\n");
-        Assert.True(File.ReadAllText(Repository.PathOf("docs/operations.md")).Contains(table), $"The table must be:\n{table}");
+        Assert.True(File.ReadAllText(Repository.PathOf("docs/sizing.md")).Contains(table), $"The table must be:\n{table}");
 
         static string Cells(long jobs, double rate) => $"{jobs / 100_000 / 10.0} million | {(int)rate / 100 * 100:N0}";
     }

@@ -1,6 +1,6 @@
 namespace JobNode.Tests.Mistakes;
 
-/// <summary>What the status and docs/operations.md tell the operator to do about nodes that refuse to serve.</summary>
+/// <summary>What the status and docs/recovery.md tell the operator to do about nodes that refuse to serve.</summary>
 internal sealed class Remedy(Site site, Checker checker, OldCopies copies, Random random)
 {
     /// <param name="mistake">What has happened.</param>

@@ -38,7 +38,7 @@ public sealed class ClientConnectionTests : IAsyncLifetime
     [InlineData("js")]
     public async Task The_manuals_example_connects_with_a_token_and_a_private_CA(string language)
     {
-        string manual = await File.ReadAllTextAsync(Repository.PathOf("clients/README.md"));
+        string manual = await File.ReadAllTextAsync(Repository.PathOf("clients/connecting.md"));
         string example = manual.Split($"```{language}\n")[1].Split("```")[0].Replace("10.0.0.1:5000", Node);
 
         Assert.Equal("ana\n", await RunAsync(language, example));

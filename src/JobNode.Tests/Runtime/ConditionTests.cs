@@ -51,7 +51,7 @@ public sealed class ConditionTests
     public void Every_kind_has_a_row_here_and_in_the_manual()
     {
         Assert.Equal(Rows.Select(row => row.Name), ConditionTable.Kinds.Select(ConditionTable.NameOf));
-        string manual = File.ReadAllText(Repository.PathOf("docs/operations.md"));
+        string manual = File.ReadAllText(Repository.PathOf("docs/troubleshooting.md"));
         Assert.All(Rows, row => Assert.Matches($@"\n\|[^|]*`{row.Name}`[^|]*\| `{row.State}` \|", manual));
     }
 

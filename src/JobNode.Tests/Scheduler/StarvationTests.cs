@@ -4,7 +4,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Scheduler;
 
-/// <summary>Checks the bound on a job's wait that docs/http.md states, in simulated time.</summary>
+/// <summary>Checks the bound on a job's wait that docs/scheduling.md states, in simulated time.</summary>
 public sealed class StarvationTests
 {
     private const double Rate = 4e6;
