@@ -236,8 +236,8 @@ internal sealed record BatchPage(IReadOnlyList<BatchView> Batches, string? NextC
 /// <param name="Warnings">This node's problems, each with a remedy.</param>
 /// <param name="Refusal">Why it rejects new jobs even though there is a leader, or null.</param>
 /// <param name="Stalled">True if none of its commands has committed for several seconds despite retries.</param>
-/// <param name="Condition">The cause of the state, such as quorum_lost; see docs/operations.md#conditions. Later versions may add
-/// others. Nodes before 0.27 omit this and the next two.</param>
+/// <param name="Condition">The cause of the state, such as quorum_lost; see docs/troubleshooting.md#conditions. Later versions
+/// may add others. Nodes before 0.27 omit this and the next two.</param>
 /// <param name="Reason">The condition in words, with its remedy; null if it is ready.</param>
 /// <param name="Enrolled">Whether its cluster is from <c>jobnode init</c>.</param>
 internal sealed record NodeStatus(

@@ -38,7 +38,7 @@ public sealed class VerdictTests
     public void A_saturated_leader_is_named_as_the_limit_also_beside_other_problems()
     {
         const string Advice = "It keeps only 25.0% of the lanes busy, so more workers would not help. Use a faster leader, "
-            + "longer jobs or a second cluster: see docs/operations.md#large-clusters.";
+            + "longer jobs or a second cluster: see docs/sizing.md#large-clusters.";
         AssertVerdict(
             StatusOf(Node("a", "leader")) with { FedShare = 0.25, Queue = new(90, 4, 0, 0, 0) },
             ClusterHealth.Concern,
@@ -201,7 +201,7 @@ public sealed class VerdictTests
 
     [Theory]
     [InlineData(true, "jobnode join")]
-    [InlineData(null, "docs/operations.md#voters-have-diverged")]
+    [InlineData(null, "docs/recovery.md#voters-have-diverged")]
     public void A_diverged_voter_gets_only_the_remedy_for_its_kind_of_cluster(bool? isEnrolled, string remedy)
     {
         ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Differs = "fromMost" });

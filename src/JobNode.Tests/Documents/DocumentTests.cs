@@ -22,6 +22,19 @@ public sealed partial class DocumentTests
         .Where(path => !path.EndsWith("CHANGELOG.md", StringComparison.Ordinal))
         .ToDictionary(Path.GetFullPath, File.ReadAllText);
 
+    /// <summary>Versions up to 0.27 send their users here.</summary>
+    private static readonly string[] SectionsOfOldMessages =
+    [
+        "docs/operations.md#a-log-has-forked",
+        "docs/operations.md#conditions",
+        "docs/operations.md#data-was-set-aside",
+        "docs/operations.md#files-were-deleted",
+        "docs/operations.md#large-clusters",
+        "docs/operations.md#two-clusters",
+        "docs/operations.md#voters-have-diverged",
+        "docs/security.md#replacing-the-ca",
+    ];
+
     private static readonly RootCommand Program = CommandTree.Build((_, _) => Task.FromResult(0));
 
     [Fact]
@@ -37,6 +50,18 @@ public sealed partial class DocumentTests
                 Assert.True(parts.Length == 1 || AnchorsOf(File.ReadAllText(target)).Contains(parts[1]), $"{path}: {link}");
             }
         }
+    }
+
+    [Fact]
+    public void Sections_that_messages_name_exist()
+    {
+        string[] named = [.. Directory.GetFiles(Repository.PathOf("src/JobNode"), "*.cs", SearchOption.AllDirectories)
+            .SelectMany(path => Sections().Matches(File.ReadAllText(path)))
+            .Select(match => match.Value)];
+        Assert.NotEmpty(named);
+        Assert.All(
+            named.Concat(SectionsOfOldMessages).Select(section => section.Split('#')),
+            parts => Assert.Contains(parts[1], AnchorsOf(Pages[Repository.PathOf(parts[0])])));
     }
 
     [Fact]
@@ -107,9 +132,10 @@ public sealed partial class DocumentTests
     private static IEnumerable<string> FlagsOf(Command command) =>
         command.Options.Select(option => option.Name).Concat(command.Subcommands.SelectMany(FlagsOf));
 
-    /// <summary>Derives anchors from headings the way GitHub does.</summary>
+    /// <summary>Derives anchors from headings the way GitHub does, and adds the explicit ones.</summary>
     private static IEnumerable<string> AnchorsOf(string text) => Headings().Matches(text)
-        .Select(match => NotInAnchors().Replace(match.Groups["text"].Value.ToLowerInvariant(), "").Replace(' ', '-'));
+        .Select(match => NotInAnchors().Replace(match.Groups["text"].Value.ToLowerInvariant(), "").Replace(' ', '-'))
+        .Concat(ExplicitAnchors().Matches(text).Select(match => match.Groups["id"].Value));
 
     /// <summary>The lines of code blocks, and inline code spans.</summary>
     private static IEnumerable<string> CodeOf(string text) => text.Replace("\\\n", "").Split("```").Index()
@@ -122,6 +148,12 @@ public sealed partial class DocumentTests
 
     [GeneratedRegex("^#+ (?<text>.+)$", RegexOptions.ExplicitCapture | RegexOptions.Multiline)]
     private static partial Regex Headings();
+
+    [GeneratedRegex("<a id=\"(?<id>[^\"]+)\">", RegexOptions.ExplicitCapture)]
+    private static partial Regex ExplicitAnchors();
+
+    [GeneratedRegex(@"docs/[\w-]+\.md#[\w-]+")]
+    private static partial Regex Sections();
 
     [GeneratedRegex(@"[^\w\- ]")]
     private static partial Regex NotInAnchors();

@@ -174,7 +174,7 @@ internal sealed class DataWatch(
         {
             string restore = lacksCredentials
                 ? commands.Restore(backup.Name)
-                : "restore that backup as docs/operations.md#files-were-deleted says";
+                : "restore that backup as docs/recovery.md#files-were-deleted says";
             string saved = $"It has saved {HumanFormat.Count(backup.Jobs, "job")} to {backup.Name} (index {backup.Index}).";
             if (isAlone)
             {

@@ -132,7 +132,7 @@ internal sealed partial class NodeHealth(
 
     private string ForkConflict =>
         $"The log of {self.Api} has forked from the leader's, and may hold jobs that the other voters lack. So the cluster "
-        + "accepts no jobs while that node runs. Keep its data, and see docs/operations.md#a-log-has-forked.";
+        + "accepts no jobs while that node runs. Keep its data, and see docs/recovery.md#a-log-has-forked.";
 
     public Member Describe()
     {
@@ -295,7 +295,7 @@ internal sealed partial class NodeHealth(
         {
             yield return $"An older version set {folder.Path} aside. It may hold the only copy of another cluster's jobs: run "
                 + $"'jobnode recover --data-dir {Shell.Quote(folder.Path)}' to count them, and see "
-                + "docs/operations.md#data-was-set-aside.";
+                + "docs/recovery.md#data-was-set-aside.";
         }
     }
 

@@ -30,7 +30,7 @@ internal sealed class RivalClusters(
     NodeLifetime lifetime,
     TimeProvider time) : BackgroundService
 {
-    private const string Manual = "docs/operations.md#two-clusters";
+    private const string Manual = "docs/recovery.md#two-clusters";
 
     /// <summary>Hundreds of workers may call at once, and each of them calls again.</summary>
     private const int MaxCallers = 16;

@@ -11,7 +11,7 @@ internal sealed class ClusterIdentity
 {
     /// <summary>Describes a node of another cluster, for <see cref="PeerAuthFailures"/>.</summary>
     public const string ForeignReason =
-        "a node of another cluster runs there now. Keep the data of both, and see docs/operations.md#two-clusters.";
+        "a node of another cluster runs there now. Keep the data of both, and see docs/recovery.md#two-clusters.";
 
     /// <summary>Ends the ID of a cluster that <c>jobnode restore</c> or <c>jobnode recover</c> has created.</summary>
     public const string RestoredSuffix = "-restored";

@@ -47,7 +47,7 @@ internal static class StatusFindings
 
     public static string DescribeSaturation(ClusterStatus status) =>
         $"It keeps only {HumanFormat.Percent(status.FedShare)} of the lanes busy, so more workers would not help. Use a faster "
-        + "leader, longer jobs or a second cluster: see docs/operations.md#large-clusters.";
+        + "leader, longer jobs or a second cluster: see docs/sizing.md#large-clusters.";
 
     /// <summary>Nodes that are unreachable for the same reason share a finding.</summary>
     private static IEnumerable<string> DescribeUnreachable(IReadOnlyList<MemberStatus> nodes, int maxNames)
@@ -120,7 +120,7 @@ internal static class StatusFindings
         {
             true => Remedies.ForInit.StartEmpty,
             false => Remedies.ForFlags.StartEmpty,
-            null => "start it as docs/operations.md#voters-have-diverged says",
+            null => "start it as docs/recovery.md#voters-have-diverged says",
         };
         return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move its data directory away, and {start}: it will "
             + "resync from the other voters.";

@@ -59,6 +59,6 @@ internal static class RecordAdvice
         }
 
         return $"{lost} If no other voter has the jobs, leave it running until its log names a backup, and restore that or your "
-            + "own: see docs/operations.md#files-were-deleted.";
+            + "own: see docs/recovery.md#files-were-deleted.";
     }
 }

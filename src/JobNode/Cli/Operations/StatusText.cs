@@ -143,7 +143,7 @@ internal static class StatusText
         if (ListSetAside(status).ToArray() is [var first, .. var rest])
         {
             string more = rest.Length > 0 ? $", and {rest.Length} more that --verbose lists" : "";
-            yield return $"Data set aside: {first}{more}. See docs/operations.md#data-was-set-aside.";
+            yield return $"Data set aside: {first}{more}. See docs/recovery.md#data-was-set-aside.";
         }
     }
 
