@@ -6,7 +6,6 @@ using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Http;
 using JobNode.Platform;
-using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Storage;
@@ -63,7 +62,7 @@ internal static class LoginVerbs
         async Task<string> ExchangeAsync(Inviter inviter)
         {
             string ca = inviter.Ca.ExportCertificatePem();
-            string id = IdOf(invitation.Secret);
+            string id = Secrets.IdOf(invitation.Secret);
             string[] via = flags.ReadVia(parsed);
             string[] used = [inviter.Address, .. via.Length == 0 && earlier?.Ca == ca ? earlier.Via : via];
             bool isRemoved = earlier?.Ca == ca && !await IsAcceptedAsync(inviter, earlier.Token, cancellation);
@@ -162,8 +161,6 @@ internal static class LoginVerbs
         }
     }
 
-    private static string IdOf(string secret) => Secrets.IdOf(new Grant { Hash = Secrets.Hash(secret) });
-
     private static string Describe(LoginFiles files, SavedLogin login, string address) =>
         $"Logged in to the cluster at {address} as {files.Client}.\n"
         + $"Commands and the libraries now use it. Its CA and your token are in {login.Root}.\n"
@@ -171,7 +168,7 @@ internal static class LoginVerbs
 
     private static string DescribeReplaced(LoginFiles earlier) =>
         $"\nThis replaces {earlier}. Running programs keep its token, until an operator runs "
-        + $"'jobnode tokens remove {IdOf(earlier.Token)}' there.";
+        + $"'jobnode tokens remove {Secrets.IdOf(earlier.Token)}' there.";
 
     private static void WarnOfVariables(ParseResult parsed)
     {

@@ -94,7 +94,7 @@ internal static class RecordWriter
         DurableFile.CreateDirectory(folder);
         DurableFile.Write(Path.Combine(folder, name), file =>
         {
-            StateFolders.Publish((FileStream)file);
+            StateFolders.Publish(file);
             file.Write(Encoding.UTF8.GetBytes(node.Text));
         });
         if (current is not null)
