@@ -1,7 +1,7 @@
 // The head of a batch's page: its progress, what is missing, its downloads and actions. The list of its jobs follows (jobs.js).
 import { ApiError, ownersOf, request, whyMissing } from "./api.js";
 import {
-  batchStateOf, changeBatches, completedOf, expectedOf, isOffered, isUnfinished, offerResults, progressOf, resultsOf,
+  batchStateOf, changeBatches, completedOf, expectedOf, isOffered, isUnfinished, offerResults, resultsOf,
   showClientLinks, sizeOf, timeOf,
 } from "./batches.js";
 import { buttonsOf, byId, compact, el, formatTime, plural, reconcile, setText, setTitle } from "./common.js";
@@ -106,7 +106,7 @@ export const showBatch = (page, batch, expired, sample) => {
   setText(byId("batch-count"), count);
   setText(byId("batch-outlook"), isUnfinished(batch) ? timeOf(batch) : "");
   bar.className = state;
-  bar.value = progressOf(batch);
+  bar.value = batch.progress;
   setText(byId("batch-detail"), detailOf(batch));
   showIncomplete(byId("batch-incomplete"), [batch]);
   showGaps(batch, Math.max(expired, batch.expired));

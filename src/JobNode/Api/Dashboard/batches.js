@@ -7,7 +7,7 @@ import { timeLeft } from "./estimate.js";
 import { maxPageSize } from "./paging.js";
 import { saveBatch } from "./results.js";
 import { hrefOf } from "./route.js";
-import { cell, expectedEndOf, linkTo, rowButton, showState } from "./rows.js";
+import { cell, expectedEndOf, linkTo, percentOf, rowButton, showState } from "./rows.js";
 import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js";
 
 /**
@@ -19,7 +19,7 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  * @property {number} completed
  * @property {number} pulled
  * @property {number} cancelled
- * @property {number} progress
+ * @property {number} progress from 0 to 1, by iterations
  * @property {number | null} etaSeconds
  * @property {number} paused
  * @property {string | null} client the sender of its latest job
@@ -33,7 +33,6 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  */
 
 const maxClientLinks = 5;
-const maxOpenProgress = 0.9; // a bar that is any fuller looks complete
 
 /** Polling more than this many finished batches would keep the leader busy. */
 const maxListed = 5000;
@@ -118,10 +117,6 @@ export const completedOf = (batch, word = "") => {
   return `${completed}${word} so far`;
 };
 
-/** The bar for `completedOf`, so it counts jobs. @param {Batch} batch */
-export const progressOf = batch =>
-  Math.min(completedIn(batch) / Math.max(1, expectedOf(batch)), isOpenEnded(batch) ? maxOpenProgress : 1);
-
 /** Whether more results will come without anybody's help. @param {Batch} batch */
 export const isUnfinished = batch => batch.pending > 0 || isSending(batch);
 
@@ -156,7 +151,7 @@ export const batchColumns = {
   name: batch => batch.name,
   client: batch => ownersOf(batch).join(),
   state: batchStateOf,
-  progress: progressOf,
+  progress: batch => batch.progress,
   time: batch => isUnfinished(batch) ? expectedEndOf(batch) : Date.parse(batch.enqueuedAt ?? "") || 0,
   size: batch => -sizeOf(batch), // in links from before 0.16
 };
@@ -228,7 +223,8 @@ export const makeBatchRow = ({ name, part }) => {
     showClientLinks(clients, ownersOf(batch));
     showState(badge, state);
     bar.className = state;
-    bar.value = progressOf(batch);
+    bar.value = batch.progress;
+    bar.title = percentOf(batch);
     setText(count, completedOf(batch));
     setText(time, timeOf(batch));
     time.title = badge.title = isolatePlain(describeSenders(batch.senders));
