@@ -36,6 +36,7 @@ internal static partial class ReferenceCommands
         ("OTEL_EXPORTER_OTLP_TRACES_*", "The same for traces. Logs are not exported."),
         ("OTEL_METRICS_EXPORTER", "`none` switches off the OTLP export of metrics."),
         ("OTEL_TRACES_EXPORTER", "`none` switches off the export of traces."),
+        ("OTEL_SDK_DISABLED", "`true` switches off both exports. `/metrics` still works."),
         ("OTEL_SERVICE_NAME", "The service name in exported telemetry. Defaults to `jobnode`."),
         ("OTEL_RESOURCE_ATTRIBUTES", "Additional resource attributes, as `NAME=VALUE,NAME=VALUE`."),
         ("OTEL_*", "All others are passed to the OpenTelemetry SDK."),

@@ -14,6 +14,8 @@ public sealed class OtlpVariablesTests
     [InlineData("_ENDPOINT=collector OTEL_TRACES_EXPORTER=none OTEL_LOGS_EXPORTER=none", true, false)]
     [InlineData("_ENDPOINT=collector OTEL_METRICS_EXPORTER=none OTEL_TRACES_EXPORTER=otlp", false, true)]
     [InlineData("_METRICS_ENDPOINT=collector _METRICS_TEMPORALITY_PREFERENCE=delta", true, false)]
+    [InlineData("_ENDPOINT=collector OTEL_SDK_DISABLED=TRUE", false, false)]
+    [InlineData("_ENDPOINT=collector OTEL_SDK_DISABLED=false", true, true)]
     public void A_signal_is_exported_if_it_has_an_endpoint_and_is_not_switched_off(string text, bool metrics, bool traces)
     {
         OtlpVariables variables = Parse(text);
@@ -21,6 +23,10 @@ public sealed class OtlpVariablesTests
         Assert.Equal((metrics, traces), (variables.Exports(OtlpVariables.Metrics), variables.Exports(OtlpVariables.Traces)));
         Assert.Empty(variables.FindIgnored());
     }
+
+    [Fact]
+    public void The_library_is_never_disabled_because_it_serves_the_metrics() => Assert.Equal(
+        "OTEL_SERVICE_NAME", Assert.Single(Parse("OTEL_SDK_DISABLED=true OTEL_SERVICE_NAME=queue").Configuration).Key);
 
     [Fact]
     public void The_variables_of_a_signal_override_the_general_ones_for_that_signal_only()
@@ -58,6 +64,8 @@ public sealed class OtlpVariablesTests
     [InlineData("_ENDPOINT=collector _METRICS_TIMEOUT=10s", "milliseconds")]
     [InlineData("_ENDPOINT=collector _TRACES_CERTIFICATE=ca.pem", "use OTEL_EXPORTER_OTLP_CERTIFICATE")]
     [InlineData("_ENDPOINT=collector _TRACES_INSECURE=true", "no such setting")]
+    [InlineData("_ENDPOINT=collector OTEL_SDK_DISABLED=1", "use true or false")]
+    [InlineData("OTEL_SDK_DISABLED=true _TRACES_ENDPOINT=collector", "OTEL_SDK_DISABLED is true")]
     public void A_variable_that_has_no_effect_is_named_with_the_reason(string text, string reason)
     {
         (string name, string actual) = Assert.Single(Parse(text).FindIgnored());

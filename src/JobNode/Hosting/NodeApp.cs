@@ -48,7 +48,7 @@ internal static class NodeApp
         // another application. Those settings can open ports or enable forwarded headers.
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         var telemetry = new OtlpVariables(Environment.GetEnvironmentVariables());
-        builder.Configuration.AddInMemoryCollection(telemetry.All);
+        builder.Configuration.AddInMemoryCollection(telemetry.Configuration);
         builder.Logging.AddNodeLogging(options);
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {

@@ -14,6 +14,7 @@ internal sealed class OtlpVariables
     public const string Traces = "traces";
 
     private const string Prefix = "OTEL_EXPORTER_OTLP_";
+    private const string SdkDisabled = "OTEL_SDK_DISABLED";
     private const string Logs = "logs";
     private const int GrpcPort = 4317;
 
@@ -23,13 +24,16 @@ internal sealed class OtlpVariables
         .Where(name => name.StartsWith("OTEL_", StringComparison.Ordinal) && environment[name] is string { Length: > 0 })
         .ToDictionary(name => name, name => WithScheme(name, (string)environment[name]!));
 
-    /// <summary>The configuration for the library.</summary>
-    public IEnumerable<KeyValuePair<string, string?>> All =>
-        _values.Select(variable => KeyValuePair.Create<string, string?>(variable.Key, variable.Value));
+    /// <summary>The configuration for the library. That also serves /metrics, so it is never disabled.</summary>
+    public IEnumerable<KeyValuePair<string, string?>> Configuration => _values
+        .Where(variable => variable.Key != SdkDisabled)
+        .Select(variable => KeyValuePair.Create<string, string?>(variable.Key, variable.Value));
 
     /// <summary>Whether a certificate is named. Only the library's own HTTP client honors that.</summary>
     public bool HasCertificate =>
         _values.ContainsKey($"{Prefix}CERTIFICATE") || _values.ContainsKey($"{Prefix}CLIENT_CERTIFICATE");
+
+    private bool IsExportDisabled => bool.TryParse(_values.GetValueOrDefault(SdkDisabled), out bool isDisabled) && isDisabled;
 
     private string? GeneralHeadersProblem => FindGeneral("HEADERS") is { } headers ? OtlpHeaders.FindProblem(headers) : null;
 
@@ -49,6 +53,11 @@ internal sealed class OtlpVariables
     /// <summary>Lists the variables that have no effect, with the reason.</summary>
     public IEnumerable<(string Name, string Reason)> FindIgnored()
     {
+        if (_values.TryGetValue(SdkDisabled, out string? disabled) && !bool.TryParse(disabled, out _))
+        {
+            yield return (SdkDisabled, "use true or false");
+        }
+
         if (GeneralHeadersProblem is { } problem)
         {
             yield return ($"{Prefix}HEADERS", problem);
@@ -149,13 +158,13 @@ internal sealed class OtlpVariables
 
         if (IsSwitchedOff(signal))
         {
-            return $"{ExporterOf(signal)} is none";
+            return IsExportDisabled ? $"{SdkDisabled} is true" : $"{ExporterOf(signal)} is none";
         }
 
         return Exports(signal) ? null : $"set {NameOf(signal, "ENDPOINT")} or {Prefix}ENDPOINT";
     }
 
-    private bool IsSwitchedOff(string signal) => _values.GetValueOrDefault(ExporterOf(signal)) == "none";
+    private bool IsSwitchedOff(string signal) => IsExportDisabled || _values.GetValueOrDefault(ExporterOf(signal)) == "none";
 
     /// <summary>Returns the signal's own setting, if it has a valid one.</summary>
     private string? Find(string signal, string setting) =>
