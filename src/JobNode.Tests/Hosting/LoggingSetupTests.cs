@@ -5,6 +5,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Logging.Console;
+using Microsoft.Extensions.Options;
 
 namespace JobNode.Tests.Hosting;
 
@@ -15,9 +16,22 @@ public sealed class LoggingSetupTests
         @"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d\d:\d\d info: JobNode\.Api\.EventLog\[1\] b is back$", WriteLine(isJson: false));
 
     [Fact]
+    public void A_line_on_a_terminal_has_no_category() =>
+        Assert.Matches(@"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d  b is back$", WriteLine(isJson: false, isTerminal: true));
+
+    [Theory]
+    [InlineData(LogLevel.Warning, false, "warning: ")]
+    [InlineData(LogLevel.Critical, true, "\e[31merror: \e[39m")]
+    public void A_problem_on_a_terminal_has_its_level_and_its_exception(LogLevel level, bool hasColor, string label) =>
+        Assert.EndsWith(
+            $"  {label}b is back\nSystem.IO.IOException: why",
+            Format(new TerminalLogFormatter(hasColor), level, new IOException("why")),
+            StringComparison.Ordinal);
+
+    [Fact]
     public void A_line_of_JSON_has_the_fields_of_all_versions()
     {
-        using JsonDocument line = JsonDocument.Parse(WriteLine(isJson: true));
+        using JsonDocument line = JsonDocument.Parse(WriteLine(isJson: true, isTerminal: true));
         string Read(string name) => line.RootElement.GetProperty(name).ToString();
         Assert.Matches(@"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$", Read("time"));
         Assert.Equal(Read("time"), Read("Timestamp"));
@@ -37,16 +51,21 @@ public sealed class LoggingSetupTests
         Assert.Equal(["a\uFFFDb c\uFFFD[2J"], log.Lines);
     }
 
-    private static string WriteLine(bool isJson)
+    private static string WriteLine(bool isJson, bool isTerminal = false)
     {
+        var options = new NodeOptions { DataDirectory = "", LogJson = isJson };
         using ServiceProvider services = new ServiceCollection()
-            .AddLogging(logging => logging.AddNodeLogging(new NodeOptions { DataDirectory = "", LogJson = isJson }))
+            .AddLogging(logging => logging.AddNodeLogging(options, isTerminal))
             .BuildServiceProvider();
-        ConsoleFormatter formatter = services.GetServices<ConsoleFormatter>().Single(
-            formatter => formatter.Name == (isJson ? JsonLogFormatter.FormatterName : ConsoleFormatterNames.Simple));
+        string? name = services.GetRequiredService<IOptions<ConsoleLoggerOptions>>().Value.FormatterName;
+        return Format(services.GetServices<ConsoleFormatter>().Single(formatter => formatter.Name == name), LogLevel.Information);
+    }
+
+    private static string Format(ConsoleFormatter formatter, LogLevel level, Exception? exception = null)
+    {
         using var line = new StringWriter();
         formatter.Write(
-            new LogEntry<string>(LogLevel.Information, "JobNode.Api.EventLog", 1, "b is back", null, (text, _) => text),
+            new LogEntry<string>(level, "JobNode.Api.EventLog", 1, "b is back", exception, (text, _) => text),
             scopeProvider: null,
             line);
         return line.ToString().TrimEnd();

@@ -31,13 +31,17 @@ internal static partial class Banner
         int threads = node.GetRequiredService<NodeHealth>().Threads;
         string text = $"""
             jobnode {BuildInfo.Version} is running
-
               page and API  {scheme}://{self.Api}{(self.IsUsable ? "" : " (waiting for the network)")}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}
               hashing       {HumanFormat.Count(threads, "thread")}, {kernel.Baseline.Name}
               data          {options.DataDirectory}
 
             """;
+        if (!Console.IsOutputRedirected)
+        {
+            text = $"\n{text}  next          {DescribeNextStep(options)}\n";
+        }
+
         try
         {
             Console.WriteLine(exposure is null ? text : $"{text}\n{exposure.Replace(". ", ".\n", StringComparison.Ordinal)}\n");
@@ -80,6 +84,10 @@ internal static partial class Banner
 
         return string.Join(' ', sentences);
     }
+
+    private static string DescribeNextStep(NodeOptions options) => options.IsEnrolled
+        ? "open the page; 'jobnode invite' adds machines and people"
+        : "open the page to send jobs, or see 'jobnode --help'";
 
     [LoggerMessage(4, LogLevel.Warning, "{Exposure}", EventName = "LogInsecure")]
     private static partial void LogInsecure(ILogger logger, string exposure);

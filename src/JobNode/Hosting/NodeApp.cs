@@ -49,7 +49,7 @@ internal static class NodeApp
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         var telemetry = new OtlpVariables(Environment.GetEnvironmentVariables());
         builder.Configuration.AddInMemoryCollection(telemetry.Configuration);
-        builder.Logging.AddNodeLogging(options);
+        builder.Logging.AddNodeLogging(options, isTerminal: !Console.IsOutputRedirected);
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
             // --max-body is enforced instead.

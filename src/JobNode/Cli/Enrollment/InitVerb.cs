@@ -79,18 +79,15 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
         var commands = new NodeCommands(parsed.StateFolders, _path);
         string join = commands.IsService ? $"{commands.Line("join")} {node.Word}" : node.Command;
 
-        // The commands are not wrapped, so that they can be copied.
+        // The commands are not wrapped, so that they can be copied. They share 24 rows with the first output of 'serve'.
         return parsed.Out.WriteLineAsync($"""
             {Terminal.Format(parsed.Out, founded)}
 
             To add a machine, run this on it, and then '{(commands.IsService ? serve : "jobnode serve")}':
-
               {join}
 
             To use and manage the cluster from your own computer:
-
               {client.Command}
-
             Or paste that line into the page at https://{api}/
 
             Keep both lines secret. They work for a day, and 'jobnode invite' makes more.

@@ -6,7 +6,7 @@ namespace JobNode.Hosting.Telemetry;
 /// <summary>Configures the node's log filters and output format.</summary>
 internal static class LoggingSetup
 {
-    public static ILoggingBuilder AddNodeLogging(this ILoggingBuilder logging, NodeOptions options)
+    public static ILoggingBuilder AddNodeLogging(this ILoggingBuilder logging, NodeOptions options, bool isTerminal = false)
     {
         logging.ClearProviders();
         logging.Services.AddSingleton(typeof(ILogger<>), typeof(PinnedLogger<>));
@@ -14,6 +14,12 @@ internal static class LoggingSetup
         {
             logging.AddConsole(console => console.FormatterName = JsonLogFormatter.FormatterName);
             logging.Services.AddSingleton<ConsoleFormatter, JsonLogFormatter>();
+        }
+        else if (isTerminal)
+        {
+            bool hasColor = string.IsNullOrEmpty(Environment.GetEnvironmentVariable("NO_COLOR"));
+            logging.AddConsole(console => console.FormatterName = TerminalLogFormatter.FormatterName);
+            logging.Services.AddSingleton<ConsoleFormatter>(new TerminalLogFormatter(hasColor));
         }
         else
         {
@@ -23,7 +29,7 @@ internal static class LoggingSetup
                 text.TimestampFormat = "yyyy-MM-dd HH:mm:sszzz ";
 
                 // By default, a variable that CI systems set for their own .NET tools would color a file.
-                text.ColorBehavior = Console.IsOutputRedirected ? LoggerColorBehavior.Disabled : LoggerColorBehavior.Default;
+                text.ColorBehavior = LoggerColorBehavior.Disabled;
             });
         }
 
