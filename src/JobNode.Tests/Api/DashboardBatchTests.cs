@@ -164,6 +164,7 @@ public sealed class DashboardBatchTests
         node.Batch = node.Batch with { State = "incomplete", Senders = [new("bob", "/a", 0, true)] };
         await Expect(row.GetByRole(AriaRole.Cell)).ToContainTextAsync(["incomplete", "25 so far"]);
         await Expect(row.GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.99);
+        await Expect(row.GetByRole(AriaRole.Progressbar)).Not.ToHaveCSSAsync("mask-image", "none");
         await Expect(open.Page.Locator("#incomplete")).ToContainTextAsync("bob stopped sending /a. To finish, send the same");
         await Expect(open.Button("Accept as it is: night/1")).ToHaveCountAsync(0);
 
