@@ -32,8 +32,8 @@ internal sealed record QuorumAdvice(
         {
             return new(
                 ConditionKind.NoQuorum,
-                "Too few voters answer. Start the others, and open their cluster ports. If all their addresses have changed, "
-                + $"restart this node with the new ones in --peers. Only if their data is lost for good, {recovery}");
+                "Too few voters answer. Start the others, and open their cluster ports. If all have new addresses, restart "
+                + $"this node with those in --peers. Only if their data is lost for good, {recovery}");
         }
 
         string problem = lost.Any(node => node.IsHalted)
@@ -68,7 +68,6 @@ internal sealed record QuorumAdvice(
         }
 
         return $"stop all nodes, run '{Commands.Line("recover")} --yes' on {Self.Address}, and start that node. If that "
-            + $"recovery has worked, empty the data directory of each other voter, and {Remedies.StartEmpty}; workers only need "
-            + "to be started.";
+            + $"has worked, empty the data directory of each other voter, and {Remedies.StartEmpty}; workers only need a start.";
     }
 }
