@@ -55,11 +55,34 @@ public sealed class FullQueueTests
         await SendListAsync(cluster, JobsThatFit, iterations: 1_000);
         cluster.Clock.Skip(TimeSpan.FromMinutes(5));
         await cluster.PullAsync(0, top: 1);
-        await UntilRefusedAsync(cluster, "pulled jobs: each is evicted ten minutes after its pull");
+        await UntilRefusedAsync(cluster, "pulled jobs: each gives way ten minutes after its pull");
         Assert.InRange((await cluster.StatusAsync(0)).Queue.HistorySeconds, 299, 600);
 
         cluster.Clock.Skip(TimeSpan.FromMinutes(5));
         await UntilAcceptedAsync(cluster);
+    }
+
+    [Fact]
+    public async Task A_lower_memory_limit_keeps_pulled_results_until_a_job_needs_their_room()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(4 * Limit);
+        await FillAsync(cluster, 2 * JobsThatFit, iterations: 1);
+        await cluster.PullAsync(0, top: JobsThatFit);
+        await cluster.PullAsync(0, top: JobsThatFit);
+        await cluster.StopAsync(0);
+        cluster.Change(0, options => options with { MaxMemoryBytes = Limit });
+        await cluster.StartAsync(0);
+        await UntilWarnedAsync("Give it more memory, or shorten the retention");
+
+        cluster.Clock.Skip(TimeSpan.FromHours(1));
+        await UntilWarnedAsync("the next job will evict");
+        Assert.Equal(2 * JobsThatFit, cluster.JobsOf(0).Read(tables => tables.Queues.Pulled.Count));
+
+        await UntilAcceptedAsync(cluster);
+        await UntilEvictionIsReportedAsync(cluster);
+
+        Task UntilWarnedAsync(string text) => ClusterUnderTest.UntilAsync(
+            async () => string.Concat((await cluster.StatusAsync(0)).Node.Warnings).Contains(text), () => $"it warns: {text}");
     }
 
     [Fact]

@@ -95,7 +95,8 @@ internal sealed class Backpressure(
             return blocker;
         }
 
-        if (memory.IsLow || FindFullVoter(cluster) is not null)
+        bool isDecidedByLeader = cluster is not null && voterSet.IsVoter;
+        if ((memory.IsLow && !isDecidedByLeader) || FindFullVoter(cluster) is not null)
         {
             return Shortage.Memory;
         }

@@ -93,10 +93,14 @@ internal sealed partial class NodeHealth(
         {
             bool isLow = memory.IsLow || AsReported is { MemoryLow: true };
             string effect = voters.IsVoter ? "new jobs are refused." : "this node refuses new jobs. Send them to another one.";
-            if (voters.IsVoter && memory.IsLow && monitor.Report is { Pulled: > 0 })
+            if (voters.IsVoter && AsReported is { MemoryLow: false })
             {
-                effect += " Unless it gets more memory, pulled jobs are evicted within ten minutes. To accept jobs sooner, "
-                    + "shorten the retention.";
+                effect = "the next job will evict the oldest pulled or cancelled jobs. To keep them, give it more memory.";
+            }
+            else if (voters.IsVoter && memory.IsLow && monitor.Report is { Pulled: > 0 })
+            {
+                effect += " Give it more memory, or shorten the retention. After ten minutes, a new job evicts pulled jobs "
+                    + "if that makes room for it.";
             }
 
             return isLow ? $"jobnode has reached its memory limit of {memory.Limit >> 20} MiB (--max-memory), so {effect}" : null;

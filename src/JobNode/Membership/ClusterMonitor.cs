@@ -292,6 +292,10 @@ internal sealed partial class ClusterMonitor(
         {
             admission.Room.MarkLimitingVoters(report);
         }
+        else
+        {
+            QueueRoom.ClearMemoryShortage(report);
+        }
 
         CheckDivergence(report);
         report.Totals = report.Members.ToTotals();

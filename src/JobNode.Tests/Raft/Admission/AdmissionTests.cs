@@ -187,10 +187,38 @@ public sealed class AdmissionTests
             SweepFor(9 * Minute, new QueueRoom(bytes * percentOfQueue / 100));
             Assert.Equal(Shortage.Memory, Propose(Enqueue(++_lastId))[0].Shortage);
             Assert.Equal(bytes, Tables.Footprint.Bytes);
+            Assert.True(_admission.IsFull(Tables));
         }
+    }
 
-        SweepFor(Minute, _admission.Room);
+    [Fact]
+    public void Memory_that_stays_below_the_queue_costs_history_only_once_a_job_needs_it()
+    {
+        Propose(Enqueue(++_lastId), Cancel(_lastId));
+        long bytes = AddOldResults();
+        SweepFor(600 * Minute, new QueueRoom(bytes / 2));
+        Assert.False(_admission.IsFull(Tables));
+        Sweep();
+        Assert.Equal(bytes, Tables.Footprint.Bytes);
+
+        Assert.Equal(Code.Ok, Propose(Enqueue(++_lastId))[0].Code);
+        Sweep();
         Assert.InRange(Tables.Footprint.Bytes, 0.9 * _admission.Room.SoftLimit, _admission.Room.SoftLimit);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(100)]
+    public void History_stays_if_a_job_would_be_refused_even_without_it(int pending)
+    {
+        Propose([.. Enumerable.Range(0, pending).Select(_ => Enqueue(++_lastId))]);
+        long bytes = AddOldResults();
+        SweepFor(600 * Minute, new QueueRoom(pending * KeyedBytes));
+
+        Assert.True(_admission.IsFull(Tables));
+        Assert.Equal(Shortage.Memory, Propose(Enqueue(++_lastId))[0].Shortage);
+        Sweep();
+        Assert.Equal(bytes, Tables.Footprint.Bytes);
     }
 
     [Fact]

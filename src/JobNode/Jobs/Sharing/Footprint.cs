@@ -42,6 +42,19 @@ internal sealed class Footprint(JobTables tables)
         }
     }
 
+    /// <summary>A lower bound of <see cref="Bytes"/> after the eviction of all pulled and cancelled jobs.</summary>
+    public long MinUnpulledBytes
+    {
+        get
+        {
+            long history = tables.Jobs.Count - tables.Queues.UnpulledCount;
+            return (tables.Queues.UnpulledCount * (Table<JobRecord>.ItemBytes + DeliveryBytes))
+                + Math.Max(0, tables.Jobs.Keys.Bytes - (history * Table<KeyRecord>.ItemBytes))
+                + Math.Max(0, tables.Labels.Records.Bytes - (history * Table<Label>.ItemBytes))
+                + Math.Max(0, tables.Labels.LongNames.Bytes - (history * Table<LongName>.ItemBytes));
+        }
+    }
+
     /// <summary>What this voter has allocated. That leaves out the reservations, but includes free slots.</summary>
     public long AllocatedBytes
     {

@@ -86,7 +86,7 @@ internal sealed class AdmissionControl(
         long excessBytes = tables.Footprint.Bytes + demands.Sum(demand => demand.Bytes) - room.Bytes;
         if (excessBytes > 0 && room.IsOwnLimit)
         {
-            return Free(tables, room, excessBytes);
+            return Free(tables, room, excessBytes, needsRoom: true);
         }
 
         return excessWeight > 0
@@ -131,10 +131,10 @@ internal sealed class AdmissionControl(
     {
         long bytes = tables.Footprint.Bytes;
         QueueRoom room = Room;
-        if (bytes > room.HardLimit)
+        if (bytes > room.HardLimit && room.Reason == EvictionReason.Disk)
         {
-            // The room has shrunk, and the nodes refuse jobs before they reach the leader.
-            return Free(tables, room, bytes - room.HardLimit);
+            // The nodes refuse jobs for a full disk themselves, so none can ask the leader for room.
+            return Free(tables, room, bytes - room.HardLimit, needsRoom: true);
         }
 
         // It frees a little more than the excess, or every entry of a busy cluster would be followed by an eviction.
@@ -153,15 +153,20 @@ internal sealed class AdmissionControl(
             return false;
         }
 
-        return !room.IsOwnLimit || history.FindAny(tables, bytes: 1, protocol()) is null;
+        return !room.IsOwnLimit || Free(tables, room, excessBytes: 1, needsRoom: false) is null;
     }
 
     /// <summary>If the room has just shrunk below the queue, this spares pulled jobs. Cancelling still makes room.</summary>
-    private Eviction? Free(JobTables tables, QueueRoom room, long excessBytes)
+    private Eviction? Free(JobTables tables, QueueRoom room, long excessBytes, bool needsRoom)
     {
-        long bytes = tables.Footprint.Bytes;
-        bool hasShrunk = Math.Min(bytes, grace.Update(room, bytes, needsRoom: true)) > room.HardLimit;
-        Command? command = hasShrunk
+        // Even without any history, the job would be refused.
+        if (tables.Footprint.MinUnpulledBytes >= room.HardLimit)
+        {
+            return null;
+        }
+
+        grace.Update(room, tables.Footprint.Bytes, needsRoom);
+        Command? command = grace.SparesResults(room, tables.Footprint.Bytes)
             ? history.FindCancelled(tables, excessBytes, protocol())
             : history.FindAny(tables, excessBytes, protocol());
         return Eviction.Of(command, room.Reason);

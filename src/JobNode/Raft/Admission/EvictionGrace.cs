@@ -2,11 +2,12 @@ namespace JobNode.Raft.Admission;
 
 /// <summary>
 /// Keeps the history when the room shrinks, which may be a burst of connections or a mistake in one voter's flags. The queue
-/// keeps its size for <see cref="Period"/>, and after that until it grows or does not fit. It is called under the state lock.
+/// keeps its size for <see cref="Period"/>, and after that until a new job needs the room.
 /// </summary>
+/// <remarks>It is called under the state lock.</remarks>
 internal sealed class EvictionGrace(TimeProvider time)
 {
-    /// <summary>It has an end, because a voter must not stay above its memory limit.</summary>
+    /// <summary>It has an end, because jobs must not be refused for as long as the retention lasts.</summary>
     public static readonly TimeSpan Period = TimeSpan.FromMinutes(10);
 
     /// <summary>The soft limit from which the next fall is measured.</summary>
@@ -21,7 +22,7 @@ internal sealed class EvictionGrace(TimeProvider time)
     /// <summary>Returns the size that the queue may keep above its soft limit, or 0 if the usual limits apply.</summary>
     /// <param name="room">The current room.</param>
     /// <param name="bytes">The size of the queue.</param>
-    /// <param name="needsRoom">Whether the queue, or a new job, does not fit.</param>
+    /// <param name="needsRoom">Whether a new job does not fit.</param>
     public long Update(QueueRoom room, long bytes, bool needsRoom)
     {
         if (_isNewLeader)
@@ -38,15 +39,24 @@ internal sealed class EvictionGrace(TimeProvider time)
             _fellAt = time.GetTimestamp();
         }
 
-        // No queue grows far beyond its disks. They have shrunk, or --min-free-disk was raised, which only refuses jobs.
-        bool hasLostDisk = bytes - (bytes / 20) > room.DiskCapacity && bytes <= room.Memory;
-        bool mustShrink = !hasLostDisk && (needsRoom || bytes > _keptBytes);
-        if (_keptBytes <= room.SoftLimit || (mustShrink && time.GetElapsedTime(_fellAt) >= Period))
+        bool isGrowing = needsRoom || bytes > _keptBytes;
+        if (_keptBytes <= room.SoftLimit || (isGrowing && HasEnded(room, bytes)))
         {
             _keptBytes = 0;
             _limit = Math.Max(_limit, room.SoftLimit);
         }
 
         return _keptBytes;
+    }
+
+    /// <summary>Whether pulled jobs stay even though a new job is refused.</summary>
+    public bool SparesResults(QueueRoom room, long bytes) =>
+        Math.Min(bytes, _keptBytes) > room.HardLimit && !HasEnded(room, bytes);
+
+    private bool HasEnded(QueueRoom room, long bytes)
+    {
+        // No queue grows far beyond its disks. They have shrunk, or --min-free-disk was raised, which only refuses jobs.
+        bool hasLostDisk = bytes - (bytes / 20) > room.DiskCapacity;
+        return !hasLostDisk && time.GetElapsedTime(_fellAt) >= Period;
     }
 }

@@ -90,6 +90,17 @@ internal sealed record QueueRoom(
     public static bool HasFailedSnapshot(Member node) => IsLiveVoter(node) && node.HasSnapshotFailureSeconds;
 
     /// <summary>
+    /// Says in a report that no voter refuses jobs. One that the queue exceeds cannot tell that history would give way to them.
+    /// </summary>
+    public static void ClearMemoryShortage(Report report)
+    {
+        foreach (Member voter in report.Members.Where(IsLiveVoter))
+        {
+            voter.MemoryLow = false;
+        }
+    }
+
+    /// <summary>
     /// Says in a report which voters limit a full queue. They cannot tell themselves, since it never exceeds their room.
     /// </summary>
     public void MarkLimitingVoters(Report report)
