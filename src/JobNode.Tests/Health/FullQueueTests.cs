@@ -27,7 +27,9 @@ public sealed class FullQueueTests
     {
         const int RoundsPerDay = 8;
         await using ClusterUnderTest cluster = await StartAsync();
-        int jobs = JobsThatFit / (RoundsPerDay - 1);
+
+        // A pulled job is smaller than a new one, but six rounds of them exceed the soft limit, long before they expire.
+        int jobs = JobsThatFit / 5;
         for (int round = 0; round < 30 * RoundsPerDay; round++)
         {
             await FillAsync(cluster, jobs, iterations: 1);
