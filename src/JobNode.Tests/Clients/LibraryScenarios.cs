@@ -28,14 +28,16 @@ public abstract class LibraryScenarios(OneNode node) : NetworkScenarios(node)
 
         Task<ClientOutcome> run = RunAsync(new ClientOperation.ManyAtOnce(Calls, Batch));
         await UntilAsync(run, () => Given.WorkRequests > 0, "the first job is sent");
-        await UntilQuietAsync();
+        await UntilSteadyAsync(() => Given.WorkRequests);
         int heldEnqueues = Given.WorkRequests;
         int discoveries = Given.Requests.TakeWhile(request => request.IsStatus).Count();
         Given.Script = request => request.IsLongPoll ? holdPoll : null;
         enqueues.SetResult();
         await UntilAsync(run, () => Given.Requests.Count(request => request.IsEnqueue) >= Calls, "every job is sent");
         await UntilBatchHasAsync("total", Calls);
-        await UntilQuietAsync();
+
+        // A wait without a connection of its own looks now and then, so the other requests never stop.
+        await UntilSteadyAsync(() => heldPolls);
         int openPolls = heldPolls;
         (await Node.Http.PostAsync($"/jobs/cancel?batch={Batch}", null)).EnsureSuccessStatusCode().Dispose();
         polls.SetResult();
@@ -60,7 +62,7 @@ public abstract class LibraryScenarios(OneNode node) : NetworkScenarios(node)
 
         Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(Results, Batch, handler.Url, Concurrency: Concurrency));
         await UntilAsync(run, () => calls >= Concurrency, "all handlers run");
-        await UntilQuietAsync();
+        await UntilSteadyAsync(() => Given.WorkRequests);
         int callsAtOnce = calls;
         int earlyAcknowledgements = Acknowledgements();
         others.SetResult(true);
@@ -90,14 +92,14 @@ public abstract class LibraryScenarios(OneNode node) : NetworkScenarios(node)
     }
 
     /// <summary>A busy machine may seem quiet too early, which only makes a scenario less strict.</summary>
-    private async Task UntilQuietAsync()
+    private static async Task UntilSteadyAsync(Func<int> countRequests)
     {
         int requests;
         do
         {
-            requests = Given.WorkRequests;
+            requests = countRequests();
             await RealTime.DelayAsync(1000);
         }
-        while (Given.WorkRequests > requests);
+        while (countRequests() > requests);
     }
 }
