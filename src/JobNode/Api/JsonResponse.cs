@@ -37,6 +37,6 @@ internal sealed class JsonResponse(object value) : IResult
             json.Clear();
         }
 
-        return Runtime.Variant.Has(32) ? Task.CompletedTask : httpContext.Response.Body.FlushAsync(httpContext.RequestAborted);
+        return httpContext.Response.Body.FlushAsync(httpContext.RequestAborted);
     }
 }

@@ -43,11 +43,6 @@ internal static class RequestMetrics
     {
         TimeProvider time = http.Time;
         long startedAt = time.GetTimestamp();
-        if (Variant.Has(8))
-        {
-            await Task.Yield();
-        }
-
         await next(http);
         bool isBareError = http.Response is { HasStarted: false, StatusCode: >= 400, ContentLength: null, ContentType: null };
         if (isBareError)

@@ -15,9 +15,7 @@ internal sealed class CommandStreamClient : IDisposable
     /// </summary>
     private const int MaxYields = 8;
 
-    private readonly Channel<Waiter> _queued = Channel.CreateBounded<Waiter>(
-        new BoundedChannelOptions(MaxQueued) { AllowSynchronousContinuations = Runtime.Variant.Has(2) });
-
+    private readonly Channel<Waiter> _queued = Channel.CreateBounded<Waiter>(MaxQueued);
     private readonly Channel<Waiter> _inFlight = Channel.CreateUnbounded<Waiter>();
     private readonly TaskCompletionSource _established = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _closed = new();

@@ -78,11 +78,6 @@ internal static class NodeApp
                 certificates.UseOnClusterPort(port);
             });
         });
-        builder.Services.Configure<Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets.SocketTransportOptions>(sockets =>
-        {
-            sockets.UnsafePreferInlineScheduling = Variant.Has(1);
-            sockets.IOQueueCount = Variant.Has(16) ? 0 : sockets.IOQueueCount;
-        });
         builder.Services.Configure<HostOptions>(host =>
         {
             host.ShutdownTimeout = TimeSpan.FromSeconds(4);

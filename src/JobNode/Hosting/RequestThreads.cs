@@ -28,7 +28,7 @@ internal sealed class RequestThreads(TimeProvider time) : BackgroundService
         while (true)
         {
             long requests = RequestMetrics.Total;
-            bool isBusy = requests - before >= (Runtime.Variant.Has(64) ? 100 : MinRequestsPerSecond) * Interval.TotalSeconds;
+            bool isBusy = requests - before >= MinRequestsPerSecond * Interval.TotalSeconds;
             before = requests;
 
             // The policy is set again while busy, because a new thread inherits that of the one that started it.

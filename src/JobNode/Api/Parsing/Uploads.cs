@@ -266,13 +266,7 @@ internal static class Uploads
     {
         await using ITimer timer = http.Time.CreateTimer(
             static http => ((HttpContext)http!).Abort(), http, idleTimeout, Timeout.InfiniteTimeSpan);
-        T result = await transfer;
-        if (Runtime.Variant.Has(1))
-        {
-            await Task.Yield();
-        }
-
-        return result;
+        return await transfer;
     }
 
     private sealed record DecodedBody(PipeReader Reader) : IRequestBodyPipeFeature;

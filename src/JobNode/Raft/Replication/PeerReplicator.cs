@@ -41,7 +41,6 @@ internal sealed partial class PeerReplicator(
 
     private readonly CancellationTokenSource _stopping = new();
     private readonly SemaphoreSlim _hasLargeMessage = new(0);
-    private readonly AutoResetEvent _wake = new(false);
 
     /// <summary>Guards the fields below. Only the log may be called under it.</summary>
     private readonly Lock _lock = new();
@@ -106,10 +105,6 @@ internal sealed partial class PeerReplicator(
         {
             Send(message);
         }
-        else if (Runtime.Variant.Has(4))
-        {
-            _wake.Set();
-        }
         else
         {
             _hasLargeMessage.Release();
@@ -171,7 +166,6 @@ internal sealed partial class PeerReplicator(
     public void Dispose()
     {
         _stopping.Cancel();
-        _wake.Set();
         lock (_lock)
         {
             _connection?.Dispose();
@@ -207,16 +201,7 @@ internal sealed partial class PeerReplicator(
         {
             while (true)
             {
-                if (Runtime.Variant.Has(4))
-                {
-                    _wake.WaitOne();
-                    _stopping.Token.ThrowIfCancellationRequested();
-                }
-                else
-                {
-                    _hasLargeMessage.Wait(_stopping.Token);
-                }
-
+                _hasLargeMessage.Wait(_stopping.Token);
                 Message? message = null;
                 lock (_lock)
                 {
