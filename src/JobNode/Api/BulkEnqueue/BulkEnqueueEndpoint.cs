@@ -19,8 +19,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     public const int MaxChunkJobs = 128;
 
     /// <summary>While this node has no single enqueues to delay, fewer syncs make a bulk enqueue faster.</summary>
-    private static readonly int MaxUncontendedChunkJobs =
-        int.Parse(Environment.GetEnvironmentVariable("TUNE_ENTRY") ?? "512", System.Globalization.CultureInfo.InvariantCulture);
+    private const int MaxUncontendedChunkJobs = 512;
 
     private const int MaxInvalidLines = 10;
 

@@ -11,15 +11,13 @@ namespace JobNode.Cli.Files;
 internal sealed class HashOrder
 {
     /// <summary>A request with this many files has about 4 MB, and takes the node a tenth of a second.</summary>
-    public static readonly int MaxChunkFiles =
-        int.Parse(Environment.GetEnvironmentVariable("TUNE_REQUEST") ?? "16384", System.Globalization.CultureInfo.InvariantCulture);
+    public const int MaxChunkFiles = 16_384;
 
     /// <summary>
     /// A request costs as much as two hundred files, so a chunk waits for this many. The first takes no more, so that a refusal
     /// comes before much was sent.
     /// </summary>
-    private static readonly int UsualChunkFiles =
-        int.Parse(Environment.GetEnvironmentVariable("TUNE_USUAL") ?? "1024", System.Globalization.CultureInfo.InvariantCulture);
+    private const int UsualChunkFiles = 1_024;
 
     /// <summary>Chunks shrink to this towards the end, since nothing else runs during the last request.</summary>
     private const int MinChunkFiles = 128;

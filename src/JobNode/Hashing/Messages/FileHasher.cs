@@ -41,14 +41,12 @@ internal sealed class FileHasher(
     private const int PipeBufferBytes = 64 << 10;
 
     /// <summary>Backpressure: hashing pauses while the consumer is this many results behind.</summary>
-    private static readonly int MaxUnreadResults =
-        int.Parse(Environment.GetEnvironmentVariable("TUNE_UNREAD") ?? "16384", System.Globalization.CultureInfo.InvariantCulture);
+    private const int MaxUnreadResults = 1 << 14;
 
     /// <summary>
     /// The second reader thread pauses at this many unread results. The consumer may be waiting for a node that needs its core.
     /// </summary>
-    private static readonly int ManyUnreadResults =
-        int.Parse(Environment.GetEnvironmentVariable("TUNE_MANY") ?? "512", System.Globalization.CultureInfo.InvariantCulture);
+    private const int ManyUnreadResults = 512;
 
     /// <summary>A reader publishes its results this often. Waking the consumer for each tiny file would add 70% CPU.</summary>
     private static readonly TimeSpan PublishInterval = TimeSpan.FromMilliseconds(4);
