@@ -13,6 +13,7 @@ internal static class BenchmarkSuite
     [
         new("folder", "A folder of files, compared with a hashlib script and sha512sum", 5, FolderRace.RunAsync),
         new("whole", "End-to-end throughput, compared with Python and Flask", 5, EndToEndJobs.RunAsync),
+        new("lengths", "Jobs of every length, compared with a hashlib script", 3, run => new JobLengths(run).RunAsync()),
         new("order", "Mean completion time, compared with the optimal order", 3, ResultOrder.RunAsync),
         new("multibuffer", "Hashing on one core, compared with ipsec-mb and OpenSSL", 5, MultiBuffer.RunAsync),
         new("peers", "Enqueue throughput and latency, compared with other queues", 3, PeerComparison.RunAsync),
