@@ -25,7 +25,7 @@ internal sealed unsafe partial class IdleThread : IDisposable
     private static readonly TimeSpan MaxInlineDuration = TimeSpan.FromMilliseconds(0.4);
 
     /// <summary>Handing work over takes about this long, at normal priority.</summary>
-    private static readonly TimeSpan HandoverDuration = TimeSpan.FromMicroseconds(Tuning.Inline);
+    private static readonly TimeSpan HandoverDuration = TimeSpan.FromMicroseconds(15);
 
     private readonly nint _thread;
     private long _endedAt;

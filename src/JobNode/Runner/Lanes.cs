@@ -14,7 +14,7 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     private const double MaxUnsampledSeconds = 0.25;
 
     /// <summary>See <see cref="ShouldDrain"/>.</summary>
-    private static readonly ulong StepsPerDrainStep = (ulong)Tuning.Drain;
+    private const ulong StepsPerDrainStep = 12;
 
     private readonly Chain[] _chains = new Chain[kernels.Max(kernel => kernel.Lanes)];
     private ulong _stepsSinceEmpty;

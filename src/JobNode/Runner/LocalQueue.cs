@@ -133,8 +133,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         foreach (Chain chain in lanes.Ended)
         {
             Complete(chain);
-            mayWait &= chain.IsShort && HasBacklog(lanes) 
-                && OutboxCount * 100 / Tuning.Ratio < _waiting[lanes.Function.Index].ShortCount;
+            mayWait &= chain.IsShort && HasBacklog(lanes) && OutboxCount < _waiting[lanes.Function.Index].ShortCount;
         }
 
         lanes.Ended.Clear();

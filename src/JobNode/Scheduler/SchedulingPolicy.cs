@@ -23,7 +23,7 @@ internal static class SchedulingPolicy
     /// Bounds the jobs and uncommitted results that one runner holds beyond <see cref="JobsPerLane"/>. The leader needs nearly a
     /// tenth of a second for this many, and each takes about a kilobyte outside the queue's room.
     /// </summary>
-    public static readonly int MaxPrefetchedPerRunner = Tuning.Window;
+    public const int MaxPrefetchedPerRunner = 8_192;
 
     /// <summary>
     /// Bounds the jobs that all runners hold beyond <see cref="JobsPerLane"/>. It is more than the leader handles in a second,
@@ -44,7 +44,7 @@ internal static class SchedulingPolicy
     public const double AgingFactor = 16;
 
     /// <summary>Below this many ready jobs, more are loaded from the replicated state.</summary>
-    public static readonly int ReadyLowWatermark = Tuning.Ready;
+    public const int ReadyLowWatermark = 4_096;
 
     /// <summary><see cref="ReadyLowWatermark"/> is divided among all clients, but a queue gets at least this many.</summary>
     public const int MinReadyPerQueue = 2;
@@ -82,7 +82,7 @@ internal static class SchedulingPolicy
     public static readonly TimeSpan LaneSlice = TimeSpan.FromMilliseconds(64);
 
     /// <summary>A runner with a backlog of short jobs collects their results for at most this long.</summary>
-    public static readonly TimeSpan MaxResultDelay = TimeSpan.FromMilliseconds(Tuning.Delay);
+    public static readonly TimeSpan MaxResultDelay = TimeSpan.FromMilliseconds(16);
 
     /// <summary>How often the dispatcher considers preemption, and the lanes that will soon be free.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
