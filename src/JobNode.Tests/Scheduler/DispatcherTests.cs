@@ -25,6 +25,17 @@ public sealed class DispatcherTests
         Assert.Equal(0UL, model.Tables.DifferentResults);
     }
 
+    [Theory]
+    [InlineData(true, SchedulingPolicy.MaxPrefetchedLocally + SchedulingPolicy.JobsPerLane)]
+    [InlineData(false, 2_000)]
+    public void Only_a_runner_across_the_network_prefetches_thousands_of_tiny_jobs(bool isLocal, int expected)
+    {
+        RunnerState runner = Join("a", threads: 1, lanes: 1, isLocal);
+        Enqueue(2_000, iterations: 40);
+        Assign();
+        Assert.Equal(expected, runner.JobCount);
+    }
+
     [Fact]
     [SystemTest]
     public void A_runner_with_wrong_results_is_detected_and_no_other_is_blamed()

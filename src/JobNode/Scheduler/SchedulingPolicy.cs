@@ -26,6 +26,12 @@ internal static class SchedulingPolicy
     public const int MaxPrefetchedPerRunner = 8_192;
 
     /// <summary>
+    /// The same for each function's short jobs on the leader's own runner, which has no round trip to cover. More of them would
+    /// leave the CPU's cache while they wait, and survive a garbage collection.
+    /// </summary>
+    public const int MaxPrefetchedLocally = 1_024;
+
+    /// <summary>
     /// Bounds the jobs that all runners hold beyond <see cref="JobsPerLane"/>. It is more than the leader handles in a second,
     /// so more would only cost it memory.
     /// </summary>

@@ -30,6 +30,9 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     public double CpuShare =>
         Math.Max(runner.ShareOf(function), 1 - ((double)(runner.JobCount - JobCount) / Math.Max(1, Speed.Threads)));
 
+    private bool IsAtLocalLimit => runner is { IsLocal: true, Pacing.IsBatching: false }
+        && _shortJobs.Count >= SchedulingPolicy.MaxPrefetchedLocally + (SchedulingPolicy.JobsPerLane * Speed.Lanes);
+
     public void UpdateSpeed() => Speed = NodeSpeed.Of(runner.Member, function);
 
     public bool HasRoom(bool isShort) => double.IsFinite(Load(isShort));
@@ -46,7 +49,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
         // A flood of tiny jobs can keep a runner at its limit, which must not block its lanes for long ones.
         long maxJobs = runner.MaxJobs + (isShort ? 0 : speed.Lanes);
-        if (!runner.AcceptsJobs || speed.Lanes == 0 || allJobs + runner.Unacked >= maxJobs)
+        if (!runner.AcceptsJobs || speed.Lanes == 0 || allJobs + runner.Unacked >= maxJobs || (isShort && IsAtLocalLimit))
         {
             return double.PositiveInfinity;
         }
