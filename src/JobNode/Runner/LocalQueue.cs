@@ -124,8 +124,8 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     }
 
     /// <summary>
-    /// Reports a thread's ended chains, at the pace of the backlog. A message and its log entry cost as much as thirty short
-    /// jobs, so their results are collected while even more of them wait, and the leader need not send others yet.
+    /// Reports a thread's ended chains, at the pace of the backlog. A message and its log entry cost far more than a short
+    /// job, so such results are collected while even more short jobs wait, and the leader need not send others yet.
     /// </summary>
     private void ReportEnded(Lanes lanes)
     {
