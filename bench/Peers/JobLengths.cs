@@ -15,7 +15,7 @@ internal sealed class JobLengths(BenchRun run)
     private const int IterationsPerCore = 24_000_000;
 
     /// <summary>The script is much slower, and needs no backlog to reach its speed.</summary>
-    private const int ScriptIterationsPerCore = 800_000;
+    private const int ScriptIterationsPerCore = 400_000;
 
     private static readonly int[] Lengths = [3, 40, 200, 1_000, 10_000, 100_000];
     private static readonly int[] ClusterSizes = [1, 3];
