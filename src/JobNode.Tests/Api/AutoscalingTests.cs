@@ -113,7 +113,8 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
     [InlineData(8, 2.5e9, 1, 16)]
     [InlineData(8, 2.5e9, 2.5, 15)]
     [SystemTest]
-    public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(int jobs, double iterations, double speedup, int floor)
+    public void A_steady_stream_settles_near_the_workers_that_it_keeps_busy(
+        int jobs, double iterations, double speedup, int floor)
     {
         var cluster = new AutoscaledCluster { ChainSpeedup = speedup };
         while (cluster.Now < 3_600)
