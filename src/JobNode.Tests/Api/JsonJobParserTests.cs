@@ -85,21 +85,9 @@ public sealed class JsonJobParserTests
         Assert.DoesNotContain("System.", message);
     }
 
-    [Fact]
-    public void A_job_inherits_no_field_from_an_invalid_one_before_it()
-    {
-        var parser = new JsonJobParser();
-        var defaults = new JobFields();
-        Assert.Throws<ProblemException>(() => parser.Parse([.. """{"name":"x","iterations":9}"""u8], 1, defaults, 1, 9));
-
-        NewJob job = parser.Parse(Encoding.UTF8.GetBytes(Job), 2, defaults, 2, 9).Job;
-
-        Assert.Equal(("", 3UL), (job.Name, job.Settings.Iterations));
-    }
-
     private static (NewJob Job, ReadOnlyMemory<byte> Data) Read(byte[] json)
     {
-        (NewJob job, ReadOnlyMemory<byte>? data) = new JsonJobParser().Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
+        (NewJob job, ReadOnlyMemory<byte>? data) = JsonJobParser.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
         return (job, data!.Value);
     }
 

@@ -44,7 +44,7 @@ public sealed class LongInputTests
             var jobs = new JsonJobParser();
             for (int left = 10; left > 0 && jobs.TryTake(ref body, isEnd: true, out byte[] job, out int line); left--)
             {
-                jobs.Parse(job, line, new JobFields(), 1, 1);
+                JsonJobParser.Parse(job, line, new JobFields(), 1, 1);
             }
         },
         ["a parameter"] = text => JobField.FormNames.Find(text, "parameter"),

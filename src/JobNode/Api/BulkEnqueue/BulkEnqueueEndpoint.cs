@@ -1,5 +1,4 @@
 using System.IO.Pipelines;
-using System.Runtime.InteropServices;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
@@ -30,7 +29,6 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     private const int BackoffFactor = 1;
     private static readonly TimeSpan LatencyAllowance = TimeSpan.FromMilliseconds(8);
 
-    private readonly List<NewJob> _validJobs = [];
     private int _invalidLines;
 
     public static void Map(IEndpointRouteBuilder routes) =>
@@ -171,19 +169,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         return backpressure.IsOnlyNode ? TimeSpan.Zero : latency - LatencyAllowance;
     }
 
-    private ValueTask<Command[]> ToCommandsAsync(JobLine[] chunk)
-    {
-        _validJobs.Clear();
-        foreach (ref readonly JobLine line in chunk.AsSpan())
-        {
-            if (line.Problem is null)
-            {
-                _validJobs.Add(line.Job);
-            }
-        }
-
-        return enqueuer.ToCommandsAsync(CollectionsMarshal.AsSpan(_validJobs), http);
-    }
+    private ValueTask<Command[]> ToCommandsAsync(JobLine[] chunk) =>
+        enqueuer.ToCommandsAsync([.. chunk.Where(line => line.Problem is null).Select(line => line.Job)], http);
 
     /// <summary>Enqueues the valid jobs, responds to each line, and returns the problems among them.</summary>
     private async Task<List<Problem>> SendAsync(JobLine[] chunk, Command[] commands)

@@ -117,10 +117,8 @@ internal sealed class BulkResponseWriter
         }
         else
         {
-            Span<byte> room = _buffer.Writer.GetSpan(line.Length + 1);
-            line.CopyTo(room);
-            room[line.Length] = (byte)'\n';
-            _buffer.Writer.Advance(line.Length + 1);
+            _buffer.Writer.Write(line);
+            _buffer.Writer.Write("\n"u8);
         }
 
         HasLines = true;

@@ -120,7 +120,8 @@ internal sealed class JobLineReader(
         try
         {
             _jobCount++;
-            (NewJob job, ReadOnlyMemory<byte>? data) = _parser.Parse(text, line, fields, part: _jobCount, options.MaxIterations);
+            (NewJob job, ReadOnlyMemory<byte>? data) =
+                JsonJobParser.Parse(text, line, fields, part: _jobCount, options.MaxIterations);
             await enqueuer.RequireSupportAsync(job.Settings, http);
             if (data is not null)
             {

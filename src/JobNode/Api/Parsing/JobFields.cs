@@ -87,22 +87,17 @@ internal sealed class JobFields
     }
 
     /// <exception cref="ProblemException">The field is already set to a different value.</exception>
-    public void Set(string field, string value) => Set(JobField.IndexOf(field), value);
-
-    /// <summary>Sets a field by its position in <see cref="JobField.All"/>.</summary>
-    public void Set(int index, string value)
+    public void Set(string field, string value)
     {
+        int index = JobField.IndexOf(field);
         if (_texts[index] is { } current && current != value)
         {
-            string field = JobField.All[index].Name;
             throw new ProblemException(Problems.ParameterInvalid(
                 $"\"{field}\" appears twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
         }
 
         _texts[index] = value;
     }
-
-    public void Clear() => _texts.AsSpan().Clear();
 
     /// <summary>Validates the fields and builds a job without its digest.</summary>
     /// <param name="maxIterations">This node's limit.</param>
@@ -115,10 +110,9 @@ internal sealed class JobFields
     public NewJob ToJob(JobFields line, ulong maxIterations, int part)
     {
         bool hasOwnKey = line._texts[KeyIndex] is not null;
-        Span<string?> texts = line._texts;
-        for (int i = 0; i < texts.Length; i++)
+        for (int i = 0; i < _texts.Length; i++)
         {
-            texts[i] ??= _texts[i];
+            line._texts[i] ??= _texts[i];
         }
 
         return Parse(line._texts, maxIterations, hasOwnKey ? 0 : part);

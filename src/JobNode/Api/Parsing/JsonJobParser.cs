@@ -16,14 +16,10 @@ internal sealed class JsonJobParser
 {
     private const string Example = "for example {\"text\":\"hello\",\"iterations\":3}";
 
-    /// <summary>The fields of the job that is being parsed.</summary>
-    private readonly JobFields _fields = new();
-
     /// <summary>Bytes of the next object already scanned for its end.</summary>
     private long _scanned;
     private int _depth;
     private bool _isInString;
-    private bool _isEscaped;
     private bool _isAtLineStart;
 
     /// <summary>Line number at which the unconsumed input starts.</summary>
@@ -56,7 +52,6 @@ internal sealed class JsonJobParser
         _scanned = 0;
         _depth = 0;
         _isInString = false;
-        _isEscaped = false;
         _isAtLineStart = false;
         return true;
     }
@@ -66,7 +61,7 @@ internal sealed class JsonJobParser
     /// include the line number.
     /// </summary>
     /// <returns>The job, and the data to hash unless the line gives the digest.</returns>
-    public (NewJob Job, ReadOnlyMemory<byte>? Data) Parse(
+    public static (NewJob Job, ReadOnlyMemory<byte>? Data) Parse(
         byte[] json, int line, JobFields defaults, int part, ulong maxIterations)
     {
         try
@@ -86,7 +81,7 @@ internal sealed class JsonJobParser
         }
     }
 
-    private (NewJob, ReadOnlyMemory<byte>?) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
+    private static (NewJob, ReadOnlyMemory<byte>?) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
     {
         if (!Utf8.IsValid(json))
         {
@@ -94,7 +89,7 @@ internal sealed class JsonJobParser
                 "The text is not valid UTF-8: save the file as UTF-8 and send it again."));
         }
 
-        _fields.Clear();
+        var fields = new JobFields();
         ReadOnlyMemory<byte>? data = null;
         bool isDigest = false;
         var reader = new Utf8JsonReader(
@@ -106,8 +101,7 @@ internal sealed class JsonJobParser
 
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
-            (int index, string property) = FindField(ref reader);
-            JobField field = JobField.All[index];
+            (JobField field, string property) = FindField(ref reader);
             reader.Read();
             if (reader.TokenType == JsonTokenType.Null)
             {
@@ -128,7 +122,7 @@ internal sealed class JsonJobParser
 
             if (!field.IsData)
             {
-                _fields.Set(index, isString ? reader.GetString()! : Encoding.UTF8.GetString(reader.ValueSpan));
+                fields.Set(field.Name, isString ? reader.GetString()! : Encoding.UTF8.GetString(reader.ValueSpan));
                 continue;
             }
 
@@ -147,7 +141,7 @@ internal sealed class JsonJobParser
         // This read throws if anything follows the object.
         reader.Read();
 
-        NewJob job = defaults.ToJob(_fields, maxIterations, part);
+        NewJob job = defaults.ToJob(fields, maxIterations, part);
         if (data is not { } content)
         {
             throw new ProblemException(Problems.LineInvalid(
@@ -162,21 +156,19 @@ internal sealed class JsonJobParser
         return (job, content);
     }
 
-    /// <returns>The field's position in <see cref="JobField.All"/>, and its name as the line spells it.</returns>
-    private static (int, string) FindField(ref Utf8JsonReader reader)
+    /// <returns>The field, and its name as the line spells it.</returns>
+    private static (JobField, string) FindField(ref Utf8JsonReader reader)
     {
-        ReadOnlySpan<byte> name = reader.ValueSpan;
-        JobField[] fields = JobField.All;
-        for (int i = 0; i < fields.Length; i++)
+        foreach (JobField field in JobField.All)
         {
-            if (name.SequenceEqual(fields[i].Utf8Name) && fields[i].IsIn(Places.Json))
+            if (field.IsIn(Places.Json) && reader.ValueSpan.SequenceEqual(field.Utf8Name))
             {
-                return (i, fields[i].Name);
+                return (field, field.Name);
             }
         }
 
         string property = reader.GetString()!;
-        return (JobField.IndexOf(JobField.JsonNames.Find(property, "field")), property);
+        return (JobField.Named(JobField.JsonNames.Find(property, "field")), property);
     }
 
     private static Digest512 ParseDigest(ReadOnlySpan<byte> utf8, HashFunction function)
@@ -245,50 +237,42 @@ internal sealed class JsonJobParser
             return null;
         }
 
-        bool isObject = body.FirstSpan[0] == '{';
-        foreach (ReadOnlyMemory<byte> segment in body.Slice(_scanned))
+        var reader = new SequenceReader<byte>(body);
+        reader.Advance(_scanned);
+        if (body.FirstSpan[0] != '{')
         {
-            int end = isObject ? FindObjectEnd(segment.Span) : segment.Span.IndexOf((byte)'\n');
-            if (end >= 0)
+            if (reader.TryAdvanceTo((byte)'\n', advancePastDelimiter: false))
             {
-                return _scanned + end;
+                return reader.Consumed;
             }
 
-            _scanned += segment.Length;
+            _scanned = body.Length;
+            return null;
         }
 
-        return null;
-    }
-
-    /// <summary>Scans the next part of an object. Returns the position of its end, or -1 if it goes on.</summary>
-    private int FindObjectEnd(ReadOnlySpan<byte> text)
-    {
-        for (int i = 0; i < text.Length; i++)
+        while (!reader.End)
         {
-            if (_isEscaped)
-            {
-                _isEscaped = false;
-                continue;
-            }
-
             // Within a string, only these three characters matter.
-            int skipped = _isInString ? text[i..].IndexOfAny((byte)'"', (byte)'\\', (byte)'\n') : 0;
-            if (skipped < 0)
+            if (_isInString && !reader.TryAdvanceToAny("\"\\\n"u8, advancePastDelimiter: false))
             {
                 break;
             }
 
-            i += skipped;
-            switch ((char)text[i])
+            reader.TryRead(out byte next);
+            switch ((char)next)
             {
                 // JSON strings cannot contain a raw newline, so the closing quote is missing.
                 case '\n' when _isInString:
-                    return i + 1;
+                    return reader.Consumed;
                 case '\n':
                     _isAtLineStart = true;
                     continue;
+                case '\\' when _isInString && reader.End:
+                    // The escaped character has not arrived yet.
+                    _scanned = reader.Consumed - 1;
+                    return null;
                 case '\\' when _isInString:
-                    _isEscaped = true;
+                    reader.Advance(1);
                     break;
                 case '"':
                     _isInString = !_isInString;
@@ -296,20 +280,21 @@ internal sealed class JsonJobParser
 
                 // A brace at the start of a line begins the next job, so the current one is unterminated.
                 case '{' when _isAtLineStart:
-                    return i;
+                    return reader.Consumed - 1;
                 case '{':
                     _depth++;
                     break;
                 case '}' when _depth == 1:
-                    return i + 1;
+                    return reader.Consumed;
                 case '}':
                     _depth--;
                     break;
             }
 
-            _isAtLineStart &= text[i] <= ' ';
+            _isAtLineStart &= next <= ' ';
         }
 
-        return -1;
+        _scanned = body.Length;
+        return null;
     }
 }
