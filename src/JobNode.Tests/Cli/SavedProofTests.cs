@@ -144,6 +144,20 @@ public sealed class SavedProofTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_file_that_is_too_large_for_a_proof_counts_as_a_damaged_one()
+    {
+        const string Check = "verify --check ~/sums --proofs ~/proofs";
+        await using (FileStream proof = File.OpenWrite(await SaveProofsAsync()))
+        {
+            proof.SetLength(17 << 20);
+        }
+
+        Assert.Contains("at most 16 MiB. Restore it", (await RunAsync(Check)).Errors, StringComparison.Ordinal);
+        Assert.Equal(0, (await RunAsync("results -b b --proofs ~/proofs")).Code);
+        Assert.Equal(0, (await RunAsync(Check)).Code);
+    }
+
+    [Fact]
     public async Task Two_chains_with_one_result_both_keep_their_proofs()
     {
         await SaveProofsAsync();

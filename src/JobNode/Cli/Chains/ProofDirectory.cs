@@ -135,7 +135,7 @@ internal sealed class ProofDirectory(string path)
     {
         try
         {
-            return TextFile.Read(file, FileLimit.Proof);
+            return TextFile.Read(file, FileLimit.SavedProof);
         }
         catch (IOException error) when (error.InnerException is FileNotFoundException)
         {
@@ -152,7 +152,7 @@ internal sealed class ProofDirectory(string path)
             ChainProof? saved = ReadText(file) is { } text ? ChainProof.Parse(text) : null;
             return saved?.Function.Format(saved.Result) == result ? saved : null;
         }
-        catch (ProofException)
+        catch (Exception error) when (error is ProofException or FileTooLargeException)
         {
             return null;
         }
