@@ -25,6 +25,9 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     /// <summary>The jobs that are pending or completed, and may thus still be pulled.</summary>
     public int UnpulledCount => Pending.Count + Completed.Count;
 
+    /// <summary>The proof points that are reserved for pulled and cancelled jobs.</summary>
+    public long HistoryProofPoints { get; private set; }
+
     public SequenceQueue QueueOf(in JobRecord job) => job.State == JobState.Pending ? Pending.QueueOf(job) : QueueOf(job.State);
 
     /// <returns>The job's sequence number.</returns>
@@ -213,6 +216,10 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
         if (job.State == JobState.Pending)
         {
             Pending.UpdateCounts(job, delta);
+        }
+        else if (job.State != JobState.Completed)
+        {
+            HistoryProofPoints += delta * (job.Weight - 1);
         }
 
         labels.UpdateCounts(job, delta);

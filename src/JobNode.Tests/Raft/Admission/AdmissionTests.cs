@@ -208,12 +208,44 @@ public sealed class AdmissionTests
 
     [Theory]
     [InlineData(0)]
-    [InlineData(100)]
-    public void History_stays_if_a_job_would_be_refused_even_without_it(int pending)
+    [InlineData(50)]
+    [InlineData(110)]
+    public void Consumers_that_poll_an_idle_queue_cost_no_history_in_a_smaller_room(int percentOfQueue)
     {
-        Propose([.. Enumerable.Range(0, pending).Select(_ => Enqueue(++_lastId))]);
+        SweepFor(60 * Minute, new QueueRoom(AddOldResults() * percentOfQueue / 100));
+        Propose([.. Enumerable.Range(1_000, 20).Select(Pull)]);
+        Sweep();
+        Assert.Equal(_lastId, Tables.Queues.Pulled.Count);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void In_a_smaller_room_cancelled_jobs_give_way_only_if_they_are_enough(bool isDisk)
+    {
         long bytes = AddOldResults();
-        SweepFor(600 * Minute, new QueueRoom(pending * KeyedBytes));
+        Propose(Enqueue(1_000), Cancel(1_000), WithProof(1_001), WithProof(1_002));
+        long room = Tables.Footprint.Bytes - (bytes / 10);
+        SweepFor(Minute, isDisk ? new QueueRoom(1 << 30, room, DiskCapacity: room) : new QueueRoom(room));
+        Assert.True(_admission.IsFull(Tables));
+        Assert.Equal(Code.QueueFull, Propose(Enqueue(1_003))[0].Code);
+        Assert.Equal(1, Tables.Queues.Cancelled.Count);
+
+        Propose(Cancel(1_001), Cancel(1_002));
+        Assert.Equal(Code.Ok, Propose(Enqueue(1_003))[0].Code);
+        Assert.Equal(_lastId, Tables.Queues.Pulled.Count);
+    }
+
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(100, false)]
+    [InlineData(100, true)]
+    public void History_stays_if_a_job_would_be_refused_even_without_it(int pending, bool hasProofs)
+    {
+        Propose([.. Enumerable.Range(1_000, pending).Select(id => hasProofs ? WithProof(id) : Enqueue(id))]);
+        var room = new QueueRoom(Tables.Footprint.Bytes);
+        long bytes = AddOldResults();
+        SweepFor(600 * Minute, room);
 
         Assert.True(_admission.IsFull(Tables));
         Assert.Equal(Shortage.Memory, Propose(Enqueue(++_lastId))[0].Shortage);
@@ -363,7 +395,6 @@ public sealed class AdmissionTests
     [Fact]
     public void No_more_jobs_with_proofs_give_way_than_the_queue_needs()
     {
-        static Command WithProof(int id) => new() { EnqueueWithProof = Enqueue(id, iterations: 1_000_000_000).Enqueue };
         Start(room: 100 * Demand.Of(Tables, [WithProof(1)]).Single().Bytes);
         Propose([.. Enumerable.Range(1, 100).Select(WithProof)]);
         Propose([.. Enumerable.Range(1, 100).Select(Cancel)]);
@@ -421,6 +452,8 @@ public sealed class AdmissionTests
     {
         Enqueue = new Job { Id = Number(id), Digest = Digest(0), Iterations = iterations, Key = Number(hasKey ? id : 0) },
     };
+
+    private static Command WithProof(int id) => new() { EnqueueWithProof = Enqueue(id, iterations: 1_000_000_000).Enqueue };
 
     private static Command Retry(int id) => new() { Enqueue = new Job(Enqueue(id).Enqueue) { Id = Number(1_000 + id) } };
 

@@ -42,18 +42,9 @@ internal sealed class Footprint(JobTables tables)
         }
     }
 
-    /// <summary>A lower bound of <see cref="Bytes"/> after the eviction of all pulled and cancelled jobs.</summary>
-    public long MinUnpulledBytes
-    {
-        get
-        {
-            long history = tables.Jobs.Count - tables.Queues.UnpulledCount;
-            return (tables.Queues.UnpulledCount * (Table<JobRecord>.ItemBytes + DeliveryBytes))
-                + Math.Max(0, tables.Jobs.Keys.Bytes - (history * Table<KeyRecord>.ItemBytes))
-                + Math.Max(0, tables.Labels.Records.Bytes - (history * Table<Label>.ItemBytes))
-                + Math.Max(0, tables.Labels.LongNames.Bytes - (history * Table<LongName>.ItemBytes));
-        }
-    }
+    /// <summary>The part of <see cref="Bytes"/> that grows without new jobs: empty pulls, leases and retries.</summary>
+    public long ConsumerBytes => tables.Deliveries.Leases.Retries.Bytes
+        + ((tables.Deliveries.Pulls.Records.Count - tables.Deliveries.Pulls.NonEmpty.Count) * DeliveryBytes);
 
     /// <summary>What this voter has allocated. That leaves out the reservations, but includes free slots.</summary>
     public long AllocatedBytes
@@ -95,6 +86,15 @@ internal sealed class Footprint(JobTables tables)
         bool hasProof = job.HasProof || enqueue.EnqueueWithProof is not null;
         return hasProof ? new JobRecord { Iterations = job.Iterations }.MaxProofPoints : 0;
     }
+
+    /// <summary>An upper bound of what the eviction of this many pulled or cancelled jobs frees.</summary>
+    public long MaxFreedBy(long jobs) => (jobs * Table<JobRecord>.ItemBytes)
+        + (Math.Min(jobs * Limits.MaxProofPoints, tables.Queues.HistoryProofPoints) * Table<ProofPoint>.ItemBytes)
+        + (Math.Min(jobs, tables.Deliveries.Pulls.NonEmpty.Count) * DeliveryBytes)
+        + Math.Min(jobs * Table<KeyRecord>.ItemBytes, tables.Jobs.Keys.Bytes)
+        + Math.Min(jobs * Table<Label>.ItemBytes, tables.Labels.Records.Bytes)
+        + Math.Min(jobs * Table<LongName>.ItemBytes, tables.Labels.LongNames.Bytes)
+        + tables.Jobs.Tombstones.Records.Bytes + tables.Runs.Records.Bytes + (tables.Batches.PartCount * PartBytes);
 
     /// <summary>
     /// Releases free slots until no more than this is allocated. Only jobs of the same kind can reuse them, so a few long jobs

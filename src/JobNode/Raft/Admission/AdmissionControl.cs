@@ -139,7 +139,7 @@ internal sealed class AdmissionControl(
 
         // It frees a little more than the excess, or every entry of a busy cluster would be followed by an eviction.
         long slack = room.SoftLimit / 100;
-        long target = Math.Max(room.SoftLimit - slack, grace.Update(room, bytes, needsRoom: false));
+        long target = Math.Max(room.SoftLimit - slack, grace.Update(room, tables.Footprint, needsRoom: false));
         return bytes > target + slack ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;
     }
 
@@ -156,19 +156,30 @@ internal sealed class AdmissionControl(
         return !room.IsOwnLimit || Free(tables, room, excessBytes: 1, needsRoom: false) is null;
     }
 
-    /// <summary>If the room has just shrunk below the queue, this spares pulled jobs. Cancelling still makes room.</summary>
+    /// <summary>
+    /// Evicts nothing if jobs would be refused all the same. If the room has just shrunk below the queue, it spares pulled jobs.
+    /// </summary>
     private Eviction? Free(JobTables tables, QueueRoom room, long excessBytes, bool needsRoom)
     {
-        // Even without any history, the job would be refused.
-        if (tables.Footprint.MinUnpulledBytes >= room.HardLimit)
+        Footprint footprint = tables.Footprint;
+        int cancelled = tables.Queues.Cancelled.Count;
+        if (!MayFitWithout(cancelled + tables.Queues.Pulled.Count))
         {
             return null;
         }
 
-        grace.Update(room, tables.Footprint.Bytes, needsRoom);
-        Command? command = grace.SparesResults(room, tables.Footprint.Bytes)
+        grace.Update(room, footprint, needsRoom);
+        bool sparesResults = grace.SparesResults(room, footprint.Bytes);
+        if (sparesResults && !MayFitWithout(cancelled))
+        {
+            return null;
+        }
+
+        Command? command = sparesResults
             ? history.FindCancelled(tables, excessBytes, protocol())
             : history.FindAny(tables, excessBytes, protocol());
         return Eviction.Of(command, room.Reason);
+
+        bool MayFitWithout(int jobs) => footprint.Bytes - footprint.MaxFreedBy(jobs) < room.HardLimit;
     }
 }

@@ -1,3 +1,5 @@
+using JobNode.Jobs.Sharing;
+
 namespace JobNode.Raft.Admission;
 
 /// <summary>
@@ -21,10 +23,12 @@ internal sealed class EvictionGrace(TimeProvider time)
 
     /// <summary>Returns the size that the queue may keep above its soft limit, or 0 if the usual limits apply.</summary>
     /// <param name="room">The current room.</param>
-    /// <param name="bytes">The size of the queue.</param>
+    /// <param name="footprint">The size of the queue.</param>
     /// <param name="needsRoom">Whether a new job does not fit.</param>
-    public long Update(QueueRoom room, long bytes, bool needsRoom)
+    public long Update(QueueRoom room, Footprint footprint, bool needsRoom)
     {
+        // A consumer that polls an idle queue must not pass for growth.
+        long bytes = footprint.Bytes - footprint.ConsumerBytes;
         if (_isNewLeader)
         {
             _isNewLeader = false;
@@ -40,13 +44,13 @@ internal sealed class EvictionGrace(TimeProvider time)
         }
 
         bool isGrowing = needsRoom || bytes > _keptBytes;
-        if (_keptBytes <= room.SoftLimit || (isGrowing && HasEnded(room, bytes)))
+        if (_keptBytes <= room.SoftLimit || (isGrowing && HasEnded(room, footprint.Bytes)))
         {
             _keptBytes = 0;
             _limit = Math.Max(_limit, room.SoftLimit);
         }
 
-        return _keptBytes;
+        return _keptBytes == 0 ? 0 : _keptBytes + footprint.ConsumerBytes;
     }
 
     /// <summary>Whether pulled jobs stay even though a new job is refused.</summary>
