@@ -39,7 +39,7 @@ internal abstract class SequenceNode
     private void OnTagChanged(int tag) => _parent?.Update(this, tag);
 
     /// <summary>The first sequence number within this node that a search visits.</summary>
-    private ulong StartOf(in Search search) => Math.Clamp(search.Sequence, First, Last);
+    private ulong StartOf(Search search) => Math.Clamp(search.Sequence, First, Last);
 
     /// <param name="Sequence">Where the search begins, inclusive. A match replaces it.</param>
     /// <param name="IsBackward">The direction.</param>
