@@ -119,17 +119,18 @@ public sealed partial class PromiseTests
         var fields = new List<string>(
             schemas["BatchLine"]!["properties"]!.AsObject().Select(field => $"field POST /jobs, of a line: {field.Key}"));
 
-        // Generated clients name their types after these. The remaining tag is the name of the process.
+        // Generated clients name their types after these, and after each route's tags. The default tag is the process's name.
         fields.AddRange(schemas.Select(schema => $"schema {schema.Key}"));
-        fields.AddRange(api["tags"]!.AsArray().Select(tag => $"tag {tag!["name"]}")
-            .Where(tag => !tag.EndsWith(cluster.Get<IHostEnvironment>(0).ApplicationName, StringComparison.Ordinal)));
+        string process = cluster.Get<IHostEnvironment>(0).ApplicationName;
         fields.AddRange(ApiJson.Default.ProblemView.Properties.Select(field => $"field of problems: {field.Name}"));
         foreach ((string path, JsonNode? methods) in api["paths"]!.AsObject())
         {
             foreach ((string method, JsonNode? operation) in methods!.AsObject())
             {
                 string route = $"{method.ToUpperInvariant()} {path}";
-                fields.AddRange((operation!["parameters"]?.AsArray() ?? [])
+                fields.AddRange(operation!["tags"]!.AsArray().GetValues<string>()
+                    .Select(tag => $"tag {route} {(tag == process ? "jobnode" : tag)}"));
+                fields.AddRange((operation["parameters"]?.AsArray() ?? [])
                     .Select(parameter => $"parameter {route} {parameter!["in"]} {parameter["name"]}"));
                 foreach ((_, JsonNode? content) in operation["responses"]?["200"]?["content"]?.AsObject() ?? [])
                 {

@@ -1,6 +1,5 @@
 using System.Buffers.Text;
 using Google.Protobuf;
-using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Client.Settings;
@@ -38,7 +37,7 @@ internal sealed class EnrollmentEndpoints(
     {
         routes.MapGet("/ca.pem", ReadCa)
             .AllowAnonymous()
-            .WithTags(GeneratedClients.EnrollmentTag)
+            .WithTags("jobnode", "AdmissionEndpoints") // Its classes in clients generated from 0.26 and from 0.27.
             .WithName("ReadCa")
             .WithSummary("Get the certificate of the CA that 'jobnode init' has created")
             .Produces<string>(contentType: "text/plain");
@@ -47,14 +46,12 @@ internal sealed class EnrollmentEndpoints(
                 (HttpContext http, string? request, string? identity, EnrollmentEndpoints enrollment) =>
                     enrollment.JoinAsync(http, request, identity))
             .AllowAnonymous()
-            .WithTags(GeneratedClients.EnrollmentTag)
             .WithName("Join")
             .WithSummary("Admit a node that has an invitation; for 'jobnode join'")
             .Produces<EnrollmentView>();
         onLeader.MapPost("/login", (HttpContext http, EnrollmentEndpoints enrollment) => enrollment.LogInAsync(http))
             .AllowAnonymous()
             .WithMetadata(new FieldNames())
-            .WithTags(GeneratedClients.EnrollmentTag)
             .WithName("LogIn")
             .WithSummary("Give a token to a client that has an invitation; for 'jobnode login'")
             .Produces<LoginView>();

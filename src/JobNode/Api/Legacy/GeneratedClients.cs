@@ -11,8 +11,6 @@ namespace JobNode.Api.Legacy;
 /// <summary>Keeps the type names and the argument order of generated clients, so that such programs still compile.</summary>
 internal static class GeneratedClients
 {
-    public const string EnrollmentTag = "AdmissionEndpoints";
-
     /// <summary>An <c>x-position</c> that sorts after the form fields, which NSwag numbers from 100.</summary>
     private const int PositionAfterData = 1000;
 
