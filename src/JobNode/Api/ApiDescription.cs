@@ -42,7 +42,7 @@ internal static class ApiDescription
         ["leave"] = (JsonSchemaType.Boolean, "Also remove the node from the voters."),
         ["to"] = (JsonSchemaType.String, "ID or address of the new leader."),
         ["scopes"] = (JsonSchemaType.String, "What the client may do, separated by commas: enqueue, pull, priority, own, admin."),
-        ["kind"] = (JsonSchemaType.String, "Whom the invitation admits: node, compute-only or client."),
+        ["kind"] = (JsonSchemaType.String, "Whom the invitation is for: node, compute-only or client."),
         ["expires"] = (JsonSchemaType.String, "How long the invitation can be used, such as 1h; a day by default."),
         ["value"] = (JsonSchemaType.String, "The value, as for the flag of 'jobnode serve'."),
         ["request"] = (JsonSchemaType.String, "The new node's addresses and public key."),

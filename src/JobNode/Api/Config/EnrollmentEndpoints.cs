@@ -47,7 +47,7 @@ internal sealed class EnrollmentEndpoints(
                     enrollment.JoinAsync(http, request, identity))
             .AllowAnonymous()
             .WithName("Join")
-            .WithSummary("Admit a node that has an invitation; for 'jobnode join'")
+            .WithSummary("Enroll a node that has an invitation; for 'jobnode join'")
             .Produces<EnrollmentView>();
         onLeader.MapPost("/login", (HttpContext http, EnrollmentEndpoints enrollment) => enrollment.LogInAsync(http))
             .AllowAnonymous()

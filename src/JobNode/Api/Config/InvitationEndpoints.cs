@@ -29,7 +29,7 @@ internal static class InvitationEndpoints
         routes.MapDelete("/invitations/{id}", RevokeAsync).RequireScope("admin")
             .WithName("RevokeInvitation")
             .WithSummary("Revoke an invitation")
-            .WithDescription("The nodes and clients that it has admitted stay.")
+            .WithDescription("The nodes and clients that have used it stay.")
             .Produces<Done>();
     }
 
@@ -105,7 +105,7 @@ internal static class InvitationEndpoints
             }
 
             return new JsonResponse(
-                new Done($"The invitation {id} is revoked. The nodes and clients that it has admitted stay."));
+                new Done($"The invitation {id} is revoked. The nodes and clients that have used it stay."));
         });
     }
 

@@ -81,7 +81,7 @@ internal static class InviteVerb
 
     private static Verb CreateRevoke()
     {
-        var verb = new Verb("revoke", "Revoke an invitation. Whom it has admitted stays.", "jobnode invite revoke 3f9a21c07b");
+        var verb = new Verb("revoke", "Revoke an invitation. Those who have used it stay.", "jobnode invite revoke 3f9a21c07b");
         Argument<string> id = verb.Define(new Argument<string>("ID") { Description = "Its ID, or the invitation itself." });
         verb.DefineJson();
         return verb.WithApiAction((parsed, api, cancellation) =>
