@@ -68,9 +68,18 @@ internal sealed record StateFolders
             SudoHome = isCallersHome ? home : callersHome,
             TrustedUsers = [0, self, caller],
             MachineId = HashMachineId(UserFiles.ReadPublic("/etc/machine-id").Trim()),
-            ServiceData = File.Exists("/usr/lib/systemd/system/jobnode.service") ? UsualServiceData : null,
+            ServiceData = File.Exists("/usr/lib/systemd/system/jobnode.service")
+                ? FindServiceData(UserFiles.ReadPublic("/etc/jobnode/jobnode.env"))
+                : null,
         };
     }
+
+    /// <summary>Finds the data directory in the text of the service's settings, which only it and root can read.</summary>
+    public static string FindServiceData(string settings) => settings.Split('\n')
+        .Select(line => line.Split('=', 2, StringSplitOptions.TrimEntries))
+        .Where(setting => setting is ["JOBNODE_DATA_DIR", _])
+        .Select(setting => setting[1].Trim('"', '\''))
+        .LastOrDefault(path => path.StartsWith('/'), UsualServiceData);
 
     /// <summary>Lets all users read a file, whatever the umask.</summary>
     public static void Publish(FileStream file)

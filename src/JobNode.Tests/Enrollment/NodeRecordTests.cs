@@ -61,6 +61,14 @@ public sealed class NodeRecordTests : IDisposable
     }
 
     [Theory]
+    [InlineData("", "/var/lib/jobnode")]
+    [InlineData("#JOBNODE_DATA_DIR=/old\nJOBNODE_DATA_DIR=\n", "/var/lib/jobnode")]
+    [InlineData("JOBNODE_DATA_DIR=/old\nJOBNODE_DATA_DIR=/srv/jobnode\nJOBNODE_CA=/ca.pem\n", "/srv/jobnode")]
+    [InlineData(" JOBNODE_DATA_DIR = \"/srv/my jobs\"\r\n", "/srv/my jobs")]
+    public void The_service_has_the_data_directory_of_its_settings(string settings, string directory) =>
+        Assert.Equal(directory, StateFolders.FindServiceData(settings));
+
+    [Theory]
     [InlineData("init", "first")]
     [InlineData("init", "second")]
     [InlineData("serve", "second")]
