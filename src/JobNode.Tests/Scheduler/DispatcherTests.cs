@@ -28,12 +28,23 @@ public sealed class DispatcherTests
     [Theory]
     [InlineData(true, SchedulingPolicy.MaxPrefetchedLocally + SchedulingPolicy.JobsPerLane)]
     [InlineData(false, 2_000)]
-    public void Only_a_runner_across_the_network_prefetches_thousands_of_tiny_jobs(bool isLocal, int expected)
+    public void A_runner_across_the_network_prefetches_more_tiny_jobs_than_the_leader(bool isLocal, int expected)
     {
         RunnerState runner = Join("a", threads: 1, lanes: 1, isLocal);
         Enqueue(2_000, iterations: 40);
         Assign();
         Assert.Equal(expected, runner.JobCount);
+    }
+
+    [Fact]
+    public void Tiny_jobs_that_take_turns_with_a_long_one_get_the_whole_window_on_the_leader_too()
+    {
+        RunnerState runner = Join("a", threads: 1, lanes: 1, isLocal: true);
+        Enqueue(1, Long);
+        Assign();
+        Enqueue(2_000, iterations: 40);
+        Assign();
+        Assert.Equal(2_001, runner.JobCount);
     }
 
     [Fact]

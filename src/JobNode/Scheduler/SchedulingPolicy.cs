@@ -26,7 +26,7 @@ internal static class SchedulingPolicy
     public const int MaxPrefetchedPerRunner = 8_192;
 
     /// <summary>
-    /// The same for each function's short jobs on the leader's own runner, which has no round trip to cover. More of them would
+    /// The same for short jobs that are alone on the leader's own runner, which has no round trip to cover. More of them would
     /// leave the CPU's cache while they wait, and survive a garbage collection.
     /// </summary>
     public const int MaxPrefetchedLocally = 1_024;

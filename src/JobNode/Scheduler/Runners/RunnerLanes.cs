@@ -30,8 +30,13 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     public double CpuShare =>
         Math.Max(runner.ShareOf(function), 1 - ((double)(runner.JobCount - JobCount) / Math.Max(1, Speed.Threads)));
 
+    /// <summary>
+    /// Long jobs and other functions keep the lanes for a whole <see cref="SchedulingPolicy.LaneSlice"/>, while the turn of these
+    /// short jobs ends with their window. The limit would cut their share, so it applies only while they are alone.
+    /// </summary>
     private bool IsAtLocalLimit => runner is { IsLocal: true, Pacing.IsBatching: false }
-        && _shortJobs.Count >= SchedulingPolicy.MaxPrefetchedLocally + (SchedulingPolicy.JobsPerLane * Speed.Lanes);
+        && _shortJobs.Count >= SchedulingPolicy.MaxPrefetchedLocally + (SchedulingPolicy.JobsPerLane * Speed.Lanes)
+        && _shortJobs.Count == runner.JobCount;
 
     public void UpdateSpeed() => Speed = NodeSpeed.Of(runner.Member, function);
 
