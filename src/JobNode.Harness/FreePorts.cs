@@ -20,8 +20,10 @@ internal static class FreePorts
             int port = 10_000 + (int)((uint)Interlocked.Increment(ref s_last) % 22_000);
             try
             {
-                using var listener = new TcpListener(IPAddress.Loopback, port);
-                listener.Start();
+                // A starting child process holds a copy of every socket until it execs. If this one listened, that copy would
+                // keep the caller from binding the port.
+                using var probe = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+                probe.Bind(new IPEndPoint(IPAddress.Loopback, port));
                 ports.Add(port);
             }
             catch (SocketException)
