@@ -62,11 +62,16 @@ internal sealed class FleetBenchmark(BenchRun run)
         // The shortest jobs run first, and they finish at twice the mean rate.
         double demand = 2 * row.JobsPerSecond * (Warmup + Duration).TotalSeconds;
         int jobs = (int)Math.Min(MaxJobs, (3 * row.Lanes) + demand);
-        int leader = cluster.Leader;
-        await EnqueueAsync(cluster.Urls[leader], IPAddress.Loopback, row, jobs);
+        await EnqueueAsync(cluster.Urls[cluster.Leader], IPAddress.Loopback, row, jobs);
         await using var fleet = new SimulatedFleet(row.Workers, row.Cores, cluster.ClusterAddresses);
         await Task.Delay(Warmup);
+        if (row.HasFailover)
+        {
+            // The load may have caused an election, and killing a follower would pass for a very fast failover.
+            await cluster.WaitUntilReadyAsync();
+        }
 
+        int leader = cluster.Leader;
         FleetTotals before = fleet.ReadTotals();
         Task secondClient = Task.CompletedTask;
         if (row.HasFailover)
