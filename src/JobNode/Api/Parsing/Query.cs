@@ -169,8 +169,15 @@ internal static class Query
     /// </summary>
     public static string LastPathSegment(HttpContext http)
     {
-        string path = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0].TrimEnd('/');
-        return Uri.UnescapeDataString(path[(path.LastIndexOf('/') + 1)..]);
+        string routed = LastOf(http.Request.Path.Value!);
+        string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
+        string decoded = Uri.UnescapeDataString(LastOf(target.Split('?')[0]));
+
+        // The raw target may end in something that routing has dropped, such as a dot segment.
+        bool isRouted = decoded.Replace("/", "%2F", StringComparison.Ordinal).Equals(routed, StringComparison.OrdinalIgnoreCase);
+        return isRouted ? decoded : routed;
+
+        static string LastOf(string path) => path.TrimEnd('/').Split('/')[^1];
     }
 
     public static JobId ParseJobId(string text)

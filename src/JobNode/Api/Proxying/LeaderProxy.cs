@@ -8,7 +8,6 @@ using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
 using JobNode.Settings;
 using JobNode.Transport;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Net.Http.Headers;
 
 namespace JobNode.Api.Proxying;
@@ -42,6 +41,10 @@ internal sealed class LeaderProxy(
     private const int MaxTickets = 10;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>A node up to 0.28.0 could be made to forward a request without its prefix, but never without this header.
+    /// </summary>
+    public static bool NamesCaller(HttpRequest request) => request.Headers.ContainsKey(CallerHeader);
 
     /// <summary>Rewrites a request on the cluster port so that the regular API pipeline, with its checks, serves it.</summary>
     public static void AcceptForwarded(HttpContext http, PathString rest)
@@ -225,15 +228,8 @@ internal sealed class LeaderProxy(
         HttpContext http, Leader leader, string ticket, WriteProgress? progress, CancellationToken token)
     {
         http.ThrowIfDisconnected();
-
-        // Forward the raw target, because the decoded path cannot distinguish %2F from %252F.
-        string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-        if (!target.StartsWith('/'))
-        {
-            target = $"{http.Request.Path.ToUriComponent()}{http.Request.QueryString}";
-        }
-
-        using var request = new HttpRequestMessage(new HttpMethod(http.Request.Method), new Uri(leader.Uri, Prefix + target))
+        var target = new Uri(leader.Uri, Prefix + ForwardedTarget.Of(http));
+        using var request = new HttpRequestMessage(new HttpMethod(http.Request.Method), target)
         {
             Version = System.Net.HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,

@@ -1,0 +1,56 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using System.Text.Json.Nodes;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Api;
+
+public sealed class ForwardedTargetTests
+{
+    [Fact]
+    public async Task The_leader_reads_a_forwarded_target_as_it_would_read_the_clients_own()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await cluster.StartAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        string[] names = ["a", "a/b", "a%2Fb", "a#b", "a?b", "a\\b", "a%b", "a b", "...", "a/../b", "a.", "é"];
+        foreach (string name in names)
+        {
+            Uri enqueue = cluster.Api(leader, $"/enqueue?iterations=1&batch={Uri.EscapeDataString(name)}");
+            (await cluster.Http.PutAsync(enqueue, new StringContent("x"))).EnsureSuccessStatusCode();
+        }
+
+        (string Target, string Batch)[] spellings =
+        [
+            .. names.Select(name => ($"/batches/{Uri.EscapeDataString(name)}", name)),
+            ("/batches/a#b", "a#b"),
+            ("/batches/a\\b", "a\\b"),
+            ("/batches/a%2fb/", "a/b"),
+            ("/batches/a/.", "a"),
+            ("/batches/a/b/%2E%2E", "a"),
+            ("/config#/../batches/a", "a"),
+            ("/../batches/a", "a"),
+            ("http://localhost/batches/a%23b", "a#b"),
+        ];
+        foreach (int node in cluster.Running)
+        {
+            foreach ((string target, string batch) in spellings)
+            {
+                Assert.Equal((target, batch), (target, $"{(await GetAsync(cluster, node, target))["name"]}"));
+            }
+
+            Assert.Equal("a#b", $"{(await GetAsync(cluster, node, "/jobs?batch=a#b"))["jobs"]![0]!["batch"]}");
+        }
+    }
+
+    /// <summary>HttpClient would normalize the target.</summary>
+    private static async Task<JsonNode> GetAsync(ClusterUnderTest cluster, int node, string target)
+    {
+        using var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(node).Listen.Port);
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"GET {target} HTTP/1.0\r\nHost: localhost\r\n\r\n"));
+        using var response = new StreamReader(client.GetStream());
+        return JsonNode.Parse((await response.ReadToEndAsync()).Split("\r\n\r\n", 2)[1])!;
+    }
+}
