@@ -446,7 +446,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task Each_port_serves_its_own_callers_only()
     {
-        foreach (string path in new[] { "/cluster-consensus/raft", "/jobnode.Nodes/Greet" })
+        foreach (string path in new[] { "/cluster-consensus/raft", "/jobnode.Nodes/Greet", "/jobnode.nodes/greet" })
         {
             await OneNode.AssertProblemAsync(await node.Http.PostAsync(path, null), 404, "path-unknown");
         }
@@ -464,6 +464,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
 
         // Forwarded requests use this prefix.
         Assert.Equal(HttpStatusCode.OK, (await http2.GetAsync($"{nodes}/api/jobs")).StatusCode);
+        await OneNode.AssertProblemAsync(await http2.PostAsync($"{nodes}/api/jobnode.Nodes/Greet", null), 404, "path-unknown");
     }
 
     [Fact]

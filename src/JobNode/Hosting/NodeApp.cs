@@ -152,6 +152,11 @@ internal static class NodeApp
         });
     }
 
+    /// <summary>Routing ignores case, so this must too.</summary>
+    private static bool IsForNodes(PathString path) =>
+        path.StartsWithSegments(DotNextSetup.Path, StringComparison.OrdinalIgnoreCase)
+        || path.StartsWithSegments(GrpcPath, StringComparison.OrdinalIgnoreCase);
+
     /// <summary>With these routes, a compute-only node could forge a log, and in it an invitation that gets it the signing key.
     /// </summary>
     private static bool IsForVoters(PathString path) =>
@@ -187,27 +192,20 @@ internal static class NodeApp
     private static Task RouteByPort(HttpContext http, RequestDelegate next, int clusterPort)
     {
         PathString path = http.Request.Path;
-        bool isForNodes = path.StartsWithSegments(DotNextSetup.Path, StringComparison.Ordinal)
-            || path.StartsWithSegments(GrpcPath, StringComparison.Ordinal);
         if (http.Connection.LocalPort != clusterPort)
         {
-            if (isForNodes)
-            {
-                return Problems.PathUnknown().ExecuteAsync(http);
-            }
-
-            return next(http);
+            return IsForNodes(path) ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
         }
 
         if (path.StartsWithSegments(LeaderProxy.Prefix, StringComparison.Ordinal, out PathString rest))
         {
             LeaderProxy.AcceptForwarded(http, rest);
-            return next(http);
+            return IsForNodes(rest) ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
         }
 
-        if (isForNodes)
+        if (IsForNodes(path))
         {
-            return next(http);
+            return LeaderProxy.NamesCaller(http.Request) ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
         }
 
         const string Detail = "This is the port for the other nodes of the cluster. Clients must use the API port "
