@@ -36,6 +36,7 @@ public sealed class DashboardInvitationTests
         await PasteAsync(open, $"Hello\n{cluster.NodeInvitation}\n> jobnode login {word[..50]}\n> {word[50..]}\nBest wishes");
 
         await Expect(open.Page.Locator("#caller")).ToHaveTextAsync("colleague");
+        await Expect(open.Page.Locator("#curl")).ToContainTextAsync("curl --cacert ca.pem -H");
         Assert.Contains("colleague", await cluster.SucceedAsync("tokens list"));
         await open.Button("Sign out").ClickAsync();
         await Expect(open.Dialog).ToContainTextAsync("Paste the invitation");

@@ -117,7 +117,7 @@ public sealed class DashboardListTests
         await Expect(open.Field("Iterations")).ToHaveValueAsync("100000");
         await open.Field("or text").FillAsync("abc");
         await open.Button("Send").ClickAsync();
-        await Expect(open.Row("“abc”")).ToBeVisibleAsync();
+        await Expect(open.Row("Text typed at")).ToBeVisibleAsync();
         Assert.Equal(("night/1", 100_000ul), (node.Jobs[1].Batch, node.Jobs[1].Iterations));
         open.AssertNoErrors();
     }

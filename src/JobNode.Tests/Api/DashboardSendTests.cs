@@ -225,9 +225,10 @@ public sealed class DashboardSendTests
             await open.Button("New job").ClickAsync();
             await open.Field("or text").FillAsync("two\nlines");
             await open.Button("Send").ClickAsync();
-            await Expect(open.Work("“two lines”")).ToHaveCountAsync(count);
+            await Expect(open.Work("Text typed at")).ToHaveCountAsync(count);
         }
 
+        Assert.DoesNotContain("lines", await cluster.Http.GetStringAsync(cluster.Api(0, "/jobs")));
         await SendAsync(open, folder.PathOf("a.txt"));
         await open.Link("a.txt").ClickAsync();
         await open.Button("Send again").ClickAsync();

@@ -266,7 +266,7 @@ public sealed class DashboardTests
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Work("typed")).ToContainTextAsync("about 30 s left");
 
-        await open.TabToAsync("“typed”");
+        await open.TabToAsync(await open.Work("typed").GetByRole(AriaRole.Link).First.InnerTextAsync());
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Page.Locator("#job-facts")).ToContainTextAsync("5,000,000");
         await open.TabToAsync("Cancel");

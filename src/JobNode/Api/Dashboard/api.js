@@ -9,8 +9,8 @@ export const headers = extra => {
 };
 
 /** A curl command that enqueues a file. The URL is relative to the page, so it also works behind a proxy. */
-export const curlExample = () => `curl ${readToken() ? '-H "Authorization: Bearer $TOKEN" ' : ""}-T FILE `
-  + `"${new URL("enqueue?iterations=1000", document.baseURI)}"`;
+export const curlExample = () => `curl ${caller.needsCa ? "--cacert ca.pem " : ""}`
+  + `${readToken() ? '-H "Authorization: Bearer $TOKEN" ' : ""}-T FILE "${new URL("enqueue?iterations=1000", document.baseURI)}"`;
 
 /** Reads seconds or an HTTP date as milliseconds: 0 if it is neither, and at most a minute. @param {string} text */
 const parseRetryAfter = text => {
@@ -65,7 +65,7 @@ export const request = async (method, path, extra) => (await exchange(method, pa
  * The response of GET /caller. `name` is empty until known.
  * @type {{ name: string, may: string[], ownJobsOnly: boolean, mayChangeOthers: boolean, token: string | null }}
  */
-export const caller = { name: "", may: [], ownJobsOnly: false, mayChangeOthers: false, token: "" };
+export const caller = { name: "", may: [], ownJobsOnly: false, mayChangeOthers: false, needsCa: false, token: "" };
 
 /** The owners of this page's runs. A folder keeps its owner when the browser's address changes. @type {Set<string>} */
 export const otherNames = new Set();

@@ -1,7 +1,7 @@
 // The form for new jobs. The node reads the iteration count, so that one rule applies everywhere, and estimates the time.
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
-import { byId, newKey, plural, setText } from "./common.js";
+import { byId, formatTime, newKey, plural, setText } from "./common.js";
 import { about } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -161,7 +161,8 @@ form.onsubmit = async event => {
   const count = await estimate();
   if (count === null) return iterations.focus();
 
-  const name = `“${text.replace(/\s+/g, " ").replace(/^(.{24}).+/su, "$1…")}”`;
+  // Other clients see a job's name, and the cluster stores it. Typed text may be the secret seed of a chain.
+  const name = text === sampleText ? `“${text}”` : `Text typed at ${formatTime(Date.now())}`;
   /** @type {Item[]} */
   const items = text === "" ? sortByBytes(chosen, file => file.path) : [{ path: name, body: new Blob([text]) }];
   if (isAgain || text !== "") for (const item of items) item.key = newKey();
