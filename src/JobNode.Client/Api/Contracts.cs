@@ -349,8 +349,9 @@ internal sealed record MemberList(string? Leader, IReadOnlyList<MemberStatus> Me
 /// <param name="May">Permitted actions: any of enqueue, cancel, pull and admin.</param>
 /// <param name="OwnJobsOnly">Whether the token has the scope "own", which hides other clients' jobs.</param>
 /// <param name="MayChangeOthers">Whether it may pause, resume, reprioritize or select the jobs of other clients in bulk.</param>
+/// <param name="NeedsCa">Whether the node's certificate is from a private CA, which the caller must therefore name.</param>
 internal sealed record CallerView(
-    string Name, IReadOnlyList<string> May, bool OwnJobsOnly = false, bool MayChangeOthers = false);
+    string Name, IReadOnlyList<string> May, bool OwnJobsOnly = false, bool MayChangeOthers = false, bool NeedsCa = false);
 
 /// <summary>The response to a mutating request: what was done, or will be.</summary>
 internal sealed record Done(string Detail);

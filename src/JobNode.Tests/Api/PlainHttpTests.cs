@@ -16,7 +16,7 @@ public sealed class PlainHttpTests
         http.BaseAddress = new Uri($"http://{api}");
         foreach ((string host, string target) in new[] { (api, api), ("nat.example", "nat.example:80"), ("[::1]:7", "[::1]:7") })
         {
-            using var request = new HttpRequestMessage(HttpMethod.Get, "/jobs?batch=a%20b") { Headers = { Host = host } };
+            using HttpRequestMessage request = FromBrowser(HttpMethod.Get, "/jobs?batch=a%20b", ("Host", host));
             using HttpResponseMessage response = await http.SendAsync(request);
             Assert.Equal(HttpStatusCode.TemporaryRedirect, response.StatusCode);
             Assert.Equal($"https://{target}/jobs?batch=a%20b", response.Headers.Location!.OriginalString);
@@ -25,12 +25,17 @@ public sealed class PlainHttpTests
 
         HttpRequestMessage[] refused =
         [
-            new(HttpMethod.Get, "/status") { Headers = { Authorization = new("Bearer", token) } },
-            new(HttpMethod.Get, "/") { Content = new StringContent("data") },
-            new(HttpMethod.Get, "/") { Headers = { { "X-Forwarded-Proto", "https" } } },
+            FromBrowser(HttpMethod.Get, "/status", ("Authorization", $"Bearer {token}")),
+            FromBrowser(HttpMethod.Get, "/", ("X-Forwarded-Proto", "https")),
+            FromBrowser(HttpMethod.Get, "/", ("X-Forwarded-For", "10.0.0.9")),
+            FromBrowser(HttpMethod.Get, "/", ("Forwarded", "proto=https")),
+            FromBrowser(HttpMethod.Get, "/", ("Via", "1.1 proxy")),
+            FromBrowser(HttpMethod.Post, "/pullCompleted?top=1"),
+            new(HttpMethod.Get, "/") { Content = new StringContent("data"), Headers = { { "Accept", "text/html" } } },
+            new(HttpMethod.Get, "/backup") { Headers = { { "Accept", "*/*" } } },
+            new(HttpMethod.Get, "/backup") { Headers = { { "Accept", "text/html;q=0, text/*" } } },
             new(HttpMethod.Get, "/readyz"),
             new(HttpMethod.Put, "/enqueue?iterations=1") { Content = new StringContent("data") },
-            new(HttpMethod.Post, "/pullCompleted?top=1"),
         ];
         foreach (HttpRequestMessage request in refused)
         {
@@ -45,5 +50,12 @@ public sealed class PlainHttpTests
         await cluster.Nodes.StopAsync(0);
         await cluster.ServeAsync(0, "--api-http");
         Assert.Equal("alive\n", await http.GetStringAsync("/livez"));
+    }
+
+    private static HttpRequestMessage FromBrowser(HttpMethod method, string path, params (string Name, string Value)[] headers)
+    {
+        var request = new HttpRequestMessage(method, path) { Headers = { { "Accept", "text/html,*/*;q=0.8" } } };
+        Array.ForEach(headers, header => request.Headers.Add(header.Name, header.Value));
+        return request;
     }
 }

@@ -5,6 +5,7 @@ using Google.Protobuf;
 using JobNode.Harness;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
+using JobNode.Storage;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Cluster;
@@ -62,8 +63,12 @@ internal sealed class FaultyNetwork(int seed)
     public NetworkHooks HooksFor(int from) => new(
         inner =>
         {
-            ((SocketsHttpHandler)inner).PlaintextStreamFilter = (connection, _) => ValueTask.FromResult<Stream>(
-                Throttle(from, connection.InitialRequestMessage.RequestUri!.Port, connection.PlaintextStream));
+            var sockets = (SocketsHttpHandler)inner;
+            var check = sockets.PlaintextStreamFilter;
+            sockets.PlaintextStreamFilter = async (connection, token) => Throttle(
+                from,
+                connection.InitialRequestMessage.RequestUri!.Port,
+                check is null ? connection.PlaintextStream : await check(connection, token));
             return new FaultyHandler(this, from, inner);
         },
         (port, inner) => new FaultyStream(this, from, port, Throttle(from, port, inner)));
@@ -170,7 +175,7 @@ internal sealed class FaultyNetwork(int seed)
 
             // Not disposed, because a streaming response outlives this method.
             var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, link);
-            bool isRaft = request.RequestUri.AbsolutePath.StartsWith(DotNextSetup.Path, StringComparison.Ordinal);
+            bool isRaft = request.RequestUri.AbsolutePath is DotNextSetup.Path or TransferProgress.Path;
             double roll = isRaft ? network.Next() : 1;
             try
             {

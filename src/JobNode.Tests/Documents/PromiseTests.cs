@@ -166,7 +166,7 @@ public sealed partial class PromiseTests
         }
     }
 
-    [GeneratedRegex("jobnode.Nodes|/dashboard/")]
+    [GeneratedRegex("jobnode.Nodes|/cluster-|/dashboard/")]
     private static partial Regex InternalRoutes();
 
     [GeneratedRegex("^(?<name>[a-z_]+)[{ ]", RegexOptions.ExplicitCapture | RegexOptions.Multiline)]

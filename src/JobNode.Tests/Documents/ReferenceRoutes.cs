@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
-using JobNode.Api;
+using JobNode.Security;
 using JobNode.Tests.Cluster;
-using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http.Metadata;
 using Microsoft.AspNetCore.Routing;
 using static JobNode.Tests.Documents.ReferencePage;
@@ -22,7 +21,7 @@ internal static class ReferenceRoutes
             .Where(entry => entry.Operation is not null)
             .OrderBy(entry => $"{PathOf(entry.Route)} {entry.Method}", StringComparer.Ordinal)
             .ToLookup(
-                entry => entry.Route.Metadata.GetMetadata<RequiredScope>()?.Name == "admin",
+                entry => entry.Route.Metadata.GetMetadata<AllowAttribute>()!.Scope == "admin",
                 entry => RowOf(entry.Route, entry.Method, entry.Operation!));
         Assert.NotEmpty(byIsAdmin[true]);
 
@@ -45,9 +44,12 @@ internal static class ReferenceRoutes
         method,
         Code(PathOf(route)),
         Code((operation["parameters"]?.AsArray() ?? []).Select(parameter => $"{parameter!["name"]}")),
-        route.Metadata.GetMetadata<RequiredScope>() is { } scope ? Code(scope.Name)
-            : route.Metadata.GetMetadata<IAllowAnonymous>() is null ? "any"
-            : "public",
+        route.Metadata.GetMetadata<AllowAttribute>() switch
+        {
+            { Scope: { } scope } => Code(scope),
+            { Audience: Audience.Public } => "public",
+            _ => "any",
+        },
         Prose(route.Metadata.GetMetadata<IEndpointSummaryMetadata>()?.Summary),
     ];
 }

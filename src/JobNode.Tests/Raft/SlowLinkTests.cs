@@ -63,7 +63,7 @@ public sealed class SlowLinkTests
         var time = new FakeTimeProvider();
         DateTimeOffset stall = time.GetUtcNow().AddSeconds(100);
         using var voter = new Voter(() => $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}");
-        using var network = new ClusterNetwork(() => voter, cluster.Get<OwnAddresses>(0), cluster.Get<AddressBook>(0), time);
+        using var network = new ClusterNetwork(_ => voter, cluster.Get<OwnAddresses>(0), cluster.Get<AddressBook>(0), time);
         var watcher = new MessageProgressTimeout(network, new AdaptiveElectionTimeout(), time);
 
         // The fake voter responds synchronously, so everything runs on the thread that advances the clock.

@@ -103,7 +103,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
         (Certificates certificates, JoinToken token) = CredentialsOf(options);
         var peers = new PeerAuthenticator(token, certificates, TimeProvider.System, new StoppedClock(TimeProvider.System));
         return new ClusterNetwork(
-            () => _authFailures.CreateHandler(Remedies.ForFlags, peers.CreateHandler(handler => handler)),
+            _ => _authFailures.CreateHandler(Remedies.ForFlags, peers.CreateHandler(handler => handler)),
             new OwnAddresses("", "", "", []) { Scheme = options.ClusterTls is null ? "http" : "https" },
             addresses: null!,
             TimeProvider.System);

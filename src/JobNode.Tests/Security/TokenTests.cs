@@ -274,7 +274,7 @@ public sealed class TokenTests : IDisposable
         {
             Connection = { RemoteIpAddress = IPAddress.Parse("10.0.0.2"), LocalIpAddress = IPAddress.Parse(self) },
         };
-        http.SetEndpoint(new Endpoint(null, new EndpointMetadataCollection(new RequiredScope("admin")), null));
+        http.SetEndpoint(new Endpoint(null, new(new AllowAttribute(Audience.Client) { Scope = "admin" }), null));
         if (isForwarded)
         {
             LeaderProxy.AcceptForwarded(http, "/backup");
@@ -412,7 +412,7 @@ public sealed class TokenTests : IDisposable
         app.Use(tokens.CheckAsync);
         tokens.MapCaller(app);
         app.Use(new JoinToken(options, _authFailures, _time, _log.For<JoinToken>()).CheckAsync);
-        app.MapGet("/open", () => Results.Ok()).AllowAnonymous();
+        app.MapGet("/open", () => Results.Ok()).Allow(Audience.Public);
         app.MapGet("/read", () => Results.Ok());
         app.MapGet("/endless", async (HttpContext http) =>
         {

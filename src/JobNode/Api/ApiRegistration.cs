@@ -88,27 +88,21 @@ internal static class ApiRegistration
             .AddOpenApi(ApiDescription.Configure);
     }
 
-    /// <summary>Adds routing, authorization and all public endpoints.</summary>
-    public static void UseApi(this WebApplication app)
+    /// <summary>Adds the checks of a client's request. They must follow routing.</summary>
+    public static void UseApiChecks(this IApplicationBuilder app)
     {
-        app.Use((http, next) =>
-        {
-            if (CountsAsGet(http.Request))
-            {
-                http.Request.Method = HttpMethods.Get;
-            }
-
-            return next(http);
-        });
+        app.UseHttpsCheck();
         app.UseWhen(http => http.Request.Headers.Origin.Count > 0, pages => pages.UseCors());
         app.Use(RequestLimits.CheckAsync);
-        app.UseRouting();
         app.UseRevocationCheck();
-        app.Use(app.Services.GetRequiredService<ConfigGate>().UpdateAsync);
-        app.Use(app.Services.GetRequiredService<ApiTokens>().CheckAsync);
+        app.Use(app.ApplicationServices.GetRequiredService<ConfigGate>().UpdateAsync);
+        app.Use(app.ApplicationServices.GetRequiredService<ApiTokens>().CheckAsync);
         app.Use(FieldNames.ValidateQueryAsync);
         app.UseHaltCheck();
+    }
 
+    public static void MapApi(this WebApplication app)
+    {
         RouteGroupBuilder api = app.MapGroup("");
         RouteGroupBuilder jobs = api.MapJobGroup();
         jobs.MapJobs();
@@ -127,19 +121,6 @@ internal static class ApiRegistration
         ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);
         app.MapDashboard();
         WorkEstimate.Map(app);
-        app.MapOpenApi("/openapi.json").AllowAnonymous();
-    }
-
-    /// <summary>Health checkers send HEAD, for which Kestrel omits the body, or OPTIONS, as HAProxy does.</summary>
-    private static bool CountsAsGet(HttpRequest request)
-    {
-        if (HttpMethods.IsHead(request.Method))
-        {
-            return true;
-        }
-
-        return HttpMethods.IsOptions(request.Method)
-            && request.Headers.Origin.Count == 0
-            && request.Path.Value is "/" or "/livez" or "/readyz" or "/readyz/voter";
+        app.MapOpenApi("/openapi.json").Allow(Audience.Public);
     }
 }

@@ -6,15 +6,13 @@ using JobNode.Membership;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
-using Microsoft.AspNetCore.Authorization;
 
 namespace JobNode.Api;
 
 /// <summary>
-/// Authorizes API requests. An endpoint requires a scope (<c>RequireScope</c>), is public (<c>AllowAnonymous</c>), or else
-/// accepts any valid token. If no tokens are required, everything is allowed except cross-site browser requests and admin
-/// requests from other machines. A token file can also grant scopes to anonymous callers; cross-site requests stay blocked for
-/// those.
+/// Authorizes the requests of clients, by the <see cref="AllowAttribute"/> of their endpoint. If no tokens are required,
+/// everything is allowed except cross-site browser requests and admin requests from other machines. A token file can also grant
+/// scopes to anonymous callers; cross-site requests stay blocked for those.
 /// </summary>
 internal sealed class ApiTokens(
     NodeOptions options,
@@ -47,23 +45,24 @@ internal sealed class ApiTokens(
     public static bool IsAllowed(string origin, NodeOptions options) => Uri.TryCreate(origin, UriKind.Absolute, out Uri? page)
         && options.AllowedHosts.Contains(page.Host, StringComparer.OrdinalIgnoreCase);
 
+    /// <summary>An unknown path has nothing to protect, since the response is a 404.</summary>
+    public static bool IsPublic(HttpContext http) => http.GetEndpoint() is null || http.Allowed?.Audience == Audience.Public;
+
     /// <summary>Authorization middleware.</summary>
     public Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        // No endpoint matched, so there is nothing to protect: the response is a 404.
-        EndpointMetadataCollection? endpoint = http.GetEndpoint()?.Metadata;
-        if (endpoint is null || endpoint.GetMetadata<IAllowAnonymous>() is not null)
+        if (IsPublic(http))
         {
             return next(http);
         }
 
-        RequiredScope? scope = endpoint.GetMetadata<RequiredScope>();
+        AllowAttribute? required = http.Allowed;
         if (tokens.AreRequired)
         {
-            return ServeWithTokenAsync(http, scope, next);
+            return ServeWithTokenAsync(http, required, next);
         }
 
-        bool needsAdmin = scope?.Name == "admin" && !IsLocal(http);
+        bool needsAdmin = required?.Scope == "admin" && !IsLocal(http);
         if (Caller.Of(http).IsForwarded)
         {
             // The forwarding node has authorized the request. But anyone can reach an unauthenticated cluster port, so admin
@@ -120,6 +119,7 @@ internal sealed class ApiTokens(
     /// <summary>Maps <c>GET /caller</c>, which lets the dashboard hide actions that the caller may not perform.</summary>
     public void MapCaller(IEndpointRouteBuilder routes) =>
         routes.MapGet("/caller", (HttpContext http) => TypedResults.Json(Describe(http), ApiJson.Default.CallerView))
+            .Allow(Audience.Client)
             .WithName("ReadCaller")
             .WithSummary("Get the caller's name and permissions")
             .Produces<CallerView>();
@@ -137,7 +137,8 @@ internal sealed class ApiTokens(
         string[] scopes = ScopesOf(http, presented);
         string[] actions = ["enqueue", "cancel", "pull", "admin"];
         Caller caller = Caller.Of(http);
-        return new CallerView(caller.Name, Array.FindAll(actions, IsPermitted), caller.IsConfined, caller.IsOperator);
+        bool needsCa = http.Request.IsHttps && http.RequestServices.GetRequiredService<Certificates>().HasPrivateApiCa;
+        return new CallerView(caller.Name, Array.FindAll(actions, IsPermitted), caller.IsConfined, caller.IsOperator, needsCa);
 
         bool IsPermitted(string action)
         {
@@ -165,7 +166,7 @@ internal sealed class ApiTokens(
         && (IPAddress.IsLoopback(remote) || remote.Equals(http.Connection.LocalIpAddress));
 
     /// <summary>A stream can last for days, so a request is aborted soon after its token is removed.</summary>
-    private async Task ServeWithTokenAsync(HttpContext http, RequiredScope? required, RequestDelegate next)
+    private async Task ServeWithTokenAsync(HttpContext http, AllowAttribute? required, RequestDelegate next)
     {
         string presented = BearerOf(http);
         TokenFile.Token? token = FindToken(http, presented);
@@ -272,7 +273,7 @@ internal sealed class ApiTokens(
             + "other site's host name.");
     }
 
-    private Problem? CheckToken(HttpContext http, RequiredScope? required, string presented, TokenFile.Token? token)
+    private Problem? CheckToken(HttpContext http, AllowAttribute? required, string presented, TokenFile.Token? token)
     {
         Caller caller = Caller.Of(http);
         if (presented.Length == 0 && !caller.IsLocalUser)
@@ -287,7 +288,7 @@ internal sealed class ApiTokens(
 
         // Of the tokens that are presented, only a local user's has no name.
         http.Features.Set(token.IsAnonymous ? caller.WithToken(token) with { IsLocalUser = true } : caller.WithToken(token));
-        string? scope = required?.Name;
+        string? scope = required?.Scope;
         if (scope is null || token.HasScope(scope))
         {
             return null;
@@ -301,7 +302,7 @@ internal sealed class ApiTokens(
     }
 
     /// <summary>Checks a request without a token against the token file's line for anonymous callers, if it has one.</summary>
-    private Problem? CheckAnonymous(HttpContext http, RequiredScope? required, TokenFile.Token? anonymous)
+    private Problem? CheckAnonymous(HttpContext http, AllowAttribute? required, TokenFile.Token? anonymous)
     {
         if (anonymous is null || !IsGranted(anonymous))
         {
@@ -312,7 +313,8 @@ internal sealed class ApiTokens(
         http.Features.Set(caller.WithToken(anonymous));
         return caller.IsForwarded ? null : CheckOrigin(http.Request);
 
-        bool IsGranted(TokenFile.Token line) => required is null || (!required.NeedsToken && line.HasScope(required.Name));
+        bool IsGranted(TokenFile.Token line) =>
+            required?.Scope is not { } scope || (!required.NeedsToken && line.HasScope(scope));
     }
 
     private Problem RefuseMissingToken(HttpContext http)

@@ -71,13 +71,3 @@ internal sealed record Caller(string Name, IPAddress Address)
         return command;
     }
 }
-
-/// <summary>Endpoint metadata. With <c>NeedsToken</c>, a scope granted to anonymous callers does not suffice.</summary>
-internal sealed record RequiredScope(string Name, bool NeedsToken = false);
-
-internal static class ScopeExtensions
-{
-    /// <summary>Requires this scope (enqueue, pull or admin). The admin scope implies all others.</summary>
-    public static T RequireScope<T>(this T endpoint, string scope, bool needsToken = false)
-        where T : IEndpointConventionBuilder => endpoint.WithMetadata(new RequiredScope(scope, needsToken));
-}

@@ -1,7 +1,6 @@
 using JobNode.Client.Runtime;
 using JobNode.Membership.Config;
 using JobNode.Security;
-using Microsoft.AspNetCore.Authorization;
 
 namespace JobNode.Api;
 
@@ -18,7 +17,7 @@ internal sealed class ConfigGate(ApiTokens authorization, AcceptedTokens tokens,
     /// <summary>Middleware before <see cref="ApiTokens"/>: brings the copy up to date, if a leader answers soon.</summary>
     public Task UpdateAsync(HttpContext http, RequestDelegate next)
     {
-        if (config.IsCurrent || IsPublic(http))
+        if (config.IsCurrent || ApiTokens.IsPublic(http))
         {
             return next(http);
         }
@@ -30,7 +29,7 @@ internal sealed class ConfigGate(ApiTokens authorization, AcceptedTokens tokens,
             return ignoresToken ? ConfirmAndServeAsync(http, awaitsLeader: true, next) : next(http);
         }
 
-        bool needsAdmin = http.GetEndpoint()!.Metadata.GetMetadata<RequiredScope>()?.Name == "admin";
+        bool needsAdmin = http.Allowed?.Scope == "admin";
         return tokens.DependsOnConfig(tokens.Find(ApiTokens.BearerOf(http)))
             ? ConfirmAndServeAsync(http, awaitsLeader: needsAdmin, next)
             : next(http);
@@ -40,7 +39,7 @@ internal sealed class ConfigGate(ApiTokens authorization, AcceptedTokens tokens,
     /// <exception cref="ProblemException">The config refuses the request.</exception>
     public async ValueTask<bool> TryReauthorizeAsync(HttpContext http, CancellationToken token)
     {
-        if (!tokens.DependsOnConfig(Caller.Of(http).Token) || IsPublic(http))
+        if (!tokens.DependsOnConfig(Caller.Of(http).Token) || ApiTokens.IsPublic(http))
         {
             return true;
         }
@@ -54,9 +53,6 @@ internal sealed class ConfigGate(ApiTokens authorization, AcceptedTokens tokens,
         authorization.Recheck(http);
         return true;
     }
-
-    private static bool IsPublic(HttpContext http) =>
-        http.GetEndpoint() is not { } endpoint || endpoint.Metadata.GetMetadata<IAllowAnonymous>() is not null;
 
     private async Task ConfirmAndServeAsync(HttpContext http, bool awaitsLeader, RequestDelegate next)
     {

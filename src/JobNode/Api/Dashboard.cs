@@ -2,6 +2,7 @@ using System.IO.Compression;
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Hashing;
+using JobNode.Security;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.Net.Http.Headers;
@@ -25,8 +26,9 @@ internal static partial class Dashboard
     {
         foreach ((string path, Lazy<Asset> asset) in ((string, Lazy<Asset>)[])[("/", _page), ("/dashboard/chain.js", _worker)])
         {
-            routes.MapMethods(path, ["GET", "HEAD"], (HttpContext http) => asset.Value.Serve(http))
-                .AllowAnonymous().ExcludeFromDescription();
+            // OPTIONS is for health checkers.
+            routes.MapMethods(path, ["GET", "HEAD", "OPTIONS"], (HttpContext http) => asset.Value.Serve(http))
+                .Allow(Audience.Public).ExcludeFromDescription();
         }
     }
 

@@ -1,7 +1,6 @@
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
-using Microsoft.AspNetCore.Authorization;
 
 namespace JobNode.Api;
 
@@ -14,9 +13,9 @@ internal static class HaltedNode
 
     public static bool IsJobRoute(this HttpContext http) => http.GetEndpoint()?.Metadata.GetMetadata<JobRoute>() is not null;
 
-    public static void UseHaltCheck(this WebApplication app)
+    public static void UseHaltCheck(this IApplicationBuilder app)
     {
-        var conditions = app.Services.GetRequiredService<NodeConditions>();
+        var conditions = app.ApplicationServices.GetRequiredService<NodeConditions>();
         app.Use((http, next) =>
         {
             if (conditions.Halt is { } halt && http.IsJobRoute())
@@ -32,14 +31,14 @@ internal static class HaltedNode
     /// A revoked node no longer learns which tokens were removed, and its clients should go to another node. So it answers only
     /// its own machine's user.
     /// </summary>
-    public static void UseRevocationCheck(this WebApplication app)
+    public static void UseRevocationCheck(this IApplicationBuilder app)
     {
-        var revocation = app.Services.GetRequiredService<Revocation>();
-        var tokens = app.Services.GetRequiredService<AcceptedTokens>();
+        var revocation = app.ApplicationServices.GetRequiredService<Revocation>();
+        var tokens = app.ApplicationServices.GetRequiredService<AcceptedTokens>();
         app.Use((http, next) =>
         {
             bool isRefused = revocation.IsRevoked
-                && http.GetEndpoint()?.Metadata.GetMetadata<IAllowAnonymous>() is null
+                && http.Allowed?.Audience != Audience.Public
                 && !tokens.IsLocal(ApiTokens.BearerOf(http));
             return isRefused ? Problems.NodeRemoved().ExecuteAsync(http) : next(http);
         });

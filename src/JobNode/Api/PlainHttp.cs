@@ -1,3 +1,4 @@
+using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Http.Extensions;
@@ -10,11 +11,15 @@ internal static class PlainHttp
 {
     private const int DefaultPort = 80;
 
-    public static void UseHttpsCheck(this WebApplication app, NodeOptions options)
+    private static readonly string[] _proxyHeaders =
+        ["Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP"];
+
+    public static void UseHttpsCheck(this IApplicationBuilder app)
     {
+        var options = app.ApplicationServices.GetRequiredService<NodeOptions>();
         if (options is { ApiTls: not null, ApiAlsoPlain: false })
         {
-            app.Use((http, next) => http.Request.IsHttps || http.Connection.LocalPort == options.ClusterListen.Port
+            app.Use((http, next) => http.Request.IsHttps || Port.Of(http) == Port.Cluster
                 ? next(http)
                 : AnswerAsync(http, options.IsEnrolled));
         }
@@ -49,17 +54,19 @@ internal static class PlainHttp
         return Results.Text($"{detail}\n").ExecuteAsync(http);
     }
 
+    /// <summary>
+    /// Only a browser gets a redirect. To <c>curl -f</c> and to health checkers, it would be a success, and a client library
+    /// would follow it and then complain only about the certificate.
+    /// </summary>
     private static bool MayRedirect(HttpRequest request)
     {
         bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
         bool hasBody = request.HttpContext.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
+        bool isBrowser = request.GetTypedHeaders().Accept.Any(
+            type => type.MediaType.Equals("text/html", StringComparison.OrdinalIgnoreCase) && type.Quality != 0);
 
-        // Health checkers take a redirect for "ready", and a proxy that ends TLS would bring it back here.
-        bool isProbe = request.Path.StartsWithSegments("/readyz", StringComparison.OrdinalIgnoreCase);
-        bool isProxied = request.Headers.ContainsKey("X-Forwarded-Proto");
-
-        // A client library would follow, and then complain only about the certificate.
-        bool isLibrary = request.Headers.Accept.ToString().StartsWith("application/json", StringComparison.Ordinal);
-        return isRead && !hasBody && !isProbe && !isProxied && !isLibrary;
+        // A proxy that ends TLS would bring the redirect back here.
+        bool isProxied = Array.Exists(_proxyHeaders, request.Headers.ContainsKey);
+        return isRead && !hasBody && isBrowser && !isProxied;
     }
 }

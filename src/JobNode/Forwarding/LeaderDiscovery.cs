@@ -18,6 +18,7 @@ internal sealed class LeaderDiscovery(
     RaftLog log,
     VoterSet voters,
     ClusterNetwork network,
+    Greeter greeter,
     AddressBook addresses,
     AddressClaims claims,
     AddressLearner learner,
@@ -295,7 +296,8 @@ internal sealed class LeaderDiscovery(
         using TimeoutTokenSource timeout = network.CreateCallTimeout(token);
         try
         {
-            GreetReply reply = await network.ClientOf(address).GreetAsync(request, cancellationToken: timeout.Token);
+            GreetReply reply =
+                await greeter.GreetAsync(network.ClientOf(address), network.UriOf(address), request, timeout.Token);
             if (identity.IsForeign(reply))
             {
                 _unreachable[address] = true;

@@ -36,7 +36,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
         }
 
         http.Response.Headers.Connection = "close";
-        if (http.Request.Path.Value is "/livez" or "/readyz" or "/readyz/voter" or "/status")
+        if (http.IsServedOnOverflow())
         {
             return next(http);
         }

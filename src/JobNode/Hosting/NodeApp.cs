@@ -29,8 +29,6 @@ namespace JobNode.Hosting;
 /// </summary>
 internal static class NodeApp
 {
-    private const string GrpcPath = "/jobnode.Nodes";
-
     /// <summary>Builds one run of a node. The caller holds the lock on the data directory.</summary>
     public static WebApplication Create(
         NodeOptions options,
@@ -67,14 +65,14 @@ internal static class NodeApp
             Ports.Listen(kestrel, options.Listen, port =>
             {
                 new ConnectionLimits(options.MaxConnections, time, logger).UseOn(port);
-                AddFeatures(port);
+                AddFeatures(port, Port.Api);
                 certificates.UseOnApiPort(port);
             });
             Ports.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
                 new ConnectionLimits(max: null, time, logger).UseOn(port);
-                AddFeatures(port);
+                AddFeatures(port, Port.Cluster);
                 certificates.UseOnClusterPort(port);
             });
         });
@@ -109,64 +107,65 @@ internal static class NodeApp
 
         WebApplication app = builder.Build();
         OtlpHandler.WarnOfIgnored(telemetry, app.Services.GetRequiredService<ILogger<OtlpHandler>>());
-        int clusterPort = options.ClusterListen.Port;
-        UsePortChecks(app, clusterPort);
-        app.Use((http, next) =>
-        {
-            http.Response.Headers[ClusterHeaders.Node] = self.Api;
-            http.Response.Headers.CacheControl = "no-store";
-            return System.Diagnostics.Activity.Current is { } trace ? TraceStatusAsync(trace, http, next) : next(http);
-        });
-        app.Use(ConnectionLimits.CheckAsync);
-        app.Use((http, next) => http.Connection.LocalPort == clusterPort ? next(http) : RequestMetrics.CountAsync(http, next));
-        app.Use(ProblemException.HandleAsync);
-        app.UseHttpsCheck(options);
-        app.UseRaft();
-        app.UseApi();
-        app.MapGrpcService<NodesService>().AllowAnonymous();
-        app.MapPrometheusScrapingEndpoint().Add(NodeMetrics.CreateOnFirstScrape);
+
+        // Creating it sets this node's address, which must come before any service starts.
+        app.Services.GetRequiredService<AddressLearner>();
+        UseMiddleware(app, self);
+        MapEndpoints(app);
         return app;
     }
 
-    /// <summary>Restricts the cluster port to this cluster's nodes, and the node-to-node routes to that port.</summary>
-    private static void UsePortChecks(WebApplication app, int clusterPort)
+    /// <summary>Routing comes before every check, so that each can go by the endpoint that will serve the request.</summary>
+    private static void UseMiddleware(WebApplication app, OwnAddresses self)
+    {
+        app.Use(LeaderProxy.AcceptForwardedAsync);
+        app.Use((http, next) =>
+        {
+            // Kestrel still omits the body.
+            if (HttpMethods.IsHead(http.Request.Method))
+            {
+                http.Request.Method = HttpMethods.Get;
+            }
+
+            return next(http);
+        });
+        app.UseRouting();
+        app.UseAccessControl();
+        app.Use((http, next) =>
+        {
+            if (!http.IsForNodes)
+            {
+                http.Response.Headers[ClusterHeaders.Node] = self.Api;
+                http.Response.Headers.CacheControl = "no-store";
+            }
+
+            return System.Diagnostics.Activity.Current is { } trace ? TraceStatusAsync(trace, http, next) : next(http);
+        });
+        app.Use(ConnectionLimits.CheckAsync);
+        app.Use((http, next) => Port.Of(http) == Port.Api ? RequestMetrics.CountAsync(http, next) : next(http));
+        app.Use(ProblemException.HandleAsync);
+        app.UseWhen(http => !http.IsForNodes, clients => clients.UseApiChecks());
+    }
+
+    private static void MapEndpoints(WebApplication app)
     {
         var joinToken = app.Services.GetRequiredService<JoinToken>();
         var certificates = app.Services.GetRequiredService<Certificates>();
-        var identity = app.Services.GetRequiredService<ClusterIdentity>();
-
-        // Creating it sets this node's address, which must come before any service starts.
-        var learner = app.Services.GetRequiredService<AddressLearner>();
-        app.Use((http, next) => http.Connection.LocalPort == clusterPort && http.Request.Path == TokenProof.Path
-            ? joinToken.ProveAsync(http, certificates.Binding)
-            : RouteByPort(http, next, clusterPort));
-        app.UseWhen(http => http.Connection.LocalPort == clusterPort, nodes =>
-        {
-            nodes.Use(joinToken.CheckAsync);
-            nodes.Use(app.Services.GetRequiredService<Revocation>().CheckAsync);
-            nodes.Use((http, next) => certificates.MayVote(http.Features.Get<NodeIdentity>()) || !IsForVoters(http.Request.Path)
-                ? next(http)
-                : Problems.Forbidden("A compute-only node takes no part in raft.").ExecuteAsync(http));
-            nodes.Use(identity.CheckAsync);
-            nodes.Use(learner.ObserveAsync);
-        });
+        app.Map(TokenProof.Path, http => joinToken.ProveAsync(http, certificates.Binding))
+            .Allow(Audience.UnprovenNode)
+            .ServeOnOverflow();
+        app.MapRaft();
+        app.MapApi();
+        app.MapGrpcService<NodesService>();
+        app.MapPrometheusScrapingEndpoint().Allow(Audience.Client).Add(NodeMetrics.CreateOnFirstScrape);
+        app.RequireAudiences();
     }
 
-    /// <summary>Routing ignores case, so this must too.</summary>
-    private static bool IsForNodes(PathString path) =>
-        path.StartsWithSegments(DotNextSetup.Path, StringComparison.OrdinalIgnoreCase)
-        || path.StartsWithSegments(GrpcPath, StringComparison.OrdinalIgnoreCase);
-
-    /// <summary>With these routes, a compute-only node could forge a log, and in it an invitation that gets it the signing key.
-    /// </summary>
-    private static bool IsForVoters(PathString path) =>
-        path.StartsWithSegments(DotNextSetup.Path, StringComparison.OrdinalIgnoreCase)
-        || path.StartsWithSegments($"{GrpcPath}/Admit", StringComparison.OrdinalIgnoreCase)
-        || path.StartsWithSegments($"{GrpcPath}/StandBy", StringComparison.OrdinalIgnoreCase);
-
     /// <summary>Sets the features that all requests on a connection share.</summary>
-    private static void AddFeatures(ListenOptions port) => port.Use(next => connection =>
+    private static void AddFeatures(ListenOptions port, Port kind) => port.Use(next => connection =>
     {
+        connection.Features.Set(kind);
+
         // All services are singletons, so a request needs no DI scope.
         connection.Features.Set<IServiceProvidersFeature>(
             new ServiceProvidersFeature { RequestServices = port.ApplicationServices });
@@ -183,34 +182,6 @@ internal static class NodeApp
         {
             trace.SetTag("url.path", Printable.WithoutSecrets(path));
         }
-    }
-
-    /// <summary>
-    /// Restricts each port to its own routes. Uses the connection's local port, because the Host header can be spoofed. The
-    /// cluster port also serves forwarded API requests, with the same token checks.
-    /// </summary>
-    private static Task RouteByPort(HttpContext http, RequestDelegate next, int clusterPort)
-    {
-        PathString path = http.Request.Path;
-        if (http.Connection.LocalPort != clusterPort)
-        {
-            return IsForNodes(path) ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
-        }
-
-        if (path.StartsWithSegments(LeaderProxy.Prefix, StringComparison.Ordinal, out PathString rest))
-        {
-            LeaderProxy.AcceptForwarded(http, rest);
-            return IsForNodes(rest) ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
-        }
-
-        if (IsForNodes(path))
-        {
-            return LeaderProxy.NamesCaller(http.Request) ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
-        }
-
-        const string Detail = "This is the port for the other nodes of the cluster. Clients must use the API port "
-            + "(5000 by default).";
-        return Problems.RequestMalformed(Detail).ExecuteAsync(http);
     }
 
     /// <summary>

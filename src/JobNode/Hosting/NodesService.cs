@@ -34,18 +34,22 @@ internal sealed class NodesService(
     CheapChains cheapChains,
     LeaderConfig config,
     Registrar registrar,
+    ComputeOnlyClaims computeOnly,
     NodeOptions options,
     ClusterIdentity identity,
     IHostApplicationLifetime lifetime)
     : Nodes.NodesBase
 {
+    [Allow(Audience.NodeOfAnyCluster)]
     public override Task<GreetReply> Greet(GreetRequest request, ServerCallContext context)
     {
+        request = IsComputeOnly(context) ? computeOnly.Limit(request) : request;
         string clusterId = context.GetHttpContext().Request.Headers[ClusterHeaders.ClusterId].ToString();
         rivals.OnGreeted(request, clusterId, calledAddress: context.Host);
         return joiner.HandleGreetAsync(request);
     }
 
+    [Allow(Audience.Voter)]
     public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context)
     {
         if (await joiner.PrepareForPromotionAsync(request) is { } reason)
@@ -56,31 +60,39 @@ internal sealed class NodesService(
         return new AdmitReply();
     }
 
+    [Allow(Audience.Node)]
     public override async Task Propose(
         IAsyncStreamReader<Proposals> requestStream,
         IServerStreamWriter<Outcomes> responseStream,
         ServerCallContext context)
     {
         using CancellationTokenSource linked = LinkToLeadership(context);
+        bool isComputeOnly = IsComputeOnly(context);
         await CommandStreamServer.ServeAsync(ProposeAsync, requestStream, responseStream, linked);
 
-        // Only the leader changes the config, for a caller whose token it has checked.
         Task<IReadOnlyList<Outcome>> ProposeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
-            commands.Any(command => command.ChangeRules is not null)
-                ? throw new RpcException(new Status(StatusCode.PermissionDenied, "Only the leader changes the config."))
+            commands.Any(IsForLeader)
+                ? throw new RpcException(new Status(StatusCode.PermissionDenied, "Only the leader proposes such a command."))
                 : proposer.ProposeAsync(commands, token);
+
+        // Only the leader changes the config, for a caller whose token it has checked.
+        bool IsForLeader(Command command) =>
+            command.ChangeRules is not null || (isComputeOnly && ComputeOnlyClaims.IsReserved(command));
     }
 
     /// <summary>Serves a runner's stream until it disconnects or this node loses leadership.</summary>
+    [Allow(Audience.Node)]
     public override async Task Work(
         IAsyncStreamReader<FromRunner> requestStream,
         IServerStreamWriter<FromLeader> responseStream,
         ServerCallContext context)
     {
         using CancellationTokenSource linked = LinkToLeadership(context);
-        await scheduler.ServeAsync(requestStream, responseStream, linked.Token);
+        IAsyncStreamReader<FromRunner> fromRunner = IsComputeOnly(context) ? computeOnly.Limit(requestStream) : requestStream;
+        await scheduler.ServeAsync(fromRunner, responseStream, linked.Token);
     }
 
+    [Allow(Audience.Node)]
     public override async Task<ResultsReply> AwaitResults(ResultsRequest request, ServerCallContext context)
     {
         using CancellationTokenSource linked = LinkToLeadership(context);
@@ -92,24 +104,29 @@ internal sealed class NodesService(
         return new ResultsReply();
     }
 
+    [Allow(Audience.Voter)]
     public override async Task<StandByReply> StandBy(StandByRequest request, ServerCallContext context)
     {
         await transfer.StandByAsync();
         return new StandByReply();
     }
 
+    [Allow(Audience.Node)]
     public override Task<Report> ReadReport(ReportRequest request, ServerCallContext context) =>
         Task.FromResult(monitor.ReadFullReport() ?? throw NotLeader());
 
+    [Allow(Audience.Node)]
     public override Task<EventHistoryData> ShareLogbook(EventHistoryData request, ServerCallContext context)
     {
         history.Add(request);
         return Task.FromResult(history.Read(request.SinceMs));
     }
 
+    [Allow(Audience.Node)]
     public override Task<RecomputeReply> Recompute(RecomputeRequest request, ServerCallContext context) =>
         Task.FromResult(cheapChains.Recompute(request));
 
+    [Allow(Audience.Node)]
     public override Task<RulesReply> ReadRules(RulesRequest request, ServerCallContext context) =>
         AsLeaderAsync(context, async token =>
         {
@@ -117,17 +134,25 @@ internal sealed class NodesService(
             return new RulesReply { Config = view.Digest == request.KnownDigest ? null : view.Config };
         });
 
+    [Allow(Audience.Node)]
     public override Task<EnrollReply> Renew(EnrollRequest request, ServerCallContext context) =>
-        AsLeaderAsync(context, async token => new EnrollReply
+        AsLeaderAsync(context, async token =>
         {
-            Certificate = await registrar.EnrollAsync(CallerOf(context), request, ByteString.Empty, token),
+            EnrollRequest allowed = IsComputeOnly(context) ? computeOnly.Limit(request) : request;
+            string certificate = await registrar.EnrollAsync(CallerOf(context), allowed, ByteString.Empty, token);
+            return new EnrollReply { Certificate = certificate };
         });
 
+    /// <summary>Every <c>jobnode join</c> asks, so a compute-only node gets an empty key instead of a refusal.</summary>
+    [Allow(Audience.Node)]
     public override Task<SigningKeyReply> ReadSigningKey(SigningKeyRequest request, ServerCallContext context) =>
         Task.FromResult(new SigningKeyReply
         {
             Pem = CallerOf(context).IsComputeOnly ? "" : NodeCredentials.Of(options)!.ReadSigningKey(),
         });
+
+    private static bool IsComputeOnly(ServerCallContext context) =>
+        context.GetHttpContext().Features.Get<NodeIdentity>() is { IsComputeOnly: true };
 
     private static NodeIdentity CallerOf(ServerCallContext context) => context.GetHttpContext().Features.Get<NodeIdentity>()
         ?? throw new RpcException(new Status(StatusCode.PermissionDenied, "The nodes of this cluster are not enrolled."));

@@ -42,6 +42,9 @@ internal sealed class Certificates(
     /// <summary>When the API certificate or one of its issuers expires; null without one.</summary>
     public DateTime? ApiExpiry => _api?.Current.Chain.End;
 
+    /// <summary>Whether the API has a certificate that this system does not trust, so that clients need its CA.</summary>
+    public bool HasPrivateApiCa => options.IsEnrolled || _api?.Current.Chain.IsTrusted == false;
+
     /// <summary>When the cluster certificate or one of its issuers expires; null without one.</summary>
     public DateTime? ClusterExpiry => _cluster?.Current.Chain.End;
 

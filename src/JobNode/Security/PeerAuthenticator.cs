@@ -28,13 +28,14 @@ internal sealed class PeerAuthenticator(
 
     /// <summary>Creates a handler for requests to peers.</summary>
     /// <param name="wrap">Decorates the socket handler, for tests.</param>
-    public HttpMessageHandler CreateHandler(Func<HttpMessageHandler, HttpMessageHandler> wrap)
+    /// <param name="acceptsComputeOnly">See <see cref="Watch"/>.</param>
+    public HttpMessageHandler CreateHandler(Func<HttpMessageHandler, HttpMessageHandler> wrap, bool acceptsComputeOnly = false)
     {
         SocketsHttpHandler sockets = CreateSockets();
         if (joinToken.IsRequired || certificates.ClientOptions is not null)
         {
             sockets.PlaintextStreamFilter = (connection, _) =>
-                new(Watch(connection.InitialRequestMessage.RequestUri!, connection.PlaintextStream));
+                new(Watch(connection.InitialRequestMessage.RequestUri!, connection.PlaintextStream, acceptsComputeOnly));
         }
 
         return joinToken.IsRequired ? new Handler(this, wrap(sockets)) : wrap(sockets);
@@ -80,10 +81,21 @@ internal sealed class PeerAuthenticator(
     }
 
     /// <summary>Wraps a new peer connection so that it closes when the peer's token or CA is revoked.</summary>
+    /// <param name="node">The peer.</param>
+    /// <param name="connection">The connection, after its TLS handshake.</param>
+    /// <param name="acceptsComputeOnly">Most requests are meant for voters, and carry the log or a client's token. So by default,
+    /// a compute-only node that has come by a voter's address gets none.</param>
     /// <exception cref="IOException">The peer's certificate is not the one that the token proof was bound to.</exception>
-    public Stream Watch(Uri node, Stream connection)
+    /// <exception cref="ComputeOnlyPeerException">The peer is compute-only.</exception>
+    public Stream Watch(Uri node, Stream connection, bool acceptsComputeOnly = false)
     {
         X509Certificate? presented = (connection as SslStream)?.RemoteCertificate;
+        if (!acceptsComputeOnly && certificates.IdentityOf(presented) is { IsComputeOnly: true })
+        {
+            connection.Dispose();
+            throw new ComputeOnlyPeerException(node);
+        }
+
         Peer? peer = joinToken.IsRequired ? PeerAt(node) : null;
         if (peer is null && presented is null)
         {
@@ -231,3 +243,6 @@ internal sealed class PeerAuthenticator(
         }
     }
 }
+
+/// <summary>A compute-only node has answered a request that is meant for a node that may vote.</summary>
+internal sealed class ComputeOnlyPeerException(Uri node) : IOException($"{node.Authority} is a compute-only node.");

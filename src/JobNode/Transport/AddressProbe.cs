@@ -8,7 +8,8 @@ namespace JobNode.Transport;
 
 /// <summary>Finds out which node an address leads to. Every version answers. The greeting names no caller, so that the other node
 /// learns no address from it.</summary>
-internal sealed class AddressProbe(ClusterNetwork network, OwnAddresses self, [FailureClock] TimeProvider failureClock)
+internal sealed class AddressProbe(
+    ClusterNetwork network, Greeter greeter, OwnAddresses self, [FailureClock] TimeProvider failureClock)
 {
     /// <summary>This allows for a new connection with its handshakes.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
@@ -36,10 +37,10 @@ internal sealed class AddressProbe(ClusterNetwork network, OwnAddresses self, [F
 
         var request = new GreetRequest { IsCallback = true };
         using var timeout = new TimeoutTokenSource(Timeout, failureClock, token);
-        using GrpcChannel channel = network.OpenChannel(node, onConnected);
+        using GrpcChannel channel = network.OpenChannel(node, onConnected: onConnected);
         try
         {
-            return await new Nodes.NodesClient(channel).GreetAsync(request, cancellationToken: timeout.Token);
+            return await greeter.GreetAsync(new Nodes.NodesClient(channel), node, request, timeout.Token);
         }
         catch (Exception error) when (ClusterNetwork.IsTransportError(error))
         {

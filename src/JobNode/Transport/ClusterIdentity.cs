@@ -16,8 +16,6 @@ internal sealed class ClusterIdentity
     /// <summary>Ends the ID of a cluster that <c>jobnode restore</c> or <c>jobnode recover</c> has created.</summary>
     public const string RestoredSuffix = "-restored";
 
-    private const string GreetPath = "/jobnode.Nodes/Greet";
-
     private volatile string _id = "";
 
     /// <summary>The cluster ID; empty if it is unknown.</summary>
@@ -50,11 +48,11 @@ internal sealed class ClusterIdentity
     /// <summary>Binds this node to the leader's cluster, unless it already has one.</summary>
     public void Adopt(GreetReply leader) => Interlocked.CompareExchange(ref _id, IdOf(leader), "");
 
-    /// <summary>Cluster port middleware that rejects requests from other clusters. Only <c>Greet</c> passes, so that the caller
-    /// can find out why.</summary>
+    /// <summary>Cluster port middleware that rejects requests from other clusters. A greeting passes, so that the caller can
+    /// find out why.</summary>
     public Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        if (http.Request.Path == GreetPath || !IsForeign(http.Request))
+        if (http.Allowed?.Audience == Audience.NodeOfAnyCluster || !IsForeign(http.Request))
         {
             return next(http);
         }

@@ -11,18 +11,23 @@ using JobNode.Protocol;
 namespace JobNode.Transport;
 
 /// <summary>HTTP/2 connections to the other nodes: for gRPC, raft messages and forwarded API requests.</summary>
+/// <param name="createHandler">Takes whether the handler also connects to compute-only nodes.</param>
+/// <param name="self">This node's addresses.</param>
+/// <param name="addresses">The addresses of the voters.</param>
+/// <param name="failureClock">Measures the timeouts.</param>
 internal sealed class ClusterNetwork(
-    Func<HttpMessageHandler> createHandler, OwnAddresses self, AddressBook addresses, TimeProvider failureClock) : IDisposable
+    Func<bool, HttpMessageHandler> createHandler, OwnAddresses self, AddressBook addresses, TimeProvider failureClock)
+    : IDisposable
 {
     /// <summary>The largest gRPC message that a node accepts.</summary>
     public const int MaxRequestBytes = 64 << 20;
 
     private static readonly TimeSpan BulkIdleTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly ConcurrentDictionary<string, GrpcChannel> _channels = new();
+    private readonly ConcurrentDictionary<(string Address, bool AcceptsComputeOnly), GrpcChannel> _channels = new();
 
     /// <summary>The client for requests other than gRPC. It has no timeout.</summary>
-    public HttpClient Http { get; } = new(createHandler()) { Timeout = Timeout.InfiniteTimeSpan };
+    public HttpClient Http { get; } = new(createHandler(false)) { Timeout = Timeout.InfiniteTimeSpan };
 
     /// <summary>Whether a failed peer or connection can cause this exception. Which one is thrown depends on timing.</summary>
     public static bool IsTransportError(Exception error) =>
@@ -34,22 +39,25 @@ internal sealed class ClusterNetwork(
 
     public Uri UriOf(string address) => new($"{self.Scheme}://{(address == self.Cluster ? self.Listening : address)}/");
 
-    public Nodes.NodesClient ClientOf(string address) => new(_channels.GetOrAdd(address, _ => OpenChannel(UriOf(address))));
+    public Nodes.NodesClient ClientOf(string address, bool acceptsComputeOnly = false) =>
+        new(_channels.GetOrAdd((address, acceptsComputeOnly), _ => OpenChannel(UriOf(address), acceptsComputeOnly)));
 
     /// <summary>Creates a channel that is not shared. The caller disposes of it.</summary>
     /// <param name="node">Its target.</param>
+    /// <param name="acceptsComputeOnly">Whether a compute-only node may answer there.</param>
     /// <param name="onConnected">Receives the local address of each connection.</param>
-    public GrpcChannel OpenChannel(Uri node, Action<IPAddress>? onConnected = null) => GrpcChannel.ForAddress(node, new()
-    {
-        HttpHandler = onConnected is null ? createHandler() : CreateReportingHandler(onConnected),
-        DisposeHttpClient = true,
+    public GrpcChannel OpenChannel(Uri node, bool acceptsComputeOnly = false, Action<IPAddress>? onConnected = null) =>
+        GrpcChannel.ForAddress(node, new()
+        {
+            HttpHandler = ReportConnections(createHandler(acceptsComputeOnly), onConnected),
+            DisposeHttpClient = true,
 
-        // gRPC's default backoff of up to two minutes would keep a restarted node out.
-        InitialReconnectBackoff = TimeSpan.FromMilliseconds(50),
-        MaxReconnectBackoff = TimeSpan.FromMilliseconds(500),
-        MaxReceiveMessageSize = null,
-        MaxSendMessageSize = null,
-    });
+            // gRPC's default backoff of up to two minutes would keep a restarted node out.
+            InitialReconnectBackoff = TimeSpan.FromMilliseconds(50),
+            MaxReconnectBackoff = TimeSpan.FromMilliseconds(500),
+            MaxReceiveMessageSize = null,
+            MaxSendMessageSize = null,
+        });
 
     /// <summary>Directs a request to the current address of a voter.</summary>
     /// <exception cref="HttpRequestException">The address is unknown.</exception>
@@ -61,13 +69,13 @@ internal sealed class ClusterNetwork(
     }
 
     /// <summary>Creates a handler with its own connection pool.</summary>
-    public HttpMessageHandler CreateHandler() => createHandler();
+    public HttpMessageHandler CreateHandler() => createHandler(false);
 
     /// <summary>Creates a client for large transfers. It sends no keep-alive pings, which would time out behind the data on a
     /// slow link.</summary>
     public HttpMessageInvoker CreateBulkClient()
     {
-        HttpMessageHandler handler = createHandler();
+        HttpMessageHandler handler = createHandler(false);
         SocketsHttpHandler sockets = SocketsOf(handler);
         sockets.KeepAlivePingDelay = Timeout.InfiniteTimeSpan;
         sockets.PooledConnectionIdleTimeout = BulkIdleTimeout;
@@ -100,9 +108,9 @@ internal sealed class ClusterNetwork(
     /// <summary>Aborts all gRPC calls. Their callers retry on new connections.</summary>
     public void Reconnect()
     {
-        foreach (string address in _channels.Keys)
+        foreach ((string, bool) key in _channels.Keys)
         {
-            if (_channels.TryRemove(address, out GrpcChannel? channel))
+            if (_channels.TryRemove(key, out GrpcChannel? channel))
             {
                 channel.Dispose();
             }
@@ -118,9 +126,13 @@ internal sealed class ClusterNetwork(
     private static SocketsHttpHandler SocketsOf(HttpMessageHandler handler) =>
         handler is DelegatingHandler outer ? SocketsOf(outer.InnerHandler!) : (SocketsHttpHandler)handler;
 
-    private HttpMessageHandler CreateReportingHandler(Action<IPAddress> onConnected)
+    private HttpMessageHandler ReportConnections(HttpMessageHandler handler, Action<IPAddress>? onConnected)
     {
-        HttpMessageHandler handler = createHandler();
+        if (onConnected is null)
+        {
+            return handler;
+        }
+
         SocketsOf(handler).ConnectCallback = async (context, token) =>
         {
             var stream = (NetworkStream)await Dialer.ConnectAsync(context.DnsEndPoint, failureClock, token);

@@ -22,6 +22,8 @@ internal static class TransportRegistration
             .AddSingleton<AddressBook>()
             .AddSingleton<ClusterIdentity>()
             .AddSingleton(CreateNetwork)
+            .AddSingleton<ComputeOnlyClaims>()
+            .AddSingleton<Greeter>()
             .AddSingleton<AddressProbe>()
             .AddSingleton<AddressLearner>()
             .AddHostedSingleton<AddressClaims>()
@@ -38,9 +40,9 @@ internal static class TransportRegistration
         var hooks = services.GetRequiredService<NetworkHooks>();
         var remedies = Remedies.Of(services.GetRequiredService<NodeOptions>());
         var network = new ClusterNetwork(
-            () => authFailures.CreateHandler(
+            acceptsComputeOnly => authFailures.CreateHandler(
                 remedies,
-                revocation.CreateHandler(identity.CreateHandler(authenticator.CreateHandler(hooks.Http)))),
+                revocation.CreateHandler(identity.CreateHandler(authenticator.CreateHandler(hooks.Http, acceptsComputeOnly)))),
             services.GetRequiredService<OwnAddresses>(),
             services.GetRequiredService<AddressBook>(),
             services.GetRequiredKeyedService<TimeProvider>(FailureClockAttribute.ServiceKey));

@@ -4,6 +4,7 @@ using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Hashing.Messages;
 using JobNode.Protocol;
+using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Api.BulkEnqueue;

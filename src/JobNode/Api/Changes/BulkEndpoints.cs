@@ -4,6 +4,7 @@ using JobNode.Api.Queries;
 using JobNode.Client.Api;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Security;
 using Microsoft.AspNetCore.Mvc;
 
 namespace JobNode.Api.Changes;

@@ -6,6 +6,7 @@ using JobNode.Membership;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Scheduler;
+using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Api.Config;

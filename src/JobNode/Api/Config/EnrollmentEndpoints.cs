@@ -36,7 +36,7 @@ internal sealed class EnrollmentEndpoints(
     public static void Map(IEndpointRouteBuilder routes, IEndpointRouteBuilder onLeader)
     {
         routes.MapGet("/ca.pem", ReadCa)
-            .AllowAnonymous()
+            .Allow(Audience.Public)
             .WithTags("jobnode", "AdmissionEndpoints") // Its classes in clients generated from 0.26 and from 0.27.
             .WithName("ReadCa")
             .WithSummary("Get the certificate of the CA that 'jobnode init' has created")
@@ -45,12 +45,12 @@ internal sealed class EnrollmentEndpoints(
                 "/join",
                 (HttpContext http, string? request, string? identity, EnrollmentEndpoints enrollment) =>
                     enrollment.JoinAsync(http, request, identity))
-            .AllowAnonymous()
+            .Allow(Audience.Public)
             .WithName("Join")
             .WithSummary("Enroll a node that has an invitation; for 'jobnode join'")
             .Produces<EnrollmentView>();
         onLeader.MapPost("/login", (HttpContext http, EnrollmentEndpoints enrollment) => enrollment.LogInAsync(http))
-            .AllowAnonymous()
+            .Allow(Audience.Public)
             .WithMetadata(new FieldNames())
             .WithName("LogIn")
             .WithSummary("Give a token to a client that has an invitation; for 'jobnode login'")

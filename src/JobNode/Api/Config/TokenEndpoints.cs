@@ -29,7 +29,7 @@ internal static class TokenEndpoints
             .WithName("RemoveToken")
             .WithSummary("Remove a token by its ID, or all tokens and invitations of a client by its name")
             .Produces<Done>();
-        routes.MapPost("/logout", LogOutAsync)
+        routes.MapPost("/logout", LogOutAsync).Allow(Audience.Client)
             .WithName("LogOut")
             .WithSummary("Remove the stored token that the request carries")
             .Produces<Done>();

@@ -13,6 +13,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft.Applying;
 using JobNode.Scheduler;
+using JobNode.Security;
 
 namespace JobNode.Api.Endpoints;
 
@@ -29,7 +30,7 @@ internal static class BatchResults
     private const long Spoiled = -Limits.MaxJobs - 1L;
 
     public static void MapBatchResults(this IEndpointRouteBuilder routes) =>
-        routes.MapGet("/results", ListAsync)
+        routes.MapGet("/results", ListAsync).Allow(Audience.Client)
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
             .WithName("ListResults")
             .WithSummary("List the results of a batch")

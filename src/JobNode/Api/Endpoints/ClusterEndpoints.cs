@@ -12,6 +12,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Runtime;
+using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -31,25 +32,12 @@ internal static class ClusterEndpoints
     {
         routes.MapGet("/status", async (HttpContext http, StatusView status) =>
                 new JsonResponse(await status.DescribeAllAsync(http.RequestAborted)))
+            .Allow(Audience.Client)
+            .ServeOnOverflow()
             .WithName("ReadStatus")
             .WithSummary("Get the status of this node, the cluster and the queue")
             .Produces<ClusterStatus>();
-        routes.MapGet("/livez", () => Results.Text("alive\n")).AllowAnonymous()
-            .WithName("CheckAlive")
-            .WithSummary("Check that the process is alive")
-            .Produces<string>(contentType: "text/plain");
-        routes.MapGet("/readyz", (NodeConditions conditions) =>
-                conditions.NotReadyReason is { } reason ? Problems.NotReady(reason) : Results.Text("ready\n"))
-            .AllowAnonymous()
-            .WithName("CheckReady")
-            .WithSummary("Check that this node can serve requests")
-            .Produces<string>(contentType: "text/plain");
-        routes.MapGet("/readyz/voter", (VoterReadiness voter) =>
-                voter.FindNotReadyReason() is { } reason ? Problems.NotReady(reason) : Results.Text("ready\n"))
-            .AllowAnonymous()
-            .WithName("CheckVoter")
-            .WithSummary("Check that this node votes and has caught up, or is not needed as a voter")
-            .Produces<string>(contentType: "text/plain");
+        MapHealthChecks(routes);
         routes.MapLegacy();
         routes.MapPost("/drain", Drain).RequireScope("admin")
             .WithName("Drain")
@@ -58,6 +46,36 @@ internal static class ClusterEndpoints
             .Produces<Done>();
         MapOnLeader(routes);
     }
+
+    private static void MapHealthChecks(IEndpointRouteBuilder routes)
+    {
+        RouteGroupBuilder checks = routes.MapGroup("").Allow(Audience.Public).ServeOnOverflow();
+        checks.MapGet("/livez", CheckAlive)
+            .WithName("CheckAlive")
+            .WithSummary("Check that the process is alive")
+            .Produces<string>(contentType: "text/plain");
+        checks.MapGet("/readyz", CheckReady)
+            .WithName("CheckReady")
+            .WithSummary("Check that this node can serve requests")
+            .Produces<string>(contentType: "text/plain");
+        checks.MapGet("/readyz/voter", CheckVoter)
+            .WithName("CheckVoter")
+            .WithSummary("Check that this node votes and has caught up, or is not needed as a voter")
+            .Produces<string>(contentType: "text/plain");
+
+        // HAProxy sends OPTIONS by default.
+        checks.MapMethods("/livez", ["OPTIONS"], CheckAlive).ExcludeFromDescription();
+        checks.MapMethods("/readyz", ["OPTIONS"], CheckReady).ExcludeFromDescription();
+        checks.MapMethods("/readyz/voter", ["OPTIONS"], CheckVoter).ExcludeFromDescription();
+    }
+
+    private static IResult CheckAlive() => Results.Text("alive\n");
+
+    private static IResult CheckReady(NodeConditions conditions) => ReadyUnless(conditions.NotReadyReason);
+
+    private static IResult CheckVoter(VoterReadiness voter) => ReadyUnless(voter.FindNotReadyReason());
+
+    private static IResult ReadyUnless(string? reason) => reason is null ? Results.Text("ready\n") : Problems.NotReady(reason);
 
     private static void MapOnLeader(IEndpointRouteBuilder routes)
     {
@@ -77,6 +95,7 @@ internal static class ClusterEndpoints
             .Produces<Done>();
         routes.MapGet(
                 "/certificates", (HttpContext http, MemberRemoval removal) => removal.ListCertificatesAsync(http.RequestAborted))
+            .Allow(Audience.Client)
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListCertificates")
             .WithSummary("List the valid certificates of the nodes from 'jobnode init' and 'jobnode join'")

@@ -1,6 +1,7 @@
 using JobNode.Api.Legacy;
 using JobNode.Api.Status;
 using JobNode.Protocol;
+using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Api.Endpoints;
@@ -33,6 +34,7 @@ internal sealed record MinuteView(
 internal static class EventsEndpoint
 {
     public static void MapEvents(this IEndpointRouteBuilder routes) => routes.MapGet("/events", ReadAsync)
+        .Allow(Audience.Client)
         .WithName("ReadEvents")
         .WithSummary("Get recent cluster events and load history")
         .WithDescription("Works on any node, even without a leader. Use last=12h to get only the last twelve hours.")

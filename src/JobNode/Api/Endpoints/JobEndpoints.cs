@@ -20,6 +20,7 @@ using JobNode.Raft.Applying;
 using JobNode.Raft.Proposing;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
+using JobNode.Security;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Mvc;
 
@@ -54,39 +55,37 @@ internal static class JobEndpoints
             .WithSummary("Cancel the unfinished jobs of a batch")
             .Produces<Done>();
 
-        routes.MapGet("/jobs", ListAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
+        RouteGroupBuilder reads = routes.MapGroup("").Allow(Audience.Client).AddEndpointFilter(proxy.RunOnLeaderAsync);
+        reads.MapGet("/jobs", ListAsync)
             .WithName("ListJobs")
             .WithSummary("List jobs")
             .Produces<JobPage>();
-        routes.MapGet("/batches", ListBatchesAsync)
-            .AddEndpointFilter(proxy.RunOnLeaderAsync)
+        reads.MapGet("/batches", ListBatchesAsync)
             .WithName("ListBatches")
             .WithSummary("List batches")
             .WithDescription("With any parameter but client, returns a page instead: an object with batches and nextCursor.")
             .Produces<List<BatchView>>();
-        routes.MapGet(
+        reads.MapGet(
                 "/batches/{name}",
                 (HttpContext http, string name, string? client, BatchViews views) => views.GetAsync(http, client))
-            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadBatch")
             .WithSummary("Get a batch")
             .Produces<BatchView>();
-        routes.MapGet("/clients", (HttpContext http, BatchViews views) => views.ListClientsAsync(http))
-            .AddEndpointFilter(proxy.RunOnLeaderAsync)
+        reads.MapGet("/clients", (HttpContext http, BatchViews views) => views.ListClientsAsync(http))
             .WithName("ListClients")
             .WithSummary("List clients with jobs")
             .WithDescription("Lists clients that have unfinished jobs or unpulled results.")
             .Produces<List<ClientView>>();
-        routes.MapGet("/jobs/{id}", GetAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
+        reads.MapGet("/jobs/{id}", GetAsync)
             .WithName("ReadJob")
             .WithSummary("Get a job")
             .WithDescription("In place of the ID, you can pass \"key:\" followed by the enqueue's Idempotency-Key.")
             .Produces<JobView>();
-        routes.MapGet("/jobs/{id}/history", JobHistory.ReadAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
+        reads.MapGet("/jobs/{id}/history", JobHistory.ReadAsync)
             .WithName("ReadHistory")
             .WithSummary("Get a job's history")
             .Produces<List<JobHistoryEntry>>();
-        routes.MapGet("/jobs/{id}/proof", GetProof).AddEndpointFilter(proxy.RunOnLeaderAsync)
+        reads.MapGet("/jobs/{id}/proof", GetProof)
             .WithName("ReadProof")
             .WithSummary("Get the proof of a result")
             .WithDescription("For jobs enqueued with proof=true: one line per point, with its position and digest.")

@@ -13,6 +13,7 @@ using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Security;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Mvc;
 

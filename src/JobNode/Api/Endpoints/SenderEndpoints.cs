@@ -8,6 +8,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
+using JobNode.Security;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Mvc;
 

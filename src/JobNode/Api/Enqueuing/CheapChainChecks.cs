@@ -90,7 +90,7 @@ internal sealed partial class CheapChainChecks(
         using TimeoutTokenSource timeout = network.CreateCallTimeout(CancellationToken.None);
         try
         {
-            RecomputeReply reply = await network.ClientOf(witness.Address)
+            RecomputeReply reply = await network.ClientOf(witness.Address, acceptsComputeOnly: true)
                 .RecomputeAsync(new RecomputeRequest { Chains = { sample } }, cancellationToken: timeout.Token);
             return [.. reply.Results.Select(result => new Answer(witness, Digest512.From(result.Span), IsLocal: false))];
         }

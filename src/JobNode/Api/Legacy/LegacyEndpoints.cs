@@ -2,6 +2,7 @@
 using System.Text.Json;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
+using JobNode.Security;
 
 namespace JobNode.Api.Legacy;
 
@@ -15,10 +16,10 @@ internal static partial class LegacyEndpoints
 
     public static void MapLegacy(this IEndpointRouteBuilder routes)
     {
-        routes.MapGet("/members", ListMembersAsync).ExcludeFromDescription();
+        routes.MapGet("/members", ListMembersAsync).Allow(Audience.Client).ExcludeFromDescription();
         routes.MapPost("/members/{id}/promote", Promote).RequireScope("admin").ExcludeFromDescription();
-        routes.MapGet("/problems", GetProblemDocs).AllowAnonymous().ExcludeFromDescription();
-        routes.MapGet("/problems/{name}", GetProblemDocs).AllowAnonymous().ExcludeFromDescription();
+        routes.MapGet("/problems", GetProblemDocs).Allow(Audience.Public).ExcludeFromDescription();
+        routes.MapGet("/problems/{name}", GetProblemDocs).Allow(Audience.Public).ExcludeFromDescription();
     }
 
     private static async Task<JsonResponse> ListMembersAsync(HttpContext http, StatusView view)

@@ -2,6 +2,7 @@
 using JobNode.Api.Proxying;
 using JobNode.Protocol;
 using JobNode.Raft.Applying;
+using JobNode.Security;
 
 namespace JobNode.Api.Legacy;
 
@@ -11,6 +12,7 @@ internal static class OldRuns
     public const string Path = "/old-runs";
 
     public static void MapOldRuns(this IEndpointRouteBuilder routes) => routes.MapGet(Path, MayExist)
+        .Allow(Audience.Client)
         .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
         .ExcludeFromDescription();
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
+using JobNode.Security;
 using JobNode.Settings;
-using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http.Metadata;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.Extensions.Primitives;
@@ -32,12 +32,12 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
     }
 
     /// <summary>
-    /// Attaches the names of an endpoint's query parameters as metadata, unless it has declared them. Anonymous endpoints accept
+    /// Attaches the names of an endpoint's query parameters as metadata, unless it has declared them. Public endpoints accept
     /// any, because health checkers add their own.
     /// </summary>
     public static void AddTo(EndpointBuilder endpoint)
     {
-        if (endpoint.Metadata.Any(metadata => metadata is IAllowAnonymous or FieldNames))
+        if (endpoint.Metadata.Any(metadata => metadata is AllowAttribute { Audience: Audience.Public } or FieldNames))
         {
             return;
         }

@@ -6,6 +6,7 @@ using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
+using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Transport;
 using Microsoft.Net.Http.Headers;
@@ -42,12 +43,28 @@ internal sealed class LeaderProxy(
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
 
-    /// <summary>A node up to 0.28.0 could be made to forward a request without its prefix, but never without this header.
-    /// </summary>
-    public static bool NamesCaller(HttpRequest request) => request.Headers.ContainsKey(CallerHeader);
+    /// <summary>Middleware before routing: rewrites a forwarded request so that the API, with its checks, serves it.</summary>
+    public static Task AcceptForwardedAsync(HttpContext http, RequestDelegate next)
+    {
+        if (Port.Of(http) == Port.Api)
+        {
+            return next(http);
+        }
 
-    /// <summary>Rewrites a request on the cluster port so that the regular API pipeline, with its checks, serves it.</summary>
-    public static void AcceptForwarded(HttpContext http, PathString rest)
+        if (http.Request.Path.StartsWithSegments(Prefix, StringComparison.Ordinal, out PathString rest))
+        {
+            AcceptForwarded(http, rest);
+        }
+        else if (http.Request.Headers.ContainsKey(CallerHeader))
+        {
+            // A client could make a node up to 0.28.0 drop the prefix, to reach an endpoint for nodes with its certificate.
+            AcceptForwarded(http, http.Request.Path);
+        }
+
+        return next(http);
+    }
+
+    internal static void AcceptForwarded(HttpContext http, PathString rest)
     {
         Caller node = Caller.Of(http);
         string escapedName = http.Request.Headers[CallerHeader].ToString();

@@ -3,6 +3,7 @@ using JobNode.Hashing;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Scheduler;
+using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Api.Status;
@@ -18,7 +19,7 @@ namespace JobNode.Api.Status;
 internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsBusy)
 {
     public static void Map(IEndpointRouteBuilder routes) =>
-        routes.MapGet("/dashboard/estimate", RespondAsync).ExcludeFromDescription();
+        routes.MapGet("/dashboard/estimate", RespondAsync).Allow(Audience.Client).ExcludeFromDescription();
 
     /// <summary>A chain can use only one lane, so the jobs run in rounds, and the last round may leave lanes idle.</summary>
     public static WorkEstimate Of(Report report, HashFunction function, ulong jobs, ulong iterations)

@@ -6,6 +6,7 @@ using DotNext.Net.Http;
 using JobNode.Protocol;
 using JobNode.Raft.Replication;
 using JobNode.Runtime;
+using JobNode.Security;
 using JobNode.Storage;
 using Microsoft.AspNetCore.Connections;
 
@@ -19,7 +20,8 @@ namespace JobNode.Raft.DotNext;
 /// </remarks>
 internal static class DotNextSetup
 {
-    public const string Path = "/cluster-consensus";
+    /// <summary>DotNext's default.</summary>
+    public const string Path = "/cluster-consensus/raft";
 
     public static void AddDotNext(this WebApplicationBuilder builder, DataDirectory directory)
     {
@@ -50,49 +52,61 @@ internal static class DotNextSetup
             .AddSingleton<RaftNode>();
     }
 
-    /// <summary>Serves the raft messages under <see cref="Path"/>.</summary>
-    public static void UseRaft(this WebApplication app)
+    /// <summary>Maps DotNext's messages, and the polls for the <see cref="TransferProgress"/>.</summary>
+    public static void MapRaft(this IEndpointRouteBuilder routes)
     {
-        var follower = app.Services.GetRequiredService<FollowerEndpoint>();
-        var stalls = app.Services.GetRequiredService<StallTracker>();
-        var log = app.Services.GetRequiredService<RaftLog>();
-        var voters = app.Services.GetRequiredService<VoterSet>();
-        var storage = app.Services.GetRequiredService<VoterStorage>();
-        var node = app.Services.GetRequiredService<RaftNode>();
-        app.UseWhen(http => http.Request.Path.StartsWithSegments(Path, StringComparison.Ordinal), raft =>
+        var log = routes.ServiceProvider.GetRequiredService<RaftLog>();
+        IApplicationBuilder messages = CreateGuardedPipeline(routes);
+        messages.Use(RaftRequestBody.UseAsync).UseConsensusProtocolHandler();
+        routes.Map(Path, messages.Build()).Allow(Audience.Voter);
+
+        IApplicationBuilder polls = CreateGuardedPipeline(routes);
+        polls.Run(http =>
         {
-            raft.Use((http, next) =>
+            http.Response.Headers[TransferProgress.Header] = $"{log.Progress.Steps}";
+            return Task.CompletedTask;
+        });
+        routes.Map(TransferProgress.Path, polls.Build()).Allow(Audience.Voter);
+    }
+
+    private static IApplicationBuilder CreateGuardedPipeline(IEndpointRouteBuilder routes)
+    {
+        var follower = routes.ServiceProvider.GetRequiredService<FollowerEndpoint>();
+        var stalls = routes.ServiceProvider.GetRequiredService<StallTracker>();
+        var log = routes.ServiceProvider.GetRequiredService<RaftLog>();
+        var voters = routes.ServiceProvider.GetRequiredService<VoterSet>();
+        var storage = routes.ServiceProvider.GetRequiredService<VoterStorage>();
+        var node = routes.ServiceProvider.GetRequiredService<RaftNode>();
+        IApplicationBuilder raft = routes.CreateApplicationBuilder();
+        raft.Use((http, next) =>
+        {
+            // Heartbeats would flood the traces.
+            Activity.Current?.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
+
+            // While the disk hangs, DotNext never replies, and every election and heartbeat would wait for its timeout.
+            IHeaderDictionary headers = http.Request.Headers;
+            if (stalls.IsDiskHung
+                || !follower.Accepts(headers[ClusterHeaders.To].ToString(), headers[ClusterHeaders.ClusterId].ToString()))
             {
-                // Heartbeats would flood the traces.
-                Activity.Current?.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
+                http.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
+                return Task.CompletedTask;
+            }
 
-                // While the disk hangs, DotNext never replies, and every election and heartbeat would wait for its timeout.
-                IHeaderDictionary headers = http.Request.Headers;
-                if (stalls.IsDiskHung
-                    || !follower.Accepts(headers[ClusterHeaders.To].ToString(), headers[ClusterHeaders.ClusterId].ToString()))
-                {
-                    http.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
-                    return Task.CompletedTask;
-                }
-
-                RaisePreVoteTerm(headers, log.Term);
-                return next(http);
-            });
-            raft.Use(async (http, next) =>
+            RaisePreVoteTerm(headers, log.Term);
+            return next(http);
+        });
+        return raft.Use(async (http, next) =>
+        {
+            byte[] configuration = Convert.FromBase64String(http.Request.Headers[ClusterHeaders.Voters].ToString());
+            await storage.RepairAsync(configuration);
+            if (http.Request.Headers[RaftHeaders.Type] == RaftHeaders.PreVote)
             {
-                byte[] configuration = Convert.FromBase64String(http.Request.Headers[ClusterHeaders.Voters].ToString());
-                await storage.RepairAsync(configuration);
-                if (http.Request.Headers[RaftHeaders.Type] == RaftHeaders.PreVote)
-                {
-                    // The leadership token would not do, because a leader gets it only with its first commit.
-                    await storage.LearnFromCandidateAsync(configuration, isLeader: node.Leader == voters.Self);
-                }
+                // The leadership token would not do, because a leader gets it only with its first commit.
+                await storage.LearnFromCandidateAsync(configuration, isLeader: node.Leader == voters.Self);
+            }
 
-                http.Response.Headers[ClusterHeaders.Voters] = Convert.ToBase64String(voters.Configuration.Bytes.Span);
-                await next(http);
-            });
-            raft.Use(RaftRequestBody.UseAsync);
-            raft.UseConsensusProtocolHandler();
+            http.Response.Headers[ClusterHeaders.Voters] = Convert.ToBase64String(voters.Configuration.Bytes.Span);
+            await next(http);
         });
     }
 

@@ -20,15 +20,9 @@ internal sealed class RaftRequestBody(HttpContext http) : PipeReader, IRequestBo
 
     PipeReader IRequestBodyPipeFeature.Reader => this;
 
-    /// <summary>Middleware that installs the wrapper, and serves polls for the <see cref="TransferProgress"/>.</summary>
+    /// <summary>Middleware that installs the wrapper.</summary>
     public static Task UseAsync(HttpContext http, RequestDelegate next)
     {
-        if (http.Request.Path.Value == TransferProgress.Path)
-        {
-            http.Response.Headers[TransferProgress.Header] = $"{ProgressOf(http).Steps}";
-            return Task.CompletedTask;
-        }
-
         http.Features.Set<IRequestBodyPipeFeature>(new RaftRequestBody(http));
         return next(http);
     }
