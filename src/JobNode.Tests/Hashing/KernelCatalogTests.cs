@@ -87,13 +87,12 @@ public sealed unsafe partial class KernelCatalogTests
     [Fact]
     public void Forcing_instructions_that_only_one_function_has_does_not_restrict_the_other()
     {
-        Needs.Avx2();
         KernelPath[] found =
         [
-            new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1)),
-            new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4)),
-            new("avx2", new LaneKernel(HashFunction.Sha256, 8, 8, &Avx2Sha256Kernels.Advance8)),
-            new("shani", new LaneKernel(HashFunction.Sha256, 1, 1, &StreamSha256Kernels.Advance1)),
+            new("scalar", PortableKernels.OneChain()),
+            new("avx2", PortableKernels.FourChains()),
+            new("avx2", PortableKernels.OneSha256Chain()),
+            new("shani", PortableKernels.OneSha256Chain()),
         ];
         string[] Usable(string forced) =>
             [.. KernelCatalog.Create(forced, found, []).Paths.Select(path => $"{path.Function} {path.Name}")];
@@ -180,15 +179,14 @@ public sealed unsafe partial class KernelCatalogTests
     [Fact]
     public void A_kernel_with_wrong_results_is_disabled_and_reported()
     {
-        Needs.Avx2();
-        KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
-        KernelPath flipped = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &FlipBitOfLane2));
+        KernelPath scalar = new("scalar", PortableKernels.OneChain());
+        KernelPath flipped = new("avx2", PortableKernels.Chains(4, &FlipBitOfLane2));
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, flipped], []);
         Assert.Equal("scalar", Assert.Single(kernel.Paths).Name);
         Assert.Equal(
             "hash kernel avx2 is disabled: lane 2 of 4 was wrong after 1 steps of SHA-512", Assert.Single(kernel.Warnings));
 
-        KernelPath swapped = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &SwapLanes0And1));
+        KernelPath swapped = new("avx2", PortableKernels.Chains(4, &SwapLanes0And1));
         var error = Assert.Throws<PlatformNotSupportedException>(() => KernelCatalog.Create("avx2", [swapped], []));
         Assert.Contains("lane 0 of 4 was wrong", error.Message, StringComparison.Ordinal);
     }
@@ -196,11 +194,10 @@ public sealed unsafe partial class KernelCatalogTests
     [Fact]
     public void A_path_whose_kernel_for_messages_is_wrong_is_disabled_and_logged()
     {
-        Needs.Avx2();
-        KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
-        KernelPath wrong = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4))
+        KernelPath scalar = new("scalar", PortableKernels.OneChain());
+        KernelPath wrong = new("avx2", PortableKernels.FourChains())
         {
-            MessageKernels = [new(HashFunction.Sha512, 4, 4, &AbsorbFirstMessageInLane3)],
+            MessageKernels = [PortableKernels.Messages(HashFunction.Sha512, 4, &AbsorbFirstMessageInLane3)],
         };
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, wrong], []);
         Assert.Equal(1, kernel.MessagePlanOf(HashFunction.Sha512).Lanes);
@@ -215,9 +212,8 @@ public sealed unsafe partial class KernelCatalogTests
     [Fact]
     public void Wide_kernels_are_not_used_where_they_are_slower()
     {
-        Needs.Avx2();
-        KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
-        KernelPath slow = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &AdvanceSlowly));
+        KernelPath scalar = new("scalar", PortableKernels.OneChain());
+        KernelPath slow = new("avx2", PortableKernels.Chains(4, &AdvanceSlowly));
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, slow], []);
         Assert.Equal(scalar.Name, kernel.Baseline.Name);
         Assert.Equal(1, kernel.CreateLanes(HashFunction.Sha512).Lanes);
@@ -226,11 +222,10 @@ public sealed unsafe partial class KernelCatalogTests
     [Fact]
     public void More_lanes_are_not_used_where_they_are_slower()
     {
-        Needs.Avx2();
         KernelPath path = new(
             "avx2",
-            new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4),
-            new LaneKernel(HashFunction.Sha512, 5, 4, &AdvanceFiveSlowly));
+            PortableKernels.FourChains(),
+            PortableKernels.Chains(5, &AdvanceFiveSlowly));
         KernelCatalog kernel = KernelCatalog.Create(null, [path], []);
         Assert.Empty(kernel.Warnings);
         Assert.Equal(4, kernel.Baseline.Lanes);
@@ -242,9 +237,8 @@ public sealed unsafe partial class KernelCatalogTests
     [InlineData(true)]
     public void Of_kernels_with_the_same_lanes_only_the_fastest_is_used(bool isFirst)
     {
-        Needs.Avx2();
-        var fast = new LaneKernel(HashFunction.Sha512, 5, 4, &Avx2Kernels.Advance5Short);
-        var slow = new LaneKernel(HashFunction.Sha512, 5, 4, &AdvanceFiveSlowly);
+        LaneKernel fast = PortableKernels.FourChains();
+        LaneKernel slow = PortableKernels.Chains(4, &AdvanceSlowly);
         KernelCatalog kernel = KernelCatalog.Create(null, [new("avx2", isFirst ? [fast, slow] : [slow, fast])], []);
         Assert.Empty(kernel.Warnings);
         Assert.Same(fast, Assert.Single(kernel.Baseline.Kernels));
@@ -266,34 +260,31 @@ public sealed unsafe partial class KernelCatalogTests
     [LibraryImport("libc", EntryPoint = "read"), SuppressGCTransition]
     private static partial void Read(int file, void* buffer, nuint count);
 
+    [UnmanagedCallersOnly]
     private static void FlipBitOfLane2(ulong* state, ulong* scratch, ulong* constants, ulong steps)
     {
-        Avx2Kernels.Advance4(state, scratch, constants, steps);
-        if (steps > 0)
-        {
-            state[(7 * 4) + 2] ^= 1;
-        }
+        PortableKernels.Advance(4, state, scratch, constants, steps);
+        state[(2 * 8) + 7] ^= 1;
     }
 
+    [UnmanagedCallersOnly]
     private static void AbsorbFirstMessageInLane3(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
     {
-        if (steps > 0)
-        {
-            blocks[3] = blocks[0];
-        }
-
-        Avx2MessageKernels.Absorb4(state, scratch, constants, blocks, steps);
+        blocks[3] = blocks[0];
+        PortableKernels.Absorb(4, state, scratch, constants, blocks, steps);
     }
 
+    [UnmanagedCallersOnly]
     private static void AdvanceSlowly(ulong* state, ulong* scratch, ulong* constants, ulong steps)
     {
-        Avx2Kernels.Advance4(state, scratch, constants, steps);
+        PortableKernels.Advance(4, state, scratch, constants, steps);
         Waste(state, steps);
     }
 
+    [UnmanagedCallersOnly]
     private static void AdvanceFiveSlowly(ulong* state, ulong* scratch, ulong* constants, ulong steps)
     {
-        Avx2Kernels.Advance5(state, scratch, constants, steps);
+        PortableKernels.Advance(5, state, scratch, constants, steps);
         Waste(state, steps);
     }
 
@@ -305,12 +296,13 @@ public sealed unsafe partial class KernelCatalogTests
         }
     }
 
+    [UnmanagedCallersOnly]
     private static void SwapLanes0And1(ulong* state, ulong* scratch, ulong* constants, ulong steps)
     {
-        Avx2Kernels.Advance4(state, scratch, constants, steps);
-        for (int word = 0; steps > 0 && word < 8; word++)
+        PortableKernels.Advance(4, state, scratch, constants, steps);
+        for (int word = 0; word < 8; word++)
         {
-            (state[word * 4], state[(word * 4) + 1]) = (state[(word * 4) + 1], state[word * 4]);
+            (state[word], state[8 + word]) = (state[8 + word], state[word]);
         }
     }
 

@@ -3,7 +3,6 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
-using JobNode.Hashing.Kernels.Generated;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Tests.Cli;
@@ -85,9 +84,7 @@ public sealed unsafe class MessageLanesTests
     [Fact]
     public void Concurrent_SHA256_uploads_share_their_own_lanes()
     {
-        Needs.Avx2();
-        delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &CountSha256;
-        MessageKernel eight = new(HashFunction.Sha256, 8, 8, (nint)counting);
+        MessageKernel eight = PortableKernels.Messages(HashFunction.Sha256, 8, &CountSha256);
         var pool = new ManualQueue(threads: 1);
         var lanes = new MessageLanes(function => new([function == eight.Function ? eight : function.Stream]), pool);
         byte[] bytes = new byte[64_000];
@@ -159,23 +156,24 @@ public sealed unsafe class MessageLanesTests
     private static MessageLanes CreateLanes(WorkQueue pool)
     {
         t_blocksInLanes = 0;
-        var one = new MessageKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Absorb1) { SecondsPerStep = 1 };
-        delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &AbsorbAndCount;
-        var four = new MessageKernel(HashFunction.Sha512, 4, 4, (nint)counting) { SecondsPerStep = 1.5 };
+        MessageKernel one = PortableKernels.OneMessage();
+        MessageKernel four = PortableKernels.Messages(HashFunction.Sha512, 4, &AbsorbAndCount);
+        one.SecondsPerStep = 1;
+        four.SecondsPerStep = 1.5;
         return new MessageLanes(function => new(function == one.Function ? [one, four] : [function.Stream]), pool);
     }
 
     [UnmanagedCallersOnly]
     private static void AbsorbAndCount(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
     {
-        Avx2MessageKernels.Absorb4(state, scratch, constants, blocks, steps);
+        PortableKernels.Absorb(4, state, scratch, constants, blocks, steps);
         t_blocksInLanes += 4 * (long)steps;
     }
 
     [UnmanagedCallersOnly]
     private static void CountSha256(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
     {
-        Avx2Sha256MessageKernels.Absorb8((uint*)state, (uint*)scratch, (uint*)constants, (uint**)blocks, steps);
+        PortableKernels.AbsorbSha256(8, (uint*)state, (uint*)scratch, (uint*)constants, (uint**)blocks, steps);
         t_blocksInLanes += 8 * (long)steps;
     }
 

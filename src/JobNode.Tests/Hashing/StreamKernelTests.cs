@@ -84,8 +84,7 @@ public sealed unsafe class StreamKernelTests
     [InlineData(true)]
     public void The_fastest_correct_kernel_is_selected(bool isFirst)
     {
-        Needs.Avx2();
-        var fast = new MessageKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Absorb1);
+        MessageKernel fast = PortableKernels.OneMessage();
         var slow = new MessageKernel(HashFunction.Sha512, 1, 1, &AbsorbSlowly);
         var wrong = new MessageKernel(HashFunction.Sha512, 1, 1, &AbsorbNothing);
         Assert.Same(fast, KernelCalibration.SelectStream(isFirst ? [fast, wrong, slow] : [slow, wrong, fast]));
@@ -105,7 +104,7 @@ public sealed unsafe class StreamKernelTests
 
     private static void AbsorbSlowly(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
     {
-        StreamKernels.Absorb1(state, scratch, constants, blocks, steps);
+        ArmMessageKernels.Absorb1(state, scratch, constants, blocks, steps);
         for (ulong wasted = 0; wasted < 200_000 * steps; wasted++)
         {
             Volatile.Read(ref *state);

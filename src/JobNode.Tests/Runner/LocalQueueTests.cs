@@ -5,6 +5,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Runner;
 using JobNode.Scheduler;
+using JobNode.Tests.Hashing;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -17,7 +18,9 @@ public sealed class LocalQueueTests
     private const int QuantumSteps = 50;
     private const ulong Endless = 1UL << 50;
 
-    private static readonly KernelCatalog Kernel = KernelCatalog.Create("avx2");
+    private static readonly KernelCatalog Kernel = KernelCatalog.Create(
+        null, [new("scalar", PortableKernels.FourChains()), new("scalar", PortableKernels.OneSha256Chain())], []);
+
     private static readonly int SliceTurns = (int)SchedulingPolicy.LaneSlice.TotalMilliseconds;
 
     private (ChainLanes Kernel, Lanes Lanes)[] _threads = [];
