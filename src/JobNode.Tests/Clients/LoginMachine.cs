@@ -92,8 +92,7 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         Array.ForEach(Read("record"), WriteRecord);
         foreach (string folder in Read("planted"))
         {
-            Needs.Unix();
-            Needs.That(Environment.IsPrivilegedProcess, "root");
+            Needs.Root();
             new FileOwner(54321, 54321).ChownTree(PathOf(folder));
         }
     }

@@ -69,24 +69,28 @@ public sealed class LoginScenarios
         { "login=a,dead via=dead voters=b saved=a,dead,b", "a:login", "" },
     };
 
+    /// <summary>Only root can give a folder to another user, so those cases are system tests.</summary>
+    public static IEnumerable<TheoryDataRow<string, string, string>> Rows =>
+        Cases.Select(row => row.Data.Item1.Contains("planted=", StringComparison.Ordinal) ? row.InSystemSuite() : row);
+
     [Theory]
-    [MemberData(nameof(Cases))]
+    [MemberData(nameof(Rows))]
     public Task The_CLI_follows_the_table(string given, string heard, string says) =>
         PlayAsync(given, heard, says, machine => machine.RunCliAsync());
 
     [Theory]
-    [MemberData(nameof(Cases))]
+    [MemberData(nameof(Rows))]
     public Task DotNet_follows_the_table(string given, string heard, string says) =>
         PlayAsync(given, heard, says, machine => machine.RunDotNetAsync());
 
     [Theory]
-    [MemberData(nameof(Cases))]
+    [MemberData(nameof(Rows))]
     [SystemTest("python3")]
     public Task Python_follows_the_table(string given, string heard, string says) =>
         PlayAsync(given, heard, says, machine => machine.RunPythonAsync());
 
     [Theory]
-    [MemberData(nameof(Cases))]
+    [MemberData(nameof(Rows))]
     [SystemTest("node")]
     public Task JavaScript_follows_the_table(string given, string heard, string says) =>
         PlayAsync(given, heard, says, machine => machine.RunJavaScriptAsync());

@@ -60,7 +60,7 @@ public sealed class PublishedBinaryTests
     public async Task A_service_without_access_to_its_data_names_the_owner_and_the_fix()
     {
         Needs.Linux();
-        Needs.That(Environment.IsPrivilegedProcess, "root");
+        Needs.Root();
         string binary = Needs.Binary();
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
         string command = $"cd {folder} && chmod 755 . && cp {binary} . && mkdir data && echo 0123456789abcdef >data/node-id && "

@@ -16,6 +16,16 @@ internal static class Needs
     /// <summary>For what macOS has too: sh, /dev, named pipes and file modes.</summary>
     public static void Unix() => That(!OperatingSystem.IsWindows(), "Linux or macOS");
 
+    public static void PinnedThreads() => That(!OperatingSystem.IsMacOS(), "a system that can pin a thread to a core");
+
+    /// <summary>CI runs the quick suite without root, so only a system test may need it.</summary>
+    public static void Root()
+    {
+        Assert.True(SystemTestAttribute.IsOnCurrentTest, "Mark this test as a [SystemTest], or CI will always skip it.");
+        Unix();
+        That(Environment.IsPrivilegedProcess, "root");
+    }
+
     public static void Avx2() => That(System.Runtime.Intrinsics.X86.Avx2.IsSupported, "a CPU with AVX2");
 
     /// <summary>Returns the path of the ordinary build that is compiled with the tests.</summary>

@@ -20,4 +20,7 @@ public sealed class SuiteTests
     [Fact]
     public void A_test_cannot_run_the_published_binary_without_declaring_it() =>
         Assert.Contains("[BinaryTest]", Record.Exception(Needs.Binary)?.Message);
+
+    [Fact]
+    public void A_quick_test_cannot_need_root() => Assert.Contains("[SystemTest]", Record.Exception(Needs.Root)?.Message);
 }

@@ -13,6 +13,8 @@ internal sealed class SystemTestAttribute(params string[] programs) : BeforeAfte
 {
     public static readonly KeyValuePair<string, string> Trait = new("Suite", "System");
 
+    public static bool IsOnCurrentTest => TestContext.Current.Test!.Traits.ContainsKey(Trait.Key);
+
     public IReadOnlyCollection<KeyValuePair<string, string>> GetTraits() => [Trait];
 
     public override void Before(MethodInfo methodUnderTest, IXunitTest test)
