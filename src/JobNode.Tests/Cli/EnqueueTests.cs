@@ -9,7 +9,7 @@ namespace JobNode.Tests.Cli;
 /// <summary>Which files become which jobs.</summary>
 public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
 {
-    private readonly string _directory = node.MakeFiles(0);
+    private readonly string _directory = SymbolicLinks.Resolve(node.MakeFiles(0));
 
     [Fact]
     public async Task A_directory_expands_to_its_files_in_order()

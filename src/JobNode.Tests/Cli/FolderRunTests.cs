@@ -17,7 +17,7 @@ public sealed class FolderRunTests : IAsyncLifetime
     /// <summary>One needs no computing, one is finished on arrival, and one is scheduled.</summary>
     private static readonly int[] Counts = [1, 3, 100];
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode-folder-").FullName;
+    private readonly string _root = SymbolicLinks.Resolve(Directory.CreateTempSubdirectory("jobnode-folder-").FullName);
     private readonly ClusterUnderTest _cluster = new(1, adapt: (options, _) => options with { Threads = 1 });
     private readonly HttpClient _http = new();
     private readonly List<string> _history = [];

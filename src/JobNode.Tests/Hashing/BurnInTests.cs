@@ -3,6 +3,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Diagnostics;
 using JobNode.Hashing.Kernels;
 using JobNode.Platform;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;
 
@@ -34,6 +35,7 @@ public sealed class BurnInTests
     [Fact]
     public async Task Every_core_is_tested_at_least_once_with_each_function()
     {
+        Needs.PinnedThreads();
         TestedCore[] cores = await BurnIn.RunAsync(KernelCatalog.Create(null), TimeSpan.Zero, default);
         Assert.InRange(cores.DistinctBy(core => core.Core).Count(), Environment.ProcessorCount, cores.Length);
         Assert.All(cores, core => Assert.Equal(((long)HashFunction.Count, 0L), (core.Chains, core.Wrong)));
@@ -43,6 +45,7 @@ public sealed class BurnInTests
     [Fact]
     public async Task A_cancellation_does_not_wait_for_the_end_of_a_chain()
     {
+        Needs.PinnedThreads();
         TestedCore[] cores = await BurnIn.RunAsync(KernelCatalog.Create(null), TimeSpan.FromDays(1), new(canceled: true));
         Assert.All(cores, core => Assert.True(core is { Chains: 0, Wrong: 0 }));
     }
@@ -50,6 +53,7 @@ public sealed class BurnInTests
     [Fact]
     public async Task A_wrong_result_ends_the_test_and_names_the_core()
     {
+        Needs.PinnedThreads();
         KernelCatalog broken = KernelCatalog.Create("scalar", new KernelFault(1));
         TestedCore[] cores = await BurnIn.RunAsync(broken, TimeSpan.FromDays(1), default);
         Assert.Contains(cores, core => core.Wrong > 0);

@@ -10,16 +10,23 @@ namespace JobNode.Tests.Hosting;
 
 public sealed class PortTests
 {
-    [Fact]
-    public void The_error_for_a_port_in_use_names_the_flag_to_change()
+    [Theory]
+    [InlineData("127.0.0.1")]
+    [InlineData("localhost")]
+    [InlineData("*")]
+    public void The_error_for_a_port_in_use_names_the_flag_to_change(string host)
     {
+        if (host == "*")
+        {
+            // Other systems let a wildcard share its port with a single address.
+            Needs.Linux();
+        }
+
         using var other = new TcpListener(IPAddress.Loopback, 0);
         other.Start();
         int port = ((IPEndPoint)other.LocalEndpoint).Port;
 
-        Assert.Contains("already in use", MessageFor(new HostPort("127.0.0.1", port)), StringComparison.Ordinal);
-        Assert.Contains("already in use", MessageFor(new HostPort("*", port)), StringComparison.Ordinal);
-        Assert.Contains("already in use", MessageFor(new HostPort("localhost", port)), StringComparison.Ordinal);
+        Assert.Contains("already in use", MessageFor(new HostPort(host, port)), StringComparison.Ordinal);
     }
 
     [Theory]
