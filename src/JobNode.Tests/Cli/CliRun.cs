@@ -9,7 +9,7 @@ namespace JobNode.Tests.Cli;
 internal sealed record CliRun(int Code, string Output, string Errors, NodeOptions? Served)
 {
     public static Task<CliRun> OfAsync(string line, params (string Name, string Value)[] variables) =>
-        OfAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries), variables);
+        OfAsync(Split(line), variables);
 
     public static Task<CliRun> OfAsync(string[] words, params (string Name, string Value)[] variables) =>
         OfAsync(new LenientClock(), words, variables);
@@ -24,7 +24,16 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
 
     /// <summary>Runs a command on a machine that keeps records of its nodes.</summary>
     public static Task<CliRun> OnAsync(StateFolders machine, string line, params (string Name, string Value)[] variables) =>
-        RunAsync(machine, new LenientClock(), answers: null, line.Split(' ', StringSplitOptions.RemoveEmptyEntries), variables);
+        RunAsync(machine, new LenientClock(), answers: null, Split(line), variables);
+
+    /// <summary>Splits a line at its spaces, except for those in the path of the checkout.</summary>
+    private static string[] Split(string line)
+    {
+        string checkout = Repository.PathOf("");
+        return [.. line.Replace(checkout, checkout.Replace(' ', '\0'))
+            .Split(' ', StringSplitOptions.RemoveEmptyEntries)
+            .Select(word => word.Replace('\0', ' '))];
+    }
 
     private static async Task<CliRun> RunAsync(
         StateFolders machine, TimeProvider time, TextReader? answers, string[] words, (string Name, string Value)[] variables)

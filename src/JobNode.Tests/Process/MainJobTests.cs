@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Api;
@@ -19,7 +20,7 @@ public sealed class MainJobTests : IDisposable
 
     [Fact]
     [BinaryTest]
-    public Task Three_nodes_return_every_result_once_although_their_leader_is_killed() => RunAsync(Needs.Binary());
+    public Task Three_nodes_return_every_result_once_although_their_leader_is_killed() => RunAsync(Needs.Binary(), []);
 
     /// <summary>These nodes spend most of their time compiling code, and the variables make that cheaper.</summary>
     [Fact]
@@ -28,8 +29,11 @@ public sealed class MainJobTests : IDisposable
 
     public void Dispose() => File.Delete(_file);
 
-    private async Task RunAsync(string binary, Dictionary<string, string>? variables = null)
+    private async Task RunAsync(string binary, Dictionary<string, string> variables)
     {
+        // Neither the nodes nor the CLI may use a proxy. Nothing listens at this one.
+        variables["http_proxy"] = $"http://127.0.0.1:{FreePorts.Take(1)[0]}";
+        variables["no_proxy"] = "example.invalid";
         using PublishedCluster cluster = await PublishedCluster.StartAsync(Nodes, variables, binary);
         foreach (int iterations in (int[])[1, 3, 1_000, 20_000])
         {
@@ -56,6 +60,21 @@ public sealed class MainJobTests : IDisposable
             },
             () => $"{_expected.Count} results arrive, not {pulled.Count}");
         Assert.Equal(_expected, pulled.ToDictionary(job => job.Id, job => job.Result));
+
+        var start = new ProcessStartInfo(binary, ["batches", "--node", survivors[0].Authority])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        foreach ((string name, string value) in variables)
+        {
+            start.Environment[name] = value;
+        }
+
+        using Process cli = Process.Start(start)!;
+        string errors = await cli.StandardError.ReadToEndAsync();
+        await cli.WaitForExitAsync();
+        Assert.True(cli.ExitCode == 0, errors);
     }
 
     private async Task EnqueueAtEachAsync(IEnumerable<Uri> nodes, int iterations)

@@ -1,8 +1,10 @@
+using System.Net;
+
 [assembly: AssemblyFixture(typeof(JobNode.Tests.Support.ChildEnvironment))]
 
 namespace JobNode.Tests.Support;
 
-/// <summary>Sets the environment that the tests' child processes inherit.</summary>
+/// <summary>Sets the environment of the tests, which their child processes inherit.</summary>
 public sealed class ChildEnvironment
 {
     public ChildEnvironment()
@@ -20,6 +22,15 @@ public sealed class ChildEnvironment
         Environment.SetEnvironmentVariable("npm_config_audit", "false");
         Environment.SetEnvironmentVariable("npm_config_update_notifier", "false");
         Environment.SetEnvironmentVariable("NODE_EXTRA_CA_CERTS", null);
+
+        // .NET and curl send even requests for loopback to the proxy that http_proxy names. A child may need it for other hosts.
+        // This also hides the proxy from the product, so MainJobTests gives that one.
+        HttpClient.DefaultProxy = new WebProxy();
+        string? exempt = Environment.GetEnvironmentVariable("no_proxy") ?? Environment.GetEnvironmentVariable("NO_PROXY");
+        if (exempt != "*")
+        {
+            Environment.SetEnvironmentVariable("no_proxy", $"localhost,127.0.0.1,127.0.0.0/8,::1,{exempt}".TrimEnd(','));
+        }
 
         // Nodes must neither obey the user's records, nor leave records and backups in the user's home.
         Environment.SetEnvironmentVariable("XDG_STATE_HOME", Repository.PathOf($"artifacts/test-state/{Guid.NewGuid():N}"));
