@@ -14,8 +14,8 @@ internal static class OpenSsl
         {
             throw new IOException(
                 "TLS needs OpenSSL (libssl.so.3), which is not installed; install it with: "
-                + "apt-get install libssl3 (Debian, Ubuntu), dnf install openssl-libs (Fedora, Amazon Linux), "
-                + "apk add libssl3 (Alpine)");
+                + "apt-get install libssl3 (Debian, Ubuntu), dnf install openssl3-libs (Fedora 45 and later), "
+                + "dnf install openssl-libs (older Fedora, Amazon Linux), apk add libssl3 (Alpine)");
         }
     }
 }
