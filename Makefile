@@ -27,7 +27,7 @@ SOURCES := $(shell find src/JobNode src/JobNode.Client src/JobNode.Kernel512 doc
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
 	mistakes soak kernels archive deb deb-tools dist ec2 machines kubernetes alerts lint clean install uninstall windows linux \
-	native declarations
+	native declarations bench-hashing
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -121,6 +121,12 @@ bench: linux publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=,
 		/usr/lib/rabbitmq/bin/rabbitmq-server=rabbitmq-server
 	@VERSUS="$(VERSUS)" PEER="$(PEER)" QUICK="$(QUICK)" ONLY="$(ONLY)" KILLS="$(KILLS)" ROUNDS="$(ROUNDS)" \
 		bash scripts/bench.sh
+
+bench-hashing: ## compare the hashing with .NET's in BenchmarkDotNet, without the native build (QUICK=1)
+	@bash scripts/require-sdk.sh
+	@echo "bench: compiling the benchmarks. They then run for about three minutes." >&2
+	@dotnet run --project bench -c Release -p:RunAnalyzers=false -- run --only hashing \
+		$(if $(QUICK),--quick --page artifacts/bench-quick.md)
 
 kernels: ## regenerate the hash kernels (tools/KernelGenerator)
 	@dotnet run --project tools/KernelGenerator -- src/JobNode/Hashing/Kernels/Generated

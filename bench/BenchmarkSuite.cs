@@ -28,14 +28,21 @@ internal static class BenchmarkSuite
         new("spread", "Rebalancing as nodes join", 1, run => new ScalingBenchmarks(run).AddNodesAsync()),
         new("fleet", "Thousands of simulated cores on one leader", 1, run => new FleetBenchmark(run).RunAsync()),
         new("estimates", "ETA accuracy", 3, EtaAccuracy.RunAsync),
-        new("micro", "Microbenchmarks", 1, run => Task.Run(() => MicroBenchmarks.Run(run.IsQuick, run.Directory))),
+        new("micro", "Microbenchmarks", 1, run => Task.Run(() => MicroBenchmarks.MeasureStateMachine(run))),
 
         // One section per instruction set, so that a run never overwrites figures that its CPU cannot produce.
         new("hash", $"Hash kernels on a CPU with {Machine.InstructionSet}", 1, MeasureKernelsAsync),
+        new(
+            "hashing",
+            $"Hashing on a CPU with {Machine.InstructionSet}, compared with .NET",
+            1,
+            run => Task.Run(() => MicroBenchmarks.MeasureHashing(run)),
+            Target: "bench-hashing"),
     ];
 
     /// <summary>These measure only the build under test, or code that is compiled into this program.</summary>
-    private static readonly string[] SingleBuildBenchmarks = ["multibuffer", "peers", "growth", "estimates", "micro", "hash"];
+    private static readonly string[] SingleBuildBenchmarks =
+        ["multibuffer", "peers", "growth", "estimates", "micro", "hash", "hashing"];
 
     public static string[] Names => [.. Benchmarks.Select(benchmark => benchmark.Name)];
 
@@ -80,7 +87,7 @@ internal static class BenchmarkSuite
                 body = $"**This benchmark cannot compare builds, so {versus} was not measured.**\n\n{body}";
             }
 
-            string command = $"make bench ONLY={benchmark.Name}{variables}";
+            string command = $"make {benchmark.Target ?? $"bench ONLY={benchmark.Name}"}{variables}";
             sections.Add($"{benchmark.Title}\n\nCommand: `{command}`.\n{environment}\n\n{body}");
 
             // Saved after every benchmark, so that an interrupted run keeps the finished ones.
@@ -106,5 +113,7 @@ internal static class BenchmarkSuite
     /// <param name="Title">The heading of its section.</param>
     /// <param name="Rounds">The default number of rounds.</param>
     /// <param name="RunAsync">Returns the body of its section, in Markdown.</param>
-    private sealed record Benchmark(string Name, string Title, int Rounds, Func<BenchRun, Task<string>> RunAsync);
+    /// <param name="Target">Its own target in the Makefile, if it has one.</param>
+    private sealed record Benchmark(
+        string Name, string Title, int Rounds, Func<BenchRun, Task<string>> RunAsync, string? Target = null);
 }

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.Arm;
@@ -15,18 +16,34 @@ internal static partial class Machine
         Avx512F.IsSupported ? "AVX-512" : Avx2.IsSupported ? "AVX2" : AdvSimd.IsSupported ? "NEON" : "no usable SIMD";
 
     /// <param name="page">The results page. Changes to it do not mark the commit as dirty.</param>
-    public static async Task<string> DescribeAsync(string page)
+    public static async Task<string> DescribeAsync(string page) =>
+        $"Measured on {DateTime.UtcNow:yyyy-MM-dd} at {await DescribeCommitAsync(page)}, "
+        + $"on {Environment.ProcessorCount} cores of {DescribeCpu()}, {InstructionSet}.";
+
+    private static async Task<string> DescribeCommitAsync(string page)
     {
-        string commit = await RunAsync("git", "rev-parse", "--short", "HEAD");
-        string changed = await RunAsync("git", "diff", "--name-only", "HEAD");
-        commit += changed.Length == 0 || changed == page ? "" : "-dirty";
-        return $"Measured on {DateTime.UtcNow:yyyy-MM-dd} at commit {commit}, "
-            + $"on {Environment.ProcessorCount} cores of {DescribeCpu()}, {InstructionSet}.";
+        try
+        {
+            string commit = await RunAsync("git", "rev-parse", "--short", "HEAD");
+            string changed = await RunAsync("git", "diff", "--name-only", "HEAD");
+            return changed.Length == 0 || changed == page ? $"commit {commit}" : $"commit {commit}-dirty";
+        }
+        catch (Exception error) when (error is Win32Exception or InvalidOperationException)
+        {
+            // The source may have come as an archive, to a machine without git.
+            await Console.Error.WriteLineAsync($"bench: the commit is unknown. {error.Message.Trim()}");
+            return "an unknown commit";
+        }
     }
 
     /// <summary>Includes the model numbers, because a hypervisor may report only a brand name, and Arm reports none.</summary>
     private static string DescribeCpu()
     {
+        if (!File.Exists("/proc/cpuinfo"))
+        {
+            return $"{RuntimeInformation.OSArchitecture}, under {RuntimeInformation.OSDescription}";
+        }
+
         Dictionary<string, string> fields = File.ReadLines("/proc/cpuinfo").TakeWhile(line => line.Length > 0)
             .Select(line => line.Split(':', 2, StringSplitOptions.TrimEntries))
             .ToDictionary(field => field[0], field => field[^1]);

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
+using System.Net;
 using System.Runtime.InteropServices;
-using BenchmarkDotNet.Running;
 using JobNode.Bench;
 using JobNode.Bench.Micro;
 using JobNode.Bench.Soak;
@@ -11,9 +11,11 @@ using JobNode.Settings;
 if (args is not ["run" or "load" or "soak", ..])
 {
     // Everything else is BenchmarkDotNet's command line: --list flat, --filter '*Kernel*', --exporters json.
-    BenchmarkSwitcher.FromAssembly(typeof(MicroBenchmarks).Assembly).Run([.. args, "--inProcess"]);
-    return 0;
+    return MicroBenchmarks.RunCommandLine(args) ? 0 : 1;
 }
+
+// .NET would send even requests for loopback to the proxy that http_proxy names.
+HttpClient.DefaultProxy = new WebProxy();
 
 var root = new RootCommand("Benchmarks for jobnode.") { CreateRunCommand(), CreateLoadCommand(), CreateSoakCommand() };
 
