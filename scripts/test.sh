@@ -4,7 +4,7 @@
 # Usage: scripts/test.sh [FILTER [OUTPUT]]
 # FILTER is a namespace of the tests, such as Jobs, or has the syntax of 'dotnet test'. By default, it selects all but the system
 # tests. The binary is published first if a selected test runs it. With 'all' as OUTPUT, tests that pass show their output too.
-# Environment: SKIP_PUBLISH is for tests that have been given another binary.
+# Environment: SKIP_PUBLISH is for tests that have been given another binary. SKIP_BUILD runs the tests as they were compiled.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,7 +19,8 @@ if grep -rqsixF --include='*.cs' "namespace JobNode.Tests.$filter;" src/JobNode.
 fi
 
 # The analyzers take longer than the compiler, and 'make lint' runs them.
-runner() { dotnet run --project src/JobNode.Tests -c Release -p:RunAnalyzers=false "$@"; }
+built=${SKIP_BUILD:+--no-build}
+runner() { dotnet run --project src/JobNode.Tests -c Release -p:RunAnalyzers=false ${built:+"$built"} "$@"; }
 
 publish_if_needed() {
     local listing status=0
@@ -35,13 +36,12 @@ publish_if_needed() {
 }
 
 run_tests() {
-    local built=""
-    echo "test: compiling the tests. After a change, this takes a minute or two on two cores." >&4
+    [ -n "$built" ] || echo "test: compiling the tests. After a change, this takes a minute or two on two cores." >&4
     if [[ -n $1 && -z ${SKIP_PUBLISH:-} ]]; then
         publish_if_needed || return 1
         built=--no-build
     fi
-    runner $built -- --filter "$filter" --ansi off --progress off --output detailed --show-stdout "${2:-failed}" \
+    runner -- --filter "$filter" --ansi off --progress off --output detailed --show-stdout "${2:-failed}" \
         --results-directory "$PWD/artifacts/test-results" \
         --hangdump --hangdump-timeout "${HANG_AFTER:-5m}" --hangdump-type none 4>&-
 }

@@ -10,6 +10,10 @@ permissions:
   contents: read
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [quick, binary, system]
     runs-on: ubuntu-latest
     # Some tests simulate hosts with network namespaces, which requires a privileged container.
     container: {image: "debian:12", options: --privileged}
@@ -19,21 +23,22 @@ jobs:
       - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: git config --global --add safe.directory "$PWD"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
       - if: failure()
         uses: actions/upload-artifact@v6
-        with: {name: test-logs, path: artifacts/ci, if-no-files-found: ignore}
-  # The job above has every tool. This one fails if a test of 'make test' needs more than the README names, or needs root.
+        with: {name: "test-logs-${{ matrix.part }}", path: artifacts/ci, if-no-files-found: ignore}
+  # The jobs above have more tools, and compile as root. This one fails if 'make test' needs more than the README names.
   newcomer:
     runs-on: ubuntu-latest
     container: debian:12
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl libicu72 make
       - uses: actions/checkout@v7
+        with: {path: My Projects}
       - uses: actions/setup-dotnet@v6
-        with: {global-json-file: global.json}
+        with: {global-json-file: My Projects/global.json}
       - run: useradd --create-home newcomer && chown -R newcomer .
-      - run: runuser -u newcomer -- env PATH="$PATH" REQUIRE_TOOLS=1 make test
+      - run: runuser -u newcomer -- env PATH="$PATH" REQUIRE_TOOLS=1 make -C "My Projects" test
   # As in a release, the builds for Windows and macOS are made on Linux.
   portable:
     runs-on: ubuntu-latest

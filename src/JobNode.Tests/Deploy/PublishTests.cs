@@ -12,7 +12,7 @@ public sealed class PublishTests
         folder=$(mktemp -d)
         trap 'rm -r "$folder"' EXIT
         export PATH=$folder:$PATH
-        unset FILTER PORTABLE MAKEFLAGS MAKELEVEL
+        unset FILTER PORTABLE SKIP_BUILD SKIP_PUBLISH MAKEFLAGS MAKELEVEL
         program() { install /dev/stdin "$folder/$1" <<<"#!/bin/sh"$'\n'"$2"; }
 
         """;
