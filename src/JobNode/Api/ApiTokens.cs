@@ -37,6 +37,7 @@ internal sealed class ApiTokens(
             options.Listen.Host,
             options.ClusterListen.Host,
             .. options.Advertise is { } advertise ? [advertise.Host] : Array.Empty<string>(),
+            .. options.Peers.Select(peer => peer.Host),
             .. options.AllowedHosts,
         ],
         StringComparer.OrdinalIgnoreCase);
