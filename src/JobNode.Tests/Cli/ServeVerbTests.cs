@@ -61,7 +61,7 @@ public sealed class ServeVerbTests
     [InlineData("--cluster-listen 10.0.0.1:5001 --api-token-file t --insecure", "--join-token-file")]
     [InlineData("--retention NaN", "'NaN' for --retention")]
     [InlineData("--cluster-key k", "add --cluster-ca and --cluster-cert")]
-    [InlineData("--peers a,b", "Add --cluster-listen 0.0.0.0:5001")]
+    [InlineData("--peers a,b", "jobnode serve --peers a,b --insecure")]
     [InlineData("--peers a:b:c", "'a:b:c' for --peers")]
     [InlineData("--peers a,*:5001", "'*:5001' for --peers")]
     [InlineData("--advertise 0.0.0.0:5001", "is not an address")]

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using JobNode.Cli.Output;
 using JobNode.Client.Settings;
 using JobNode.Hashing.Kernels;
@@ -87,7 +88,8 @@ internal sealed class ServeFlags(Verb verb)
         "Additional host names that browsers may use to reach this node, such as a proxy's."));
 
     private readonly Option<bool> _insecure = verb.Define(
-        Flags.Switch("--insecure", "Allow other machines to reach this node without TLS or tokens."));
+        Flags.Switch("--insecure", "Allow other machines to reach this node without TLS or tokens. With remote --peers, and "
+            + "neither --cluster-listen nor --advertise, both ports default to every interface."));
 
     private readonly Option<int?> _maxJobs = verb.Define(Flags.Number(
         "--max-jobs",
@@ -126,7 +128,44 @@ internal sealed class ServeFlags(Verb verb)
         + "(default 10m)."));
 
     /// <exception cref="CliException">Only some of the flags for a TLS certificate are given.</exception>
-    public NodeOptions Read(ParseResult parsed)
+    public NodeOptions Read(ParseResult parsed) => ReadPeers(parsed).ApplyDefaults();
+
+    /// <exception cref="CliException">The peers could not reach this node, or only through unprotected ports.</exception>
+    public void RequireUsablePeers(ParseResult parsed)
+    {
+        if (ReadPeers(parsed).FindRefusal(Repeat(parsed)) is { } refusal)
+        {
+            throw new CliException(ExitCode.Usage, refusal);
+        }
+    }
+
+    private RemotePeers ReadPeers(ParseResult parsed)
+    {
+        NodeOptions options = ReadOptions(parsed);
+        return new RemotePeers(
+            options,
+            isListenGiven: options.IsEnrolled || parsed.GetValue(_listen) is not null,
+            isClusterListenGiven: options.IsEnrolled || parsed.GetValue(_clusterListen) is not null);
+    }
+
+    /// <summary>Returns the typed command without <c>--insecure</c>. Advice that dropped a flag would start another node.
+    /// </summary>
+    private string Repeat(ParseResult parsed)
+    {
+        IEnumerable<string> flags = parsed.CommandResult.Children.OfType<OptionResult>()
+            .Where(flag => !flag.Implicit && flag.Option != _insecure && !parsed.IsFromVariable(flag.Option))
+            .Select(flag => Format(flag.Option.Name, [.. flag.Tokens.Select(token => token.Value)]));
+        return string.Join(' ', flags.Prepend("jobnode serve"));
+
+        static string Format(string name, string[] values) => values switch
+        {
+            [] => name,
+            [['-', ..] value] => $"{name}={Shell.Quote(value)}",
+            _ => $"{name} {Shell.Quote(string.Join(',', values))}",
+        };
+    }
+
+    private NodeOptions ReadOptions(ParseResult parsed)
     {
         NodeOptions defaults = ReadDefaults(parsed);
         HostPort[] allowedHosts = parsed.GetValue(_allowHost) ?? [];

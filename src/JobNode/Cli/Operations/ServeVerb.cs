@@ -15,6 +15,7 @@ internal static class ServeVerb
             "Run a node.",
             "jobnode serve",
             "jobnode init && jobnode serve",
+            "jobnode serve --peers 10.0.0.1,10.0.0.2,10.0.0.3 --insecure",
             "jobnode serve --data-dir /var/lib/jobnode --listen 0.0.0.0:5000 \\",
             "    --cluster-listen 0.0.0.0:5001 --advertise a:5001 --peers a,b,c \\",
             "    --cluster-ca ca.pem --cluster-cert a.pem --cluster-key a-key.pem \\",
@@ -30,6 +31,7 @@ internal static class ServeVerb
 
             NodeOptions options = flags.Read(parsed);
             new RecordCheck(options, NodeVerb.Serve).RequireFree();
+            flags.RequireUsablePeers(parsed);
             Validate(options);
             return serve(options, cancellation);
         });
@@ -53,10 +55,6 @@ internal static class ServeVerb
                 $"--listen {options.Listen} is open to other machines, any of which could submit jobs, cancel them "
                 + "and take their results. Run 'jobnode init' first, or add --api-token-file, and --api-cert with --api-key for "
                 + "HTTPS, or --insecure on a trusted network, or listen on 127.0.0.1.",
-            { ClusterListen.IsLoopback: true, Advertise: null } when options.Peers.Any(peer => !peer.IsLoopback) =>
-                $"--peers lists other machines, but they cannot reach --cluster-listen {options.ClusterListen}. Add "
-                + "--cluster-listen 0.0.0.0:5001, and --cluster-ca, --cluster-cert and --cluster-key ('jobnode certs' creates "
-                + "the files) or --insecure.",
             { Advertise: { } advertise } when advertise.IsWildcard || advertise.Port == 0 =>
                 $"--advertise {advertise} is not an address that other nodes can connect to: use this node's host and port.",
             { Listen.Port: > 0 } when options.Listen.Port == options.ClusterListen.Port =>
