@@ -37,7 +37,8 @@ internal static class NodeAddress
             url = $"{scheme}://{endpoint}";
         }
 
-        if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? node) || node.Scheme is not ("http" or "https"))
+        if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? node)
+            || node is not { Scheme: "http" or "https", Host: not ['-', ..] })
         {
             return null;
         }

@@ -126,8 +126,9 @@ internal readonly partial record struct HostPort(string Host, int Port)
         Timeout.Infinite)]
     private static partial Regex UrlRegex();
 
-    // A host is "*" for listening, or a DNS name (RFC 1123). Underscores are allowed because container networks use them.
-    [GeneratedRegex(@"^(?:\*|[a-z0-9._-]{1,253})$", RegexOptions.None, Timeout.Infinite)]
+    // A host is "*" for listening, or a DNS name (RFC 1123). Underscores are allowed because container networks use them. A word
+    // that begins with a dash is a misplaced flag.
+    [GeneratedRegex(@"^(?:\*|[a-z0-9._][a-z0-9._-]{0,252})$", RegexOptions.None, Timeout.Infinite)]
     private static partial Regex HostNameRegex();
 
     // IPAddress parses "5000" as 0.0.19.136 and "010" as octal 8.

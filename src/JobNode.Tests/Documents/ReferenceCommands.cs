@@ -51,7 +51,8 @@ internal static partial class ReferenceCommands
         page.Add("## Commands");
         page.Add("""
             Every flag can also be set by its environment variable; the flag takes precedence. Switches are off by default, and
-            their variables accept `yes` or `no`. Every command accepts `--help`, which also shows examples.
+            their variables accept `yes` or `no`. Every command accepts `--help`, which also shows examples. A value that is
+            itself a flag of the command must be attached, as in `--batch=--wait`.
             """);
         foreach (Command command in commands.Where(command => command.Action is not null))
         {

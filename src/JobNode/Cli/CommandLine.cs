@@ -87,7 +87,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             await WriteMessageAsync(unknown);
         }
 
-        // This comes first: a flag that took an argument's place makes the parser blame the real argument.
+        // These come first: a flag that took the place of a value or an argument makes the parser blame the real argument.
+        UsageErrors.RejectFlagsAsValues(arguments);
         UsageErrors.RejectUnknownFlags(arguments);
         if (parsed.Action is ParseErrorAction)
         {

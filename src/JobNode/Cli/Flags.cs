@@ -25,12 +25,7 @@ internal static class Flags
         Option<string?> flag = Text(name, valueName, description);
         flag.Validators.Add(result =>
         {
-            bool isBlank = result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value));
-
-            // Without quotes, the variable vanishes and the next flag becomes the value.
-            IEnumerable<Option> flags = flag.Parents.OfType<Command>().SelectMany(command => command.Options);
-            bool isNextFlag = result.Tokens.Any(token => flags.Any(other => other.Name == token.Value.Split('=')[0]));
-            if (isBlank || isNextFlag)
+            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)))
             {
                 result.AddError($"{name} is empty. Specify a value, or omit the flag.");
             }

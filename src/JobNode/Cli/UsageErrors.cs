@@ -35,11 +35,13 @@ internal static class UsageErrors
         }
     }
 
-    /// <summary>System.CommandLine would accept a misspelled flag as a file name or ID.</summary>
+    /// <summary>System.CommandLine would accept a misspelled flag as a file name, an ID or one of several addresses.
+    /// </summary>
     public static void RejectUnknownFlags(ParsedArguments arguments)
     {
         ParseResult parsed = arguments.Result;
-        string? unknown = parsed.CommandResult.Children.OfType<ArgumentResult>()
+        string? unknown = parsed.CommandResult.Children
+            .Where(result => result is ArgumentResult or OptionResult { Option.AllowMultipleArgumentsPerToken: true })
             .SelectMany(result => result.Tokens)
             .Select(token => token.Value)
             .FirstOrDefault(word => word.Length > 1 && word[0] == '-' && arguments.MaybeFlags.Contains(word));
@@ -56,6 +58,38 @@ internal static class UsageErrors
             throw new CliException(ExitCode.Usage, $"Unknown flag {Echo(unknown)}.{hint} {HelpHint(command)}");
         }
     }
+
+    /// <summary>
+    /// System.CommandLine takes any word for a value, so an unset shell variable would swallow the flag after it. A flag is a
+    /// value only if it is attached, as in <c>--name=--wait</c>. An environment variable's value always is.
+    /// </summary>
+    public static void RejectFlagsAsValues(ParsedArguments arguments)
+    {
+        // A flag may also precede the subcommand, as in 'members --node a remove b'.
+        for (var result = arguments.Result.CommandResult; result is not null; result = result.Parent as CommandResult)
+        {
+            IEnumerable<Option> inherited = arguments.Result.RootCommandResult.Command.Options.Where(option => option.Recursive);
+            HashSet<string> flags = [.. result.Command.Options.Concat(inherited).SelectMany(NamesOf)];
+            foreach (OptionResult given in result.Children.OfType<OptionResult>())
+            {
+                string? taken = given.Tokens.Select(token => token.Value)
+                    .FirstOrDefault(value => flags.Contains(value) && !IsAttached(value, given.Option, arguments.MaybeFlags));
+                if (taken is not null)
+                {
+                    string name = given.Option.Name;
+                    bool takesText = given.Option.ValueType == typeof(string) || given.Option.ValueType == typeof(string[]);
+                    string escape = takesText ? $" If {taken} is the value, write {name}={taken}." : "";
+                    throw new CliException(
+                        ExitCode.Usage, $"{name} is empty, because {taken} is a flag. Specify a value, or omit {name}.{escape}");
+                }
+            }
+        }
+    }
+
+    private static IEnumerable<string> NamesOf(Option option) => option.Aliases.Append(option.Name);
+
+    private static bool IsAttached(string value, Option option, string[] words) =>
+        !words.Contains(value) || NamesOf(option).Any(name => words.Contains($"{name}={value}"));
 
     private static bool IsPositional(string word) => word.Length > 0 && word[0] != '-';
 
