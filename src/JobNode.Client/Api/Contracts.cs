@@ -189,6 +189,7 @@ internal sealed record ClientView(string? Name, int Pending, int Completed, doub
 /// <param name="Proof">Present if the job records a proof.</param>
 /// <param name="ExpiresAt">When the cluster forgets the job and its proof, or sooner if the queue is full. Present only in
 /// <c>GET /jobs/{id}</c>, and once that is known.</param>
+/// <param name="NodeName">The cluster address of the node that is computing it, if its API address is on loopback.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -209,7 +210,8 @@ internal sealed record JobView(
     string Hash = "sha512",
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Superseded = false,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Proof = false,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? ExpiresAt = null);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? ExpiresAt = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? NodeName = null);
 
 /// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>
@@ -312,6 +314,8 @@ internal sealed record QueueStatus(
 /// <param name="Stalled">True if its commands do not commit or its disk writes hang.</param>
 /// <param name="CannotVote">Why this worker cannot become a voter although it is meant to, or null.</param>
 /// <param name="SetAside">The folders with earlier data in its data directory, or null if there are none.</param>
+/// <param name="Name">What messages call it: its API address, or its cluster address if the other is unknown or could mean
+/// another node. Nodes before 0.29 omit this.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -337,7 +341,8 @@ internal sealed record MemberStatus(
     string? Differs = null,
     bool Stalled = false,
     string? CannotVote = null,
-    IReadOnlyList<string>? SetAside = null);
+    IReadOnlyList<string>? SetAside = null,
+    string? Name = null);
 
 /// <summary>The response to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>

@@ -17,8 +17,8 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
     public static void ThrowIfTooOld(StatusResponse status)
     {
         foreach ((string address, string version) in status.Nodes.Where(node => node.Alive)
-            .Select(node => (node.ApiAddress ?? node.Address, node.Version))
-            .Prepend((status.Node.ApiAddress, status.Node.Version)))
+            .Select(node => (NodeName.Of(node.ApiAddress, node.Address), node.Version))
+            .Prepend((NodeName.Of(status.Node.ApiAddress, status.Node.Address), status.Node.Version)))
         {
             if (Upgrades.IsTooOld(version))
             {

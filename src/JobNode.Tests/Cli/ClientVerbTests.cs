@@ -157,7 +157,7 @@ public sealed class ClientVerbTests
             http => http.Request.Path == "/queue/status" ? status : "{\"detail\":\"b:5000 is the leader now.\"}");
         CliRun run = await CliRun.OfAsync($"transfer --to http://B:5000/ --node http://{proxy.Address}/queue");
         Assert.Equal("b:5000 is the leader now.\n", run.Output);
-        Assert.Equal(["GET /queue/status ", "POST /queue/transfer?to=b:5000 "], proxy.Calls);
+        Assert.Equal(["GET /queue/status ", "POST /queue/transfer?to=b%3A5000 "], proxy.Calls);
     }
 
     [Fact]
@@ -348,11 +348,11 @@ public sealed class ClientVerbTests
         ];
         if (id is not null)
         {
-            Assert.Equal(id, MemberVerbs.FindMember(nodes, text).Id);
+            Assert.Equal(id, MemberLookup.Find(nodes, text).Id);
             return;
         }
 
-        CliException failure = Assert.Throws<CliException>(() => MemberVerbs.FindMember(nodes, text));
+        CliException failure = Assert.Throws<CliException>(() => MemberLookup.Find(nodes, text));
         Assert.Contains("12cd (b:5000)", failure.Message, StringComparison.Ordinal);
     }
 

@@ -71,7 +71,7 @@ public sealed partial class DocumentTests
             .Select(match => Variables().Replace(match.Groups["line"].Value.Trim(), "x"))];
         Assert.Contains("drain --leave", lines);
         Assert.All(lines, line => Assert.True(Parses(line), $"jobnode {line}"));
-        Assert.False(Parses("drain --leaves"));
+        Assert.False(Parses("transfer --too a"));
         Assert.False(Parses("drains"));
     }
 

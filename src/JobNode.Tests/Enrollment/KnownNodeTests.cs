@@ -3,6 +3,7 @@ using JobNode.Api.Config;
 using JobNode.Membership;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
+using JobNode.Raft.Proposing;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
@@ -32,6 +33,20 @@ public sealed class KnownNodeTests
 
         string? Find(NodeInfo[] members, params EnrolledNode[] enrolled) =>
             KnownNode.Find(KnownNode.List(members, enrolled, DateTimeOffset.UnixEpoch), address)?.Id;
+    }
+
+    [Fact]
+    public void A_new_leader_calls_no_node_unknown_while_it_awaits_a_voter()
+    {
+        var awaited = new NodeInfo(new() { VoterName = $"{VoterName.Of("late")}", Address = "b:5001" }, default, false);
+        NodeInfo down = awaited with { Downtime = TimeSpan.FromMinutes(1) };
+
+        Assert.Equal("late", KnownNode.FindMember([Running, awaited], "b:5001")?.Id);
+        Assert.Equal("late", KnownNode.FindMember([Running, awaited], "late")?.Id);
+        Assert.Throws<LeaderLostException>(() => KnownNode.FindMember([Running, awaited], "b:5000"));
+        Assert.Throws<LeaderLostException>(() => KnownNode.FindMember([], "b:5000"));
+        Assert.Null(KnownNode.FindMember([Running, down], "b:5000"));
+        Assert.Null(KnownNode.FindMember([Running, down], ""));
     }
 
     [Fact]

@@ -249,7 +249,7 @@ public sealed class DispatcherTests
         Assign();
         JobId[] running = _dispatcher.ListRunning();
         Assert.Equal([1, 2, 3, 4], running.Select(id => (int)id.Value).Order());
-        Assert.All(_dispatcher.FindProgress(running).Values, job => Assert.Equal("10.0.0.1:5000", job.Node));
+        Assert.All(_dispatcher.FindProgress(running).Values, job => Assert.Equal("10.0.0.1:5000", job.Node.ApiAddress));
     }
 
     [Fact]

@@ -63,7 +63,7 @@ internal sealed class Backpressure(
             Shortage.Memory => ExplainMemory(cluster),
             Shortage.Disk => Problems.DiskLow(failedVoter: null),
             Shortage.Snapshot =>
-                Problems.DiskLow(cluster?.Members.FirstOrDefault(QueueRoom.HasFailedSnapshot)?.ApiAddress ?? "A voter"),
+                Problems.DiskLow(cluster?.Members.FirstOrDefault(QueueRoom.HasFailedSnapshot)?.Name ?? "A voter"),
             Shortage.JobsMax => Problems.TooManyJobs(settings.Current.MaxJobs, isPerClient: false),
             _ => Problems.QueueFull(),
         };
@@ -110,17 +110,17 @@ internal sealed class Backpressure(
     {
         if (FindFullVoter(cluster) is { } full)
         {
-            return Problems.MemoryLow(full.ApiAddress, QueueMemory.Explain(cluster!, full.MemoryLimit));
+            return Problems.MemoryLow(full.Name, QueueMemory.Explain(cluster!, full.MemoryLimit));
         }
 
         if (memory.IsLow && !voterSet.IsVoter)
         {
-            return Problems.MemoryLow(self.Api, "Send them to another node, or give this one more memory.");
+            return Problems.MemoryLow(self.Name, "Send them to another node, or give this one more memory.");
         }
 
         // The report is from before the queue was full, so its counts would mislead.
         Member? smallest =
             cluster?.Members.Where(node => QueueRoom.IsLiveVoter(node) && node.HasQueueRoom).MinBy(node => node.QueueRoom);
-        return Problems.MemoryLow(smallest?.ApiAddress ?? self.Api, "Pull results, cancel jobs, or give the voters more memory.");
+        return Problems.MemoryLow(smallest?.Name ?? self.Name, "Pull results, cancel jobs, or give the voters more memory.");
     }
 }

@@ -1,5 +1,6 @@
 using JobNode.Api.Status;
 using JobNode.Client.Api;
+using JobNode.Client.Settings;
 
 namespace JobNode.Api;
 
@@ -44,6 +45,10 @@ internal sealed record ClusterStatus(
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);
+
+    /// <summary>Returns what messages call the responding node. Without a leader, the last report may not have it.</summary>
+    public string NameOfSelf() =>
+        Nodes.FirstOrDefault(node => node.Id == Node.Id)?.Name ?? NodeName.Of(Node.ApiAddress, Node.Address);
 }
 
 /// <summary>A setting that concerns the whole cluster, and has different values on its nodes.</summary>

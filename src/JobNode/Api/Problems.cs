@@ -142,7 +142,7 @@ internal static class Problems
         new("batch-unknown", 404, "Batch unknown", $"{reason} 'jobnode batches' and GET /batches list them all.");
 
     public static Problem MemberUnknown(string id) => new("member-unknown", 404, "Member unknown",
-        $"No node has the ID {Printable.WithoutSecrets(id)}: GET /status lists the nodes.");
+        $"No node has the ID or address '{Printable.WithoutSecrets(id)}': GET /status lists the nodes.");
 
     public static Problem PathUnknown() => new("path-unknown", 404, "Path unknown",
         "There is nothing at this path: GET /openapi.json lists the endpoints.");

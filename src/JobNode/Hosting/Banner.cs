@@ -31,7 +31,7 @@ internal static partial class Banner
         int threads = node.GetRequiredService<NodeHealth>().Threads;
         string text = $"""
             jobnode {BuildInfo.Version} is running
-              page and API  {scheme}://{self.Api}{(self.IsUsable ? "" : " (waiting for the network)")}
+              page and API  {scheme}://{self.Api}{DescribeReach(self)}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}
               hashing       {HumanFormat.Count(threads, "thread")}, {kernel.Baseline.Name}
               data          {options.DataDirectory}
@@ -83,6 +83,16 @@ internal static partial class Banner
         }
 
         return string.Join(' ', sentences);
+    }
+
+    private static string DescribeReach(OwnAddresses self)
+    {
+        if (!self.IsUsable)
+        {
+            return " (waiting for the network)";
+        }
+
+        return NodeName.IsApiLocal(self.Api, self.Cluster) ? " (only for this machine; see --listen)" : "";
     }
 
     private static string DescribeNextStep(NodeOptions options) => options.IsEnrolled

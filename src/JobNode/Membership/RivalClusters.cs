@@ -51,7 +51,7 @@ internal sealed class RivalClusters(
     public string? OwnConflict => _rival switch
     {
         { IsSilent: true } rival =>
-            $"{rival.Conflict} That node no longer answers. If its cluster is gone for good or has moved, restart {self.Api}.",
+            $"{rival.Conflict} That node no longer answers. If its cluster is gone for good or has moved, restart {self.Name}.",
         var rival => rival?.Conflict,
     };
 

@@ -128,7 +128,7 @@ internal sealed class SettingsCheck(TimeSpan interval)
     }
 
     private static string ListNames(Member[] nodes) =>
-        HumanFormat.List([.. nodes.Select(node => node.ApiAddress).Order(StringComparer.Ordinal)], MaxNames);
+        HumanFormat.List([.. nodes.Select(node => node.Name).Order(StringComparer.Ordinal)], MaxNames);
 
     private sealed record Holders(SettingValue Value, Member[] Nodes);
 }

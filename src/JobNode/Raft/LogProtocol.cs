@@ -228,7 +228,6 @@ internal static class LogProtocol
             return $"{oldest.Address}, which has not reported its version yet";
         }
 
-        string address = oldest.ApiAddress.Length == 0 ? oldest.Address : oldest.ApiAddress;
-        return $"{address}, which runs jobnode {oldest.Version}";
+        return $"{oldest.Name}, which runs jobnode {oldest.Version}";
     }
 }

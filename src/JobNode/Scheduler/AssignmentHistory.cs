@@ -19,8 +19,13 @@ internal sealed class AssignmentHistory
     /// <summary>Records the assignment of a long job, unless its last one was to the same node.</summary>
     public void Record(DispatchedJob job, long timeMs)
     {
-        string node = job.Runner!.Member.ApiAddress;
-        if (job.IsShort || job.RecordedNode == node)
+        if (job.IsShort)
+        {
+            return;
+        }
+
+        string node = job.Runner!.Member.Name;
+        if (job.RecordedNode == node)
         {
             return;
         }

@@ -39,7 +39,7 @@ internal sealed record Dispute(string Subject, ChainPiece Piece, Answer Result, 
         }
 
         string evidence = Array.Find(answers, answer => answer.Digest == reference) is { } right
-            ? $"{right.By.ApiAddress} and the reference implementation agree on"
+            ? $"{right.By.Name} and the reference implementation agree on"
             : "the reference implementation computes";
         return new Ruling(
             IsConfirmed: Result.Digest == reference,

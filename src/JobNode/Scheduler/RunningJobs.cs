@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
@@ -9,7 +10,7 @@ internal static class RunningJobs
     public static Dictionary<JobId, JobProgress> FindProgress(this Dispatcher dispatcher, IEnumerable<JobId> ids) => ids
         .Select(dispatcher.FindRunning)
         .OfType<DispatchedJob>()
-        .ToDictionary(job => job.Id, job => new JobProgress(job.Done, job.Runner!.Member.ApiAddress));
+        .ToDictionary(job => job.Id, job => new JobProgress(job.Done, job.Runner!.Member));
 
     /// <summary>
     /// Returns the jobs that are assigned or being revoked. They are in any order, because sorting would delay the dispatch loop.
@@ -36,5 +37,5 @@ internal static class RunningJobs
 
 /// <summary>The progress of a running job.</summary>
 /// <param name="Done">Iterations done.</param>
-/// <param name="Node">The API address of the node that computes it.</param>
-internal readonly record struct JobProgress(ulong Done, string? Node);
+/// <param name="Node">The node that computes it.</param>
+internal readonly record struct JobProgress(ulong Done, Member Node);

@@ -18,6 +18,9 @@ internal sealed class OwnAddresses(string cluster, string listening, string api,
     /// <summary>This node's API address.</summary>
     public string Api { get; private set; } = api;
 
+    /// <summary>What messages call this node (<see cref="NodeName"/>).</summary>
+    public string Name => NodeName.Of(Api, Cluster);
+
     /// <summary>The cluster addresses in <c>--peers</c>, sorted.</summary>
     public IReadOnlyList<string> Peers => peers;
 

@@ -42,11 +42,14 @@ internal static class ConfigEndpoints
         SettingView Describe(ClusterSetting setting)
         {
             string? stored = settings.Stored.FirstOrDefault(value => value.Flag == setting.Flag)?.Text;
-            IEnumerable<string> overruled = monitor.Nodes
-                .Where(node => stored is not null && node.Member.OverruledFlags.Contains(setting.Flag))
-                .Select(node => node.Member.ApiAddress);
+            Member[] overruled = [.. monitor.Nodes.Select(node => node.Member)
+                .Where(node => stored is not null && node.OverruledFlags.Contains(setting.Flag))];
             return new SettingView(
-                setting.Flag, stored ?? setting.Format(settings.Current), stored is not null, [.. overruled.Order()]);
+                setting.Flag,
+                stored ?? setting.Format(settings.Current),
+                stored is not null,
+                [.. overruled.Select(node => node.ApiAddress).Order()],
+                [.. overruled.Select(node => node.Name).Order()]);
         }
     }
 

@@ -65,7 +65,9 @@ internal sealed record CertificateView(string Node, string ApiAddress, bool Memb
 /// <param name="Value">The value that is in effect on the leader.</param>
 /// <param name="Stored">Whether the value is stored, and so holds for all nodes. Otherwise each goes by its flag.</param>
 /// <param name="Overruled">The API addresses of the nodes whose flag says otherwise than the stored value.</param>
-internal sealed record SettingView(string Name, string Value, bool Stored, IReadOnlyList<string> Overruled);
+/// <param name="OverruledNames">What messages call those nodes. Nodes before 0.29 omit this.</param>
+internal sealed record SettingView(
+    string Name, string Value, bool Stored, IReadOnlyList<string> Overruled, IReadOnlyList<string>? OverruledNames = null);
 
 /// <summary>What a change of a setting would do to the jobs.</summary>
 /// <param name="Detail">The effect in words; null unless the setting is a retention.</param>

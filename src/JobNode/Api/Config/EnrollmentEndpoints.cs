@@ -82,8 +82,9 @@ internal sealed class EnrollmentEndpoints(
         if (!node.IsComputeOnly && await Callback.FindProblemAsync(address, request.PublicKey.ToByteArray(), time) is { } problem)
         {
             return Problems.InvitationRefused(
-                $"The leader {self.Api} cannot call the new node at {address}: {problem}. Open that port to the cluster's nodes, "
-                + "or name the right address with --advertise. A node from 'jobnode invite compute-only' needs no open port.");
+                $"The leader {self.Name} cannot call the new node at {address}: {problem}. Open that port to the cluster's "
+                + "nodes, or name the right address with --advertise. A node from 'jobnode invite compute-only' needs no open "
+                + "port.");
         }
 
         string certificate;

@@ -1,5 +1,6 @@
 using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Raft.Proposing;
 using JobNode.Storage;
 
 namespace JobNode.Api.Config;
@@ -11,6 +12,9 @@ namespace JobNode.Api.Config;
 internal sealed record KnownNode(string Id, NodeInfo? Info, EnrolledNode[] Certificates)
 {
     public IEnumerable<EnrolledNode> Valid => Certificates.Where(certificate => !certificate.IsRevoked);
+
+    /// <summary>Within seconds, the leader will know this voter's API address, or that it is down.</summary>
+    private bool IsAwaited => Info is { IsUnreachable: false, Member.ApiAddress: "" };
 
     private string State => Info switch
     {
@@ -34,20 +38,29 @@ internal sealed record KnownNode(string Id, NodeInfo? Info, EnrolledNode[] Certi
 
     /// <summary>Finds a node by its ID or an address. One that is removed and revoked counts only if no other matches.</summary>
     /// <exception cref="ProblemException">The address could mean several nodes.</exception>
+    /// <exception cref="LeaderLostException">The leader is too new to tell. The proxy asks again.</exception>
     public static KnownNode? Find(KnownNode[] nodes, string name)
     {
         KnownNode[] named = Array.FindAll(nodes, node => node.Id == name || node.HasAddress(name));
         KnownNode[] current = Array.FindAll(named, node => node.Info is not null || node.Valid.Any());
         if (current.Length > 1)
         {
-            throw new ProblemException(Ambiguous(name, current.Select(node => $"{node.Id} ({node.State})")));
+            string choices = string.Join(" or ", current.Select(node => $"{node.Id} ({node.State})"));
+            throw new ProblemException(Problems.MembershipRefused(
+                $"{name} could mean {choices}, so nothing was changed. Name the node by its ID."));
+        }
+
+        if (named.Length == 0 && (nodes.Length == 0 || Array.Exists(nodes, node => node.IsAwaited)))
+        {
+            throw new LeaderLostException(mayBeLogged: false);
         }
 
         return current.Concat(named).FirstOrDefault();
     }
 
-    public static Problem Ambiguous(string address, IEnumerable<string> nodes) => Problems.MembershipRefused(
-        $"{address} could mean {string.Join(" or ", nodes)}, so nothing was changed. Name the node by its ID.");
+    /// <summary>Like <see cref="Find"/>, for routes that concern only the current members.</summary>
+    public static KnownNode? FindMember(IReadOnlyCollection<NodeInfo> members, string name) =>
+        Find([.. members.Select(member => new KnownNode(IdOf(member), member, []))], name);
 
     /// <summary>A leader that has never heard from a voter knows its ID only as a part of its name.</summary>
     private static string IdOf(NodeInfo node) =>

@@ -46,8 +46,10 @@ internal sealed class MemberRemoval(
         EnrolledNode[] enrolled = found?.Certificates ?? [];
         if (node is { IsUnreachable: false } && (enrolled.Length == 0 || !MayCutOff(node)))
         {
+            // From another machine, that address may lead to another node. With the ID, the command then stops none.
             return Problems.MembershipRefused(
-                $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress}'.");
+                $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress} "
+                + $"{node.Member.Id}' on its machine.");
         }
 
         if (Array.Exists(enrolled, known => known.Identity == http.Features.Get<NodeIdentity>()?.Name))

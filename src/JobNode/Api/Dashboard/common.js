@@ -21,6 +21,7 @@ import { isolate, isolatePlain, withoutControls } from "./bidi.js";
  * @property {string | null} batch
  * @property {string | null} client
  * @property {string | null} node
+ * @property {string} [nodeName] present if the API address of the node does not identify it
  * @property {boolean} [superseded]
  * @property {boolean} [proof]
  * @property {string} [expiresAt] only for a job that is read alone

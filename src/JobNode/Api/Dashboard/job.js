@@ -99,7 +99,7 @@ const render = job => {
     { label: "Client", text: job.client, href: hrefOf({ client: ownersOf(job)[0] }) },
     { label: "Enqueued", text: formatTime(started) },
     { label: "Priority", text: job.priority > 0 && `${job.priority} of 9` },
-    { label: "Computed by", text: job.node },
+    { label: "Computed by", text: job.nodeName ?? job.node },
     {
       label: job.state === "cancelled" ? "Cancelled" : "Completed",
       text: finished !== null && `${formatTime(finished)}, after ${duration(Math.max(1, (finished - started) / 1000))}`,

@@ -8,6 +8,7 @@ import { confirmRequest } from "./confirm.js";
  * @property {string} id empty for a voter that has never contacted this leader
  * @property {string} address
  * @property {string | null} apiAddress
+ * @property {string} [name] absent before version 0.29
  * @property {string} role
  * @property {boolean} alive
  * @property {boolean} draining
@@ -38,11 +39,14 @@ byId("all-nodes").onclick = () => {
   draw();
 };
 
-/** @param {Node} node */
-export const nameOf = node => node.apiAddress ?? node.address;
+/** @param {Pick<Node, "name" | "apiAddress" | "address">} node */
+export const nameOf = node => node.name ?? node.apiAddress ?? node.address;
+
+/** A node has another name if its API address is unknown, or may lead to another node from here. @param {Node} node */
+const isReachable = node => nameOf(node) === node.apiAddress;
 
 /** Whether to send the user to a node's own page. They sign in there, so it must be one that may vote. @param {Node} node */
-export const isOffered = node => node.alive && Boolean(node.apiAddress) && !node.computeOnly;
+export const isOffered = node => node.alive && isReachable(node) && !node.computeOnly;
 
 /** @param {Node} node */
 export const downLabel = node => node.draining ? "stopped" : "unreachable";
@@ -188,8 +192,11 @@ const showDetails = () => {
   ]);
   link.hidden = !isOffered(node) || isSureToAnswer(node);
   link.href = `${location.protocol}//${node.apiAddress}/`;
-  byId("node-drain-hint").hidden = link.hidden;
-  setText(byId("node-command"), `jobnode drain --node ${location.protocol === "https:" ? "https://" : ""}${node.apiAddress}`);
+  const scheme = location.protocol === "https:" ? "https://" : "";
+  byId("node-drain-hint").hidden = !node.alive || !node.apiAddress || node.computeOnly || isSureToAnswer(node);
+  setText(byId("node-drain-way"), link.hidden ? "run this on its machine:" : "use its own page, or");
+  // With the ID, the command stops no other node, wherever it is pasted.
+  setText(byId("node-command"), `jobnode drain --node ${scheme}${node.apiAddress} ${node.id}`);
   for (const button of buttonsOf(dialog, "[data-action]")) {
     const action = actions[button.dataset.action ?? ""];
     button.hidden = !action;

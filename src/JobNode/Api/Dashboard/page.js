@@ -106,9 +106,11 @@ const showVerdict = ({ health, headline, headlineParts, detail, findings, urgent
   reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
   byId("findings").className = health === "down" ? "bad" : "wait";
   if (sectionOf(route()) !== "cluster") return;
-  if (health === "well") setTitle(status.node.apiAddress);
-  else setTitle(summary, status.node.apiAddress);
+  if (health === "well") setTitle(ownName());
+  else setTitle(summary, ownName());
 };
+
+const ownName = () => nameOf(status.nodes.find(node => node.address === status.node.address) ?? status.node);
 
 /** Counts as `jobnode status` does: paused jobs are not pending. @param {number | null} rate */
 const showFigures = rate => {
@@ -130,7 +132,7 @@ const show = () => {
   const isStale = !isAvailable || status.queue.lastKnown;
   for (const part of ["figures", "jobs", "batches", "batch-card"]) byId(part).classList.toggle("stale", isStale);
   byId("nodes").classList.toggle("stale", isUnreachable());
-  setText(byId("node"), status.node.apiAddress);
+  setText(byId("node"), ownName());
   showFigures(rate);
   sample(rate);
   showCounts(status.queue);
@@ -169,8 +171,10 @@ const diffNodes = () => {
   if (status.leader === null && status.verdict.health !== "down") return;
   const before = baseline ?? status, old = new Map(before.nodes.map(node => [node.address, node]));
   baseline = status;
-  if (before.leader !== status.leader && status.nodes.some(node => node.apiAddress === status.leader)) {
-    report(`${status.leader} is now the leader`);
+  const leader = status.nodes.find(node => node.role === "leader" && node.apiAddress === status.leader);
+  // Several nodes may have the leader's API address, and a new leader's is unknown until its first report.
+  if (leader && (before.leader !== status.leader || old.get(leader.address)?.role !== "leader")) {
+    report(`${nameOf(leader)} is now the leader`);
   }
   for (const node of status.nodes) {
     const name = nameOf(node), was = old.get(node.address);

@@ -80,8 +80,14 @@ internal static class ClusterEndpoints
     private static void MapOnLeader(IEndpointRouteBuilder routes)
     {
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
-        routes.MapPost("/members/{id}/release", (HttpContext http, string id, ChangeSequencer sequencer, EventLog log) =>
-                sequencer.RunAsync(http, (propose, _) => ReleaseAsync(http, id, propose, log)))
+        routes.MapPost(
+                "/members/{id}/release",
+                (HttpContext http, string id, ChangeSequencer sequencer, ClusterMonitor monitor, EventLog log) =>
+                {
+                    // A quarantine outlasts its node's membership.
+                    string node = KnownNode.FindMember(monitor.Nodes, id)?.Id ?? id;
+                    return sequencer.RunAsync(http, (propose, _) => ReleaseAsync(http, node, propose, log));
+                })
             .RequireScope("admin")
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReleaseMember")
@@ -114,8 +120,7 @@ internal static class ClusterEndpoints
 
     private static JsonResponse Ok(string detail) => new(new Done(detail));
 
-    private static JsonResponse Drain(
-        HttpContext http, string? leave, OwnAddresses self, NodeLifetime lifetime, StatusView status)
+    private static JsonResponse Drain(HttpContext http, string? leave, NodeLifetime lifetime, StatusView view)
     {
         bool isLeaving = false;
         if (leave is not null && !InputParser.TryParseBool(leave, out isLeaving))
@@ -123,14 +128,15 @@ internal static class ClusterEndpoints
             throw new ProblemException(Problems.LeaveInvalid($"\"leave\" is '{leave}', but it must be true or false."));
         }
 
-        MemberStatus? missing = FindMissingVoter(status.Describe(), isLeaving);
+        ClusterStatus status = view.Describe();
+        MemberStatus? missing = FindMissingVoter(status, isLeaving);
         if (isLeaving && missing is not null)
         {
             // Its address may also be that of a node which it has replaced.
             string name = missing.Id.Length > 0 ? missing.Id : missing.Address;
             throw new ProblemException(Problems.MembershipRefused(
-                $"{self.Api} keeps running, because the other voters would have no majority without it. First bring back "
-                + $"{Verdict.NameOf(missing)}, or run 'jobnode members remove {name}' if that is gone for good."));
+                $"{status.NameOfSelf()} keeps running, because the other voters would have no majority without it. First bring "
+                + $"back {Verdict.NameOf(missing)}, or run 'jobnode members remove {name}' if that is gone for good."));
         }
 
         lifetime.IsLeaving = isLeaving;
@@ -139,7 +145,7 @@ internal static class ClusterEndpoints
         string warning = missing is null
             ? ""
             : $" {Verdict.NameOf(missing)} is down too, so the cluster is unavailable until a majority of its voters is back.";
-        return Ok($"{self.Api} is handing over its work and will then stop.{warning}");
+        return Ok($"{status.NameOfSelf()} is handing over its work and will then stop.{warning}");
     }
 
     /// <summary>Returns a voter that is down, if the others therefore have no majority without this node.</summary>
@@ -173,19 +179,17 @@ internal static class ClusterEndpoints
     }
 
     private static async Task<IResult> TransferAsync(
-        HttpContext http, string? to, StatusView view, LeadershipTransfer transfer, EventLog log)
+        HttpContext http, string? to, StatusView view, ClusterMonitor monitor, LeadershipTransfer transfer, EventLog log)
     {
+        Member? named = to is null ? null : KnownNode.FindMember(monitor.Nodes, to)?.Info?.Member;
         IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
-        MemberStatus? target = null;
-        if (to is not null)
-        {
-            MemberStatus[] named = [.. nodes.Where(node => node.Id == to || node.Address == to || node.ApiAddress == to)];
-            if (named.Length != 1)
-            {
-                return named.Length == 0 ? Problems.MemberUnknown(to) : KnownNode.Ambiguous(to, named.Select(node => node.Id));
-            }
 
-            target = named[0];
+        // The status may predate the node's first heartbeat, and then lacks its ID.
+        MemberStatus? target = nodes.Where(node => node.Address == named?.Address && (node.Id == named.Id || node.Id is ""))
+            .MaxBy(node => node.Id.Length);
+        if (to is not null && target is null)
+        {
+            return Problems.MemberUnknown(to);
         }
 
         if (target is { Role: "leader" })

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using JobNode.Api.Legacy;
 using JobNode.Api.Status;
 using JobNode.Protocol;
@@ -18,7 +19,14 @@ internal sealed record EventHistoryView(IReadOnlyList<EventView> Events, IReadOn
 /// <param name="Node">ID of the affected node; empty for cluster-wide events.</param>
 /// <param name="Text">Human-readable description.</param>
 /// <param name="SeenBy">API address of the node that observed it first.</param>
-internal sealed record EventView(string Time, string Kind, string Node, string Text, string SeenBy);
+/// <param name="SeenByName">That node's cluster address, if its API address is on loopback.</param>
+internal sealed record EventView(
+    string Time,
+    string Kind,
+    string Node,
+    string Text,
+    string SeenBy,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? SeenByName = null);
 
 /// <summary>Cluster load during one minute.</summary>
 /// <param name="Time">Start of the minute: ISO 8601, UTC, milliseconds.</param>
@@ -79,8 +87,13 @@ internal static class EventsEndpoint
             Problems.ParameterInvalid($"\"last\" is '{last}', but {mistake}it must be a duration such as 30m, 12h or 7d."));
     }
 
-    private static EventView ToView(HistoryEvent entry) =>
-        new(IsoTime.Format(entry.TimeMs), entry.Kind, entry.Node, entry.Text, entry.SeenBy);
+    private static EventView ToView(HistoryEvent entry) => new(
+        IsoTime.Format(entry.TimeMs),
+        entry.Kind,
+        entry.Node,
+        entry.Text,
+        entry.SeenBy,
+        entry.SeenByName.Length > 0 ? entry.SeenByName : null);
 
     private static MinuteView ToView(HistoryMinute minute) => new(
         IsoTime.Format(minute.Minute * 60_000),

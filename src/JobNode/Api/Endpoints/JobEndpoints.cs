@@ -341,6 +341,8 @@ internal static class JobEndpoints
         string? name = label.Name.Length == 0 ? null : label.Name;
         string? batch = label.Batch.Length == 0 ? null : LegacySpellings.DisplayName(label.Batch);
         double? secondsToStart = running is null ? estimate.SecondsToStart : null;
+        string? node = running?.Node.ApiAddress;
+        string? nodeName = running?.Node.Name;
 
         return new JobView(
             new JobId(job.Id).ToString(),
@@ -356,12 +358,13 @@ internal static class JobEndpoints
             name,
             batch,
             client,
-            running?.Node,
+            node,
             job.IsPaused,
             secondsToStart,
             function.Name,
             isSuperseded,
-            job.HasProof);
+            job.HasProof,
+            NodeName: nodeName == node ? null : nodeName);
     }
 
     /// <summary>A job with its label and its client's name, which is null if unknown.</summary>

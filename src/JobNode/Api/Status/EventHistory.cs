@@ -132,7 +132,7 @@ internal sealed partial class EventHistory
         {
             string text = EssenceOf(entry);
             bool isDuplicate = seen.TryGetValue((entry.Topic, text), out HistoryEvent? before)
-                && before.SeenBy != entry.SeenBy
+                && (before.SeenBy, before.SeenByName) != (entry.SeenBy, entry.SeenByName)
                 && entry.TimeMs - before.TimeMs < MaxClockSkewMs;
             bool isLocal = entry.Topic.Length == 0;
             bool isChange = last.GetValueOrDefault(entry.Topic) != text;

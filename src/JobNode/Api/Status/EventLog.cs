@@ -72,7 +72,7 @@ internal sealed partial class EventLog(
     {
         NodeStatus local = view.Describe().Node;
         Add(new ClusterEvent(
-            EventKind.Started, time.GetUtcNow(), local.Id, $"{local.ApiAddress} has started with jobnode {local.Version}"));
+            EventKind.Started, time.GetUtcNow(), local.Id, $"{self.Name} has started with jobnode {local.Version}"));
         StatusChangeDetector changes = new();
         VerdictChangeDetector verdicts = new();
         bool wasVoter = false;
@@ -113,19 +113,19 @@ internal sealed partial class EventLog(
         foreach (SetAsideData folder in data.SetAside)
         {
             string reason = folder.Reason is null ? "" : $", because {folder.Reason}";
-            AddOnce(EventKind.SetAside, $"{self.Api} has set its data aside in {folder.Path}{reason}", $"{node} {folder.Path}");
+            AddOnce(EventKind.SetAside, $"{self.Name} has set its data aside in {folder.Path}{reason}", $"{node} {folder.Path}");
         }
 
         if (lifetime.HaltReason is { } halt)
         {
-            AddOnce(EventKind.Halted, $"{self.Api} has halted. {halt}", $"halt of {node}");
+            AddOnce(EventKind.Halted, $"{self.Name} has halted. {halt}", $"halt of {node}");
         }
 
         foreach (ClusterSetting setting in settings.Overruled)
         {
             AddOnce(
                 EventKind.Overruled,
-                $"{self.Api} ignores its --{setting.Flag} {setting.Format(flags)}, because the cluster has stored "
+                $"{self.Name} ignores its --{setting.Flag} {setting.Format(flags)}, because the cluster has stored "
                 + setting.Format(settings.Current),
                 $"{setting.Flag} of {node}");
         }
@@ -157,6 +157,7 @@ internal sealed partial class EventLog(
             Node = clusterEvent.Node,
             Text = clusterEvent.Text,
             SeenBy = self.Api,
+            SeenByName = self.Name == self.Api ? "" : self.Name,
             Topic = clusterEvent.Topic,
         };
         history.Add(new EventHistoryData { Events = { entry } });

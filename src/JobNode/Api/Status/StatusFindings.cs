@@ -165,7 +165,7 @@ internal static class StatusFindings
 
         // Without a leader, the last report may not have this node.
         bool isListed = status.Nodes.Any(node => node.Id == status.Node.Id);
-        return isListed ? listed : listed.Concat(status.Node.Warnings.Select(warning => (warning, status.Node.ApiAddress)));
+        return isListed ? listed : listed.Concat(status.Node.Warnings.Select(warning => (warning, status.NameOfSelf())));
     }
 
     private static IReadOnlyList<string> WarningsOf(MemberStatus node, ClusterStatus status)

@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Client.Api;
+using JobNode.Client.Settings;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
@@ -75,8 +76,8 @@ internal sealed class StatusView(
         ILookup<string, string> authFailures = reachable.Prepend(me)
             .SelectMany(member => member.AuthFailures)
             .ToLookup(failure => failure.Key, failure => failure.Value);
-        List<MemberStatus> nodes =
-            [.. ListNodes(cluster, me, leader).Select(node => node.Alive ? node : AsUnreachable(node, authFailures))];
+        List<MemberStatus> nodes = NodeName.Assign(ListNodes(cluster, me, leader))
+            .ConvertAll(node => node.Alive ? node : AsUnreachable(node, authFailures));
 
         // The leader's totals still include the nodes that only this node knows to be unreachable, such as the leader itself.
         Member[] lost =

@@ -1,4 +1,5 @@
 using JobNode.Client.Api;
+using JobNode.Client.Settings;
 using JobNode.Runtime;
 using JobNode.Settings;
 
@@ -61,8 +62,9 @@ internal sealed record Verdict(
         return verdict with { Detail = string.Join(' ', rolling.Prepend(verdict.Detail)) };
     }
 
-    /// <summary>Returns the API address, as <c>--node</c> expects it, or the cluster address if only that is known.</summary>
-    public static string NameOf(MemberStatus node) => node.ApiAddress ?? $"{node.Address} (cluster port)";
+    /// <summary>Returns the node's <see cref="NodeName"/>, with a remark if only its cluster address is known.</summary>
+    public static string NameOf(MemberStatus node) =>
+        node.ApiAddress is null ? $"{node.Address} (cluster port)" : node.Name ?? NodeName.Of(node.ApiAddress, node.Address);
 
     /// <summary>A node in such a condition has no reliable view of the others.</summary>
     private static Verdict OfNode(NodeStatus node, ConditionTraits condition)

@@ -4,6 +4,7 @@ using JobNode.Api;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Http;
+using JobNode.Client.Settings;
 
 namespace JobNode.Cli.Http;
 
@@ -26,7 +27,10 @@ internal sealed class ApiClient(Connection connection) : IDisposable
     public async Task<(ClusterStatus Status, string Json)> GetStatusAsync(CancellationToken cancellation)
     {
         (_, string json) = await connection.GetStatusAsync(cancellation);
-        return (Responses.Parse(json, ApiJson.Default.ClusterStatus), json);
+        ClusterStatus status = Responses.Parse(json, ApiJson.Default.ClusterStatus);
+
+        // Nodes before 0.29 report no names.
+        return (status with { Nodes = NodeName.Assign(status.Nodes) }, json);
     }
 
     /// <summary>

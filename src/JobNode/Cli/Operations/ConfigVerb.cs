@@ -146,6 +146,6 @@ internal static class ConfigVerb
     {
         { Stored: false } => "the leader's flag",
         { Overruled.Count: 0 } => "stored",
-        _ => $"stored; overrules the flag of {HumanFormat.List([.. setting.Overruled], MaxNamedNodes)}",
+        _ => $"stored; overrules the flag of {HumanFormat.List([.. setting.OverruledNames ?? setting.Overruled], MaxNamedNodes)}",
     };
 }

@@ -42,7 +42,7 @@ internal static class EventsVerb
                         ? new Style(Color.Yellow)
                         : Style.Plain,
                     Terminal.ToLocalTime(entry.Time, "yyyy-MM-dd HH:mm:ss"),
-                    entry.SeenBy,
+                    entry.SeenByName ?? entry.SeenBy,
                     entry.Text);
             }
 

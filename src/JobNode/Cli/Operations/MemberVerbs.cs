@@ -54,8 +54,8 @@ internal static class MemberVerbs
             string path = "/transfer";
             if (parsed.GetValue(to) is { } name)
             {
-                ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
-                path += $"?to={FindMember(status.Nodes, name).Id}";
+                ClusterStatus status = await MemberLookup.ReadStatusAsync(api, cancellation);
+                path += $"?to={MemberLookup.ToRouteValue(MemberLookup.Find(status.Nodes, name))}";
             }
 
             await api.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
@@ -69,6 +69,11 @@ internal static class MemberVerbs
             "Stop a node gracefully, handing over its work first.",
             "jobnode drain --node 10.0.0.3:5000              # for maintenance",
             "jobnode drain --leave --node 10.0.0.3:5000      # permanently");
+        Argument<string?> id = verb.Define(new Argument<string?>("ID")
+        {
+            Description = "The node's ID, ID prefix or address. If --node leads to another node, none is stopped.",
+            Arity = ArgumentArity.ZeroOrOne,
+        });
         Option<bool> leave = verb.Define(Flags.Switch("--leave", "Also remove the node from the cluster."));
         verb.DefineJson();
         return verb.WithApiAction(async (parsed, api, cancellation) =>
@@ -85,57 +90,59 @@ internal static class MemberVerbs
 
             bool isLeaving = parsed.GetValue(leave);
             ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
+            if (parsed.GetValue(id) is { } meant)
+            {
+                RequireSelf(status, meant, api);
+            }
+
             NodeStatus node = status.Node;
             await api.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
             await WaitUntilStoppedAsync(api, cancellation);
             bool isVoter = node.Role != "worker";
-            bool hasPeers = status.Nodes.Any(other => other.Id != node.Id);
-            string outcome = $"{node.ApiAddress} has stopped.";
+            MemberStatus[] peers = [.. status.Nodes.Where(other => other.Id != node.Id)];
+            bool hasPeers = peers.Length > 0;
+            string outcome = $"{status.NameOfSelf()} has stopped.";
             if (isLeaving && hasPeers && api.Login is { IsOfUser: false })
             {
                 // No other node accepts this machine's token, so none can be asked.
                 outcome += $" To be sure that it has left, and to revoke it, run 'jobnode members remove {node.Id}' on another "
                     + "machine.";
             }
+            else if (isLeaving && isVoter && hasPeers && Array.TrueForAll(peers, HasLocalApi))
+            {
+                outcome += " The other nodes answer only on their own machines. To be sure that it has left, run 'jobnode "
+                    + "members' on one of them.";
+            }
             else if (isLeaving && isVoter && hasPeers)
             {
-                await ConfirmLeftAsync(api, node, cancellation);
+                await ConfirmLeftAsync(api, node, status.NameOfSelf(), cancellation);
             }
 
             await parsed.Error.WriteLineAsync(Terminal.Format(parsed.Error, outcome));
         });
     }
 
-    /// <summary>Finds the one node that matches an ID, ID prefix or address.</summary>
-    public static MemberStatus FindMember(IReadOnlyList<MemberStatus> nodes, string text)
+    /// <summary>An address leads to different nodes from different machines, above all one on loopback.</summary>
+    private static void RequireSelf(ClusterStatus status, string text, ApiClient api)
     {
-        MemberStatus[] found = FindMembers(nodes, text);
-        if (found is [var only])
+        // Without a leader, the members may lack the responding node.
+        if (text.Trim() == status.Node.Id)
         {
-            return only;
+            return;
         }
 
-        string problem = found.Length == 0
-            ? $"no node has the ID or address '{Printable.WithoutPassword(text)}'"
-            : $"'{text}' matches {found.Length} nodes";
-        string choices = string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"));
-        throw new CliException($"{problem}: choose one of {choices}.");
+        MemberStatus meant = MemberLookup.Find(status.Nodes, text);
+        if (meant.Id != status.Node.Id)
+        {
+            string flag = meant.ApiAddress is null ? "" : $", with --node {meant.ApiAddress}";
+            throw new CliException(
+                $"nothing was stopped, because {api.Node} leads to the node {status.Node.Id} ({status.NameOfSelf()}). To stop "
+                + $"{Verdict.NameOf(meant)}, run this on its machine{flag}.");
+        }
     }
 
-    private static MemberStatus[] FindMembers(IReadOnlyList<MemberStatus> nodes, string text)
-    {
-        string name = text.Trim();
-        string? address = ToAddress(name);
-        return [.. nodes.Where(node => IsAddress(node.Address) || IsAddress(node.ApiAddress) || IsPrefix(name, node.Id))];
-
-        bool IsAddress(string? known) => known == name || known == address;
-    }
-
-    private static bool IsPrefix(string text, string id) =>
-        text.Length > 0 && id.StartsWith(text, StringComparison.OrdinalIgnoreCase);
-
-    private static string? ToAddress(string text) =>
-        HostPort.TryParse(text, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? endpoint.ToString() : null;
+    private static bool HasLocalApi(MemberStatus node) =>
+        node.ApiAddress is { } api && node.Name != api && NodeName.IsApiLocal(api, node.Address);
 
     private static Verb CreateChange(
         string name, string description, Func<ParseResult, ApiClient, string, CancellationToken, Task> change)
@@ -151,21 +158,18 @@ internal static class MemberVerbs
             (parsed, api, cancellation) => change(parsed, api, parsed.GetRequiredValue(id).Trim(), cancellation));
     }
 
-    /// <summary>The status has no ID for a voter that has been down since before the leader started.</summary>
-    private static string PathOf(MemberStatus node) => PathOf(node.Id.Length > 0 ? node.Id : node.Address);
-
-    private static string PathOf(string member) => $"/members/{Uri.EscapeDataString(member)}";
+    private static string PathOf(MemberStatus node) => $"/members/{MemberLookup.ToRouteValue(node)}";
 
     private static async Task ReleaseAsync(ParseResult parsed, ApiClient api, string text, CancellationToken cancellation)
     {
-        MemberStatus node = FindMember((await api.GetStatusAsync(cancellation)).Status.Nodes, text);
+        MemberStatus node = MemberLookup.Find((await MemberLookup.ReadStatusAsync(api, cancellation)).Nodes, text);
         await api.ChangeAsync(parsed, HttpMethod.Post, $"{PathOf(node)}/release", cancellation, ApiClient.NewKey());
     }
 
     private static async Task RemoveAsync(ParseResult parsed, ApiClient api, string text, CancellationToken cancellation)
     {
-        ClusterStatus status = (await api.GetStatusAsync(cancellation)).Status;
-        MemberStatus[] members = FindMembers(status.Nodes, text);
+        ClusterStatus status = await MemberLookup.ReadStatusAsync(api, cancellation);
+        MemberStatus[] members = MemberLookup.FindAll(status.Nodes, text);
         string? id = CompleteId(text, members, await ReadCertificatesAsync(api, status, cancellation) ?? []);
         if (members is [var only] && only.Id == status.Node.Id && api.Login is { IsOfUser: true })
         {
@@ -174,19 +178,20 @@ internal static class MemberVerbs
         }
 
         // The leader resolves an address, since the status lacks the nodes that have left it with a valid certificate.
-        string? name = id ?? (MayBeEnrolled(api, status) ? ToAddress(text) : null);
+        string? name = id ?? (MayBeEnrolled(api, status) ? MemberLookup.ToAddress(text, HostPort.DefaultApiPort) : null);
         if (name is null || !await TryRemoveAsync(parsed, api, name, cancellation))
         {
-            await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(FindMember(status.Nodes, text)), cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(MemberLookup.Find(status.Nodes, text)), cancellation);
         }
     }
 
     /// <returns>Null if the text is neither an ID nor the prefix of a known one.</returns>
     private static string? CompleteId(string text, MemberStatus[] matching, List<CertificateView> certificates)
     {
-        IEnumerable<string> certified = certificates.Select(certificate => certificate.Node).Where(id => IsPrefix(text, id));
-        string[] ids = [.. matching.Select(node => node.Id).Union(certified)];
-        if (!Array.Exists(ids, id => IsPrefix(text, id)))
+        string[] certified =
+            [.. certificates.Select(certificate => certificate.Node).Where(id => MemberLookup.IsPrefix(text, id))];
+        string[] ids = [.. matching.Select(node => node.Id.Length > 0 ? node.Id : node.Address).Union(certified)];
+        if (!certified.Concat(matching.Select(node => node.Id)).Any(id => MemberLookup.IsPrefix(text, id)))
         {
             return text.Length == NodeIdLength && text.All(char.IsAsciiHexDigitLower) ? text : null;
         }
@@ -201,7 +206,7 @@ internal static class MemberVerbs
     {
         try
         {
-            await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(name), cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Delete, $"/members/{Uri.EscapeDataString(name)}", cancellation);
             return true;
         }
         catch (JobNodeException failure) when (failure.Kind == "member-unknown")
@@ -251,7 +256,7 @@ internal static class MemberVerbs
     }
 
     /// <summary>Asks the other nodes, some of which may be down, until one no longer lists a stopped node as a voter.</summary>
-    private static async Task ConfirmLeftAsync(ApiClient api, NodeStatus node, CancellationToken cancellation)
+    private static async Task ConfirmLeftAsync(ApiClient api, NodeStatus node, string name, CancellationToken cancellation)
     {
         string problem = "no other node answers, so it may still be a voter. Check with 'jobnode members' once they are back.";
         long started = api.Time.GetTimestamp();
@@ -278,7 +283,7 @@ internal static class MemberVerbs
             await Task.Delay(PollInterval, api.Time, cancellation);
         }
 
-        throw new CliException($"{node.ApiAddress} has stopped, but {problem}");
+        throw new CliException($"{name} has stopped, but {problem}");
     }
 
     private static async Task ListAsync(ParseResult parsed, ApiClient api, CancellationToken cancellation)

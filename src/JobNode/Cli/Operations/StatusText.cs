@@ -59,12 +59,15 @@ internal static class StatusText
         ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null)
     {
         Verdict verdict = status.Verdict;
+        string leader = status.Leader is null
+            ? "none"
+            : status.Nodes.FirstOrDefault(node => node.Role == "leader")?.Name ?? status.Leader;
         List<IRenderable> parts =
         [
             new Message($"{verdict.Headline}. {verdict.Detail}", StyleOf(verdict)),
             .. verdict.Findings.Select(finding => new Message($"- {finding}")),
             new Text(""),
-            new Message($"leader  {status.Leader ?? "none"}, term {status.Term}, log index {status.AppliedIndex}"),
+            new Message($"leader  {leader}, term {status.Term}, log index {status.AppliedIndex}"),
             .. DescribeWork(status).Select(line => new Message(line)),
         ];
         if (!status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count)

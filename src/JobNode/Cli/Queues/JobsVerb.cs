@@ -109,7 +109,7 @@ internal static class JobsVerb
 
     private static IEnumerable<string> DetailLines(JobView job, List<JobHistoryEntry> history)
     {
-        string onNode = job.Node is null ? "" : $" on {job.Node}";
+        string onNode = job.Node is null ? "" : $" on {job.NodeName ?? job.Node}";
         string timeLeft = job.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "";
         string? starts = job.StartsInSeconds is { } start ? $"in {HumanFormat.Estimate(start)}" : null;
         List<(string Label, string? Value)> lines =

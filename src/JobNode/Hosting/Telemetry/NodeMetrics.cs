@@ -213,7 +213,7 @@ internal sealed class NodeMetrics : IDisposable
             view.WorkersWanted is { } wanted ? (Measurement<int>[])[new(wanted)] : []);
         Gauges("entries_behind", "Replication lag of each voter in log entries", () =>
             view.Describe().Nodes.Where(node => node is { Alive: true, EntriesBehind: not null }).Select(
-                node => new Measurement<long>(node.EntriesBehind!.Value, Tag("node", node.ApiAddress ?? node.Address))));
+                node => new Measurement<long>(node.EntriesBehind!.Value, Tag("node", node.Name!))));
         Gauges("quarantined_nodes", "Number of nodes quarantined for computing wrong results", () =>
             view.Totals is { } totals ? (Measurement<int>[])[new((int)totals.Quarantined)] : []);
         Gauge("differing_voters", "Number of voters whose state has diverged from the others", () =>
