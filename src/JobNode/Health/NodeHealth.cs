@@ -135,7 +135,7 @@ internal sealed partial class NodeHealth(
         Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds;
 
     private string ForkConflict =>
-        $"The log of {self.Api} has forked from the leader's, and may hold jobs that the other voters lack. So the cluster "
+        $"The log of {self.Name} has forked from the leader's, and may hold jobs that the other voters lack. So the cluster "
         + "accepts no jobs while that node runs. Keep its data, and see docs/recovery.md#a-log-has-forked.";
 
     public Member Describe()
