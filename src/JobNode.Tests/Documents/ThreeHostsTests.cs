@@ -1,0 +1,18 @@
+using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Documents;
+
+[SystemTest("ip")]
+[BinaryTest]
+public sealed class ThreeHostsTests
+{
+    [Fact]
+    public async Task The_readmes_line_on_three_hosts_serves_a_fourth_even_though_a_node_is_killed()
+    {
+        Needs.Namespaces("--net", "--mount", "--pid", "--mount-proc", "--fork");
+        Needs.Binary();
+
+        Assert.Contains("all 5 results are correct", await Shell.RunAsync("bash scripts/three-hosts.sh"));
+    }
+}
