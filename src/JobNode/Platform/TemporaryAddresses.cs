@@ -1,4 +1,5 @@
 using System.Net;
+using JobNode.Client.Platform;
 
 namespace JobNode.Platform;
 
@@ -12,7 +13,7 @@ internal static class TemporaryAddresses
     private const int TemporaryFlag = 1;
 
     /// <summary>Only Linux tells them from the others.</summary>
-    public static IPAddress[] List() => OperatingSystem.IsLinux() && File.Exists(Table) ? Parse(File.ReadLines(Table)) : [];
+    public static IPAddress[] List() => OperatingSystem.IsLinux() ? Parse(UserFiles.ReadPublic(Table).Split('\n')) : [];
 
     internal static IPAddress[] Parse(IEnumerable<string> lines) =>
     [

@@ -122,7 +122,7 @@ internal sealed class AddressLearner
     private string[] Update()
     {
         using Lock.Scope scope = _lock.EnterScope();
-        string[] local = LocalAddress.List();
+        string[] local = LocalAddress.Refresh();
         _choice.Update(local, NeedsNetwork);
         Apply();
         return local;

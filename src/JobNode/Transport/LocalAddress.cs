@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using JobNode.Platform;
 
@@ -14,27 +13,22 @@ internal static class LocalAddress
     /// <summary>A machine gives itself one of these while DHCP does not answer.</summary>
     private static readonly IPNetwork SelfAssigned = IPNetwork.Parse("169.254.0.0/16");
 
+    private static readonly AddressCache Cache = new(Rank, TimeProvider.System);
+
+    /// <summary>Says that the list may be outdated or empty, with the remedy; null if it is current.</summary>
+    public static string? Problem => Cache.Failure is { } failure
+        ? $"jobnode cannot list this machine's addresses: {failure}. Name the one that others reach with --advertise."
+        : null;
+
     public static bool IsMachineName(string host) => host.Equals(Environment.MachineName, StringComparison.OrdinalIgnoreCase);
 
     public static IPAddress Unmap(IPAddress address) => address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
 
     /// <summary>All except loopback. Those that other machines are most likely to reach come first.</summary>
-    public static string[] List()
-    {
-        IPAddress[] temporary = TemporaryAddresses.List();
-        return [.. NetworkInterface.GetAllNetworkInterfaces()
-            .Where(network => network is
-            {
-                OperationalStatus: OperationalStatus.Up or OperationalStatus.Unknown,
-                NetworkInterfaceType: not NetworkInterfaceType.Loopback,
-            })
-            .SelectMany(network => network.GetIPProperties().UnicastAddresses.Select(own => (own.Address, Network: network)))
-            .Where(own => !own.Address.IsIPv6LinkLocal)
-            .OrderBy(own => IsGuestBridge(own.Network) || SelfAssigned.Contains(own.Address) || temporary.Contains(own.Address))
-            .ThenBy(own => own.Address.AddressFamily == AddressFamily.InterNetworkV6)
-            .ThenBy(own => !HasGateway(own.Network))
-            .Select(own => own.Address.ToString())];
-    }
+    public static string[] List() => Cache.Get(AddressCache.MaxAge);
+
+    /// <summary>Like <see cref="List"/>, but with an address that has come a moment ago.</summary>
+    public static string[] Refresh() => Cache.Get(TimeSpan.Zero);
 
     /// <summary>Returns the host for the local end of an outgoing connection. A temporary address would not outlast a reboot, so
     /// a stable one in its subnet stands for it.</summary>
@@ -50,8 +44,16 @@ internal static class LocalAddress
         return Array.Find(List(), host => IPAddress.Parse(host).GetAddressBytes().AsSpan().StartsWith(subnet)) ?? $"{source}";
     }
 
-    private static bool HasGateway(NetworkInterface network) => network.GetIPProperties().GatewayAddresses.Count > 0;
+    private static string[] Rank()
+    {
+        IPAddress[] temporary = TemporaryAddresses.List();
+        return [.. NetworkInterfaces.ListAddresses()
+            .OrderBy(own => IsOnGuestBridge(own) || SelfAssigned.Contains(own.Address) || temporary.Contains(own.Address))
+            .ThenBy(own => own.Address.AddressFamily == AddressFamily.InterNetworkV6)
+            .ThenBy(own => !own.HasGateway)
+            .Select(own => own.Address.ToString())];
+    }
 
-    private static bool IsGuestBridge(NetworkInterface network) =>
-        !HasGateway(network) && Array.Exists(GuestBridges, prefix => network.Name.StartsWith(prefix, StringComparison.Ordinal));
+    private static bool IsOnGuestBridge(InterfaceAddress own) =>
+        !own.HasGateway && Array.Exists(GuestBridges, prefix => own.Interface.StartsWith(prefix, StringComparison.Ordinal));
 }
