@@ -36,7 +36,8 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
     /// <returns>Null if there was nothing to choose.</returns>
     internal static string? DescribeChoice(string[] hosts) => hosts switch
     {
-        [] => "this machine has no network address. Once it has one, 'jobnode invite' makes invitations for other machines.",
+        [] => LocalAddress.Problem
+            ?? "this machine has no network address. Once it has one, 'jobnode invite' makes invitations for other machines.",
         [_] => null,
         _ => $"this node advertises {hosts[0]}, but the machine also has {string.Join(", ", hosts[1..])}. To make the other "
             + "nodes use one of those, repeat this command with --advertise ADDRESS.",
