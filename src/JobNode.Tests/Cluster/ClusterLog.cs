@@ -16,7 +16,10 @@ internal sealed class ClusterLog(TimeProvider time)
 
     public IEnumerable<string> Format() => _lines.Select(line => line.ToString());
 
-    public ILoggerProvider ProviderFor(int node) => new NodeLogger(this, node);
+    /// <param name="node">The node that logs.</param>
+    /// <param name="onObserverFailed">Gets the exceptions that the node survives, but a test must not.</param>
+    public ILoggerProvider ProviderFor(int node, Action<Exception?> onObserverFailed) =>
+        new NodeLogger(this, node, onObserverFailed);
 
     /// <summary>Saves the log of a run with random faults that has failed, and returns the message for the test.</summary>
     public string SaveFailure(string test, int seed, string failure) =>
@@ -39,7 +42,7 @@ internal sealed class ClusterLog(TimeProvider time)
         public override string ToString() => $"{Time:HH:mm:ss.fff} {(Node is null ? "test  " : $"node {Node}")} {Text}";
     }
 
-    private sealed class NodeLogger(ClusterLog log, int node) : ILoggerProvider, ILogger
+    private sealed class NodeLogger(ClusterLog log, int node, Action<Exception?> onObserverFailed) : ILoggerProvider, ILogger
     {
         public ILogger CreateLogger(string categoryName) => this;
 
@@ -49,8 +52,14 @@ internal sealed class ClusterLog(TimeProvider time)
         public bool IsEnabled(LogLevel logLevel) => true;
 
         public void Log<TState>(
-            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        {
             log.Add(node, $"{logLevel}: {formatter(state, exception)} {exception}".TrimEnd());
+            if (eventId.Name == "LogObserverFailed")
+            {
+                onObserverFailed(exception);
+            }
+        }
 
         public void Dispose()
         {

@@ -341,7 +341,13 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         NetworkHooks hooks = _calm.Wrap(node, Network.HooksFor(PortOf(node)));
         KernelCatalog kernel = node == FaultyNode ? KernelCatalog.Create("scalar", new KernelFault(OneIn: 1)) : Kernel;
         WebApplication app = NodeApp.Create(_options[node], directory, kernel, Clock, hooks, _calm.FailureClock);
-        app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node));
+        app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node, failure =>
+        {
+            if (_nodes[node] is { Disk.HasPower: true })
+            {
+                Failures.Enqueue(failure);
+            }
+        }));
         app.Lifetime.ApplicationStopping.Register(() =>
         {
             if (_nodes[node] is not { Disk.HasPower: true } running || running.App != app)

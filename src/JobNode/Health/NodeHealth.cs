@@ -43,6 +43,7 @@ internal sealed partial class NodeHealth(
     SnapshotSchedule snapshots,
     ClusterMonitor monitor,
     LeaderDiscovery discovery,
+    ObserverLoop loop,
     TimeProvider time,
     ILogger<NodeHealth> logger) : BackgroundService
 {
@@ -125,7 +126,7 @@ internal sealed partial class NodeHealth(
     /// <summary>Current problems of this node, each with its remedy. Beside a halt, the others would be symptoms.</summary>
     public IReadOnlyList<string> Warnings => conditions.Halt is { } halt
         ? [halt.Reason]
-        : [.. FindWarnings(), .. credentials.Warnings,
+        : [.. FindWarnings(), .. credentials.Warnings, .. loop.Warnings,
             .. new[] { config.Warning, renewal.Warning, _keyWarning }.OfType<string>()];
 
     /// <summary>Only the leader knows that the queue is full (<see cref="QueueRoom.MarkLimitingVoters"/>).</summary>
@@ -149,7 +150,7 @@ internal sealed partial class NodeHealth(
         return member;
     }
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
     {
         long started = time.GetTimestamp();
         int slowSamples = 0;
@@ -157,9 +158,20 @@ internal sealed partial class NodeHealth(
         TimeSpan cpuTime = Environment.CpuUsage.TotalTime;
         var trimmer = new MemoryTrimmer(log, time);
         var warningAges = new Dictionary<string, int>();
-        Task measuring = Task.CompletedTask;
-        while (true)
+        return Task.WhenAll(
+            loop.RunAsync("check its health", SampleInterval, SampleAsync, stoppingToken),
+            loop.RunAsync("measure its disk", SampleInterval, MeasureDiskAsync, stoppingToken));
+
+        Task MeasureDiskAsync(CancellationToken token) => DedicatedThread.RunAsync(disk.Sample).WaitAsync(token);
+
+        Task SampleAsync(CancellationToken token)
         {
+            // This comes first, so that no failing measurement keeps the node from its restart.
+            if (log.Failure is { } error && lifetime.HaltReason is null)
+            {
+                OnLogFailed(error);
+            }
+
             memory.Sample();
             if (options.OwnsProcess)
             {
@@ -169,12 +181,6 @@ internal sealed partial class NodeHealth(
             if (time.GetElapsedTime(started) > FailureDisplayTime && !lifetime.WillRestart)
             {
                 lifetime.Failure = null;
-            }
-
-            if (measuring.IsCompleted)
-            {
-                await measuring;
-                measuring = DedicatedThread.RunAsync(disk.Sample);
             }
 
             bool isSlow = voters.IsVoter && stalls.WriteLatency > Journal.SlowWriteLatency;
@@ -190,12 +196,7 @@ internal sealed partial class NodeHealth(
                 LogWarning(logger, warning);
             }
 
-            if (log.Failure is { } error && lifetime.HaltReason is null)
-            {
-                OnLogFailed(error);
-            }
-
-            await Task.Delay(SampleInterval, time, stoppingToken);
+            return Task.CompletedTask;
         }
     }
 
@@ -255,6 +256,11 @@ internal sealed partial class NodeHealth(
         if ((address.Warning ?? claims.Warning) is { } misdirection)
         {
             yield return misdirection;
+        }
+
+        if (self.IsLearned && LocalAddress.Problem is { } unlisted)
+        {
+            yield return unlisted;
         }
 
         foreach (string reason in conditions.Warnings)

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using JobNode.Api;
 using JobNode.Platform;
+using JobNode.Runtime;
 
 namespace JobNode.Hosting;
 
@@ -9,7 +10,7 @@ namespace JobNode.Hosting;
 /// is serving earlier ones. They keep their share of the CPU.
 /// </summary>
 /// <remarks>Low rates and the log's threads are exempt: beside busy programs, the policy would halve their speed.</remarks>
-internal sealed class RequestThreads(TimeProvider time) : BackgroundService
+internal sealed class RequestThreads(ObserverLoop loop) : BackgroundService
 {
     private const int MinRequestsPerSecond = 1_000;
 
@@ -25,7 +26,9 @@ internal sealed class RequestThreads(TimeProvider time) : BackgroundService
 
         bool areAllNormal = true;
         long before = RequestMetrics.Total;
-        while (true)
+        await loop.RunAsync("set the policy of its threads", Interval, AdaptAsync, stoppingToken);
+
+        Task AdaptAsync(CancellationToken token)
         {
             long requests = RequestMetrics.Total;
             bool isBusy = requests - before >= MinRequestsPerSecond * Interval.TotalSeconds;
@@ -38,7 +41,7 @@ internal sealed class RequestThreads(TimeProvider time) : BackgroundService
                 areAllNormal = isSet && !isBusy;
             }
 
-            await Task.Delay(Interval, time, stoppingToken);
+            return Task.CompletedTask;
         }
     }
 }

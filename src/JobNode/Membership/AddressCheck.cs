@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -10,7 +11,7 @@ namespace JobNode.Membership;
 /// Checks on the leader that each node's advertised address leads back to it. Raft's messages show that for a voter that stores
 /// entries. Nothing else would show it for a spare, until it is needed.
 /// </summary>
-internal sealed class AddressCheck(ClusterMonitor monitor, VoterSet voters, AddressProbe probe, TimeProvider time)
+internal sealed class AddressCheck(ClusterMonitor monitor, VoterSet voters, AddressProbe probe, ObserverLoop loop)
     : ILeaderService
 {
     /// <summary>A large cluster takes longer to check, instead of loading its leader.</summary>
@@ -24,20 +25,23 @@ internal sealed class AddressCheck(ClusterMonitor monitor, VoterSet voters, Addr
 
     private static readonly TimeSpan RoundInterval = TimeSpan.FromSeconds(2);
 
-    public async Task RunAsync(CancellationToken leading)
+    public Task RunAsync(CancellationToken leading)
     {
         monitor.AddressProblems = [];
         Dictionary<(string Id, string Address), Target> targets = [];
-        for (long round = 0; ; round++)
+        long round = 0;
+        return loop.RunLaterAsync("check the other nodes' addresses", RoundInterval, CheckAsync, leading);
+
+        async Task CheckAsync(CancellationToken token)
         {
-            await Task.Delay(RoundInterval, time, leading);
+            round++;
             targets = monitor.Nodes.Where(NeedsCheck)
                 .Select(node => targets.GetValueOrDefault((node.Member.Id, node.Member.Address)) ?? new Target(node.Member))
                 .DistinctBy(target => target.Key)
                 .ToDictionary(target => target.Key);
             Target[] due =
                 [.. targets.Values.Where(target => target.Due <= round).OrderBy(target => target.Due).Take(ProbesPerRound)];
-            GreetReply?[] replies = await Task.WhenAll(due.Select(target => probe.GreetAsync(target.Node.Address, leading)));
+            GreetReply?[] replies = await Task.WhenAll(due.Select(target => probe.GreetAsync(target.Node.Address, token)));
             foreach ((Target target, GreetReply? reply) in due.Zip(replies))
             {
                 target.Problem = FindProblem(target.Node, voters.Contains(VoterName.Of(target.Node)), reply);

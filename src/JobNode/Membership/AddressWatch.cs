@@ -16,7 +16,7 @@ internal sealed class AddressWatch(
     NodeOptions options,
     BackgroundWriter writer,
     NodeLifetime lifetime,
-    TimeProvider time) : BackgroundService
+    ObserverLoop loop) : BackgroundService
 {
     /// <summary><c>--peers</c> may list hundreds of nodes.</summary>
     private const int MaxOthers = 8;
@@ -27,6 +27,9 @@ internal sealed class AddressWatch(
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
     private string? _recorded = options.PreferredHost;
+    private string _announced = self.Cluster;
+    private string[] _known = [];
+    private int _pollsUntilDial;
 
     /// <summary>The reason for <see cref="ConditionKind.NoAddress"/>; null if that does not apply.</summary>
     public string? DescribeWait()
@@ -45,32 +48,25 @@ internal sealed class AddressWatch(
     }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        self.IsLearned ? WatchAsync(stoppingToken) : Task.CompletedTask;
+        self.IsLearned ? loop.RunLaterAsync("follow its address", PollInterval, PollAsync, stoppingToken) : Task.CompletedTask;
 
-    private async Task WatchAsync(CancellationToken token)
+    private async Task PollAsync(CancellationToken token)
     {
-        string announced = self.Cluster;
-        string[] known = [];
-        long nextDial = 0;
-        using var polls = new PeriodicTimer(PollInterval, time);
-        for (long poll = 0; await polls.WaitForNextTickAsync(token); poll++)
+        string[] local = learner.Poll();
+        _pollsUntilDial = local.SequenceEqual(_known) ? Math.Max(0, _pollsUntilDial - 1) : 0;
+        _known = local;
+        if (learner.ConfirmedHost is null && _pollsUntilDial == 0 && await TryDialAsync(token))
         {
-            string[] local = learner.Poll();
-            nextDial = local.SequenceEqual(known) ? nextDial : poll;
-            known = local;
-            if (learner.ConfirmedHost is null && poll >= nextDial && await TryDialAsync(token))
-            {
-                nextDial = poll + PollsPerDial;
-            }
-
-            if (self.IsUsable && self.Cluster != announced)
-            {
-                announced = self.Cluster;
-                await Task.WhenAll(discovery.GreetOthers(token));
-            }
-
-            Record();
+            _pollsUntilDial = PollsPerDial;
         }
+
+        if (self.IsUsable && self.Cluster != _announced)
+        {
+            _announced = self.Cluster;
+            await Task.WhenAll(discovery.GreetOthers(token));
+        }
+
+        Record();
     }
 
     private async Task<bool> TryDialAsync(CancellationToken token) =>

@@ -2,6 +2,7 @@ using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
+using JobNode.Runtime;
 using JobNode.Transport;
 
 namespace JobNode.Membership;
@@ -18,31 +19,30 @@ internal sealed class NodeSearch(
     ReplicatedJobs jobs,
     AddressBook addresses,
     OwnAddresses self,
-    TimeProvider time) : BackgroundService
+    ObserverLoop loop) : BackgroundService
 {
     private const int GreetingsPerRound = 8;
 
     private static readonly TimeSpan RoundInterval = TimeSpan.FromSeconds(2);
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        while (true)
-        {
-            await Task.Delay(RoundInterval, time, stoppingToken);
-            if (!log.IsOpen || !voters.IsVoter)
-            {
-                continue;
-            }
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        loop.RunLaterAsync("search for nodes that have moved", RoundInterval, SearchAsync, stoppingToken);
 
-            if (discovery.IsSelf && addresses.MovedFrom is not null)
-            {
-                // If no voter has kept its address, a worker has nobody to ask.
-                await GreetSomeAsync(ListAbsent().Select(node => node.Address), stoppingToken);
-            }
-            else if (!voters.IsSoleVoter && monitor.SinceReport > RoundInterval)
-            {
-                await SearchVotersAsync(stoppingToken);
-            }
+    private async Task SearchAsync(CancellationToken token)
+    {
+        if (!log.IsOpen || !voters.IsVoter)
+        {
+            return;
+        }
+
+        if (discovery.IsSelf && addresses.MovedFrom is not null)
+        {
+            // If no voter has kept its address, a worker has nobody to ask.
+            await GreetSomeAsync(ListAbsent().Select(node => node.Address), token);
+        }
+        else if (!voters.IsSoleVoter && monitor.SinceReport > RoundInterval)
+        {
+            await SearchVotersAsync(token);
         }
     }
 

@@ -21,7 +21,7 @@ internal sealed class OwnAddressCheck(
     OwnAddresses self,
     NodeOptions options,
     NodeLifetime lifetime,
-    TimeProvider time) : BackgroundService
+    ObserverLoop loop) : BackgroundService
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
 
@@ -47,24 +47,23 @@ internal sealed class OwnAddressCheck(
         }
     }
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        while (IsNeeded)
-        {
-            await Task.Delay(Interval, time, stoppingToken);
-            GreetReply? reply = HasLeader ? null : await probe.GreetAsync(self.Cluster, stoppingToken);
-            if (reply is null || reply.Node == directory.NodeId)
-            {
-                _problem = null;
-                continue;
-            }
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        IsNeeded ? loop.RunLaterAsync("check its --advertise", Interval, CheckAsync, stoppingToken) : Task.CompletedTask;
 
-            string problem = AddressProbe.DescribeMisdirection(self.Cluster, reply);
-            _problem = problem;
-            if (reply.Address == self.Cluster)
-            {
-                lifetime.Fail(problem);
-            }
+    private async Task CheckAsync(CancellationToken token)
+    {
+        GreetReply? reply = HasLeader ? null : await probe.GreetAsync(self.Cluster, token);
+        if (reply is null || reply.Node == directory.NodeId)
+        {
+            _problem = null;
+            return;
+        }
+
+        string problem = AddressProbe.DescribeMisdirection(self.Cluster, reply);
+        _problem = problem;
+        if (reply.Address == self.Cluster)
+        {
+            lifetime.Fail(problem);
         }
     }
 }

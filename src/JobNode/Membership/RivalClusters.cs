@@ -28,6 +28,7 @@ internal sealed class RivalClusters(
     ClusterIdentity identity,
     OwnAddresses self,
     NodeLifetime lifetime,
+    ObserverLoop loop,
     TimeProvider time) : BackgroundService
 {
     private const string Manual = "docs/recovery.md#two-clusters";
@@ -35,9 +36,8 @@ internal sealed class RivalClusters(
     /// <summary>Hundreds of workers may call at once, and each of them calls again.</summary>
     private const int MaxCallers = 16;
 
-    private const int TicksPerPeerProbe = 4;
-
-    private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan CallbackInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan PeerProbeInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>A rival without a leader is forgotten after this much silence. One that had a leader is expected back.</summary>
     private static readonly TimeSpan RivalTtl = TimeSpan.FromSeconds(5);
@@ -46,6 +46,7 @@ internal sealed class RivalClusters(
     private readonly ConcurrentDictionary<string, string> _callers = new();
 
     private volatile Rival? _rival;
+    private long _peerProbes;
 
     /// <summary>The conflict that this node has found, with its remedy; null if none.</summary>
     public string? OwnConflict => _rival switch
@@ -57,6 +58,8 @@ internal sealed class RivalClusters(
 
     /// <summary>The conflict that this node or another voter has found; null if none.</summary>
     public string? Conflict => OwnConflict ?? FindReportedConflict();
+
+    private bool IsWorkingVoter => log.IsOpen && voters.IsVoter && lifetime.HaltReason is null;
 
     /// <param name="request">A greeting that this node has received.</param>
     /// <param name="clusterId">The caller's cluster; empty if it has none.</param>
@@ -70,26 +73,9 @@ internal sealed class RivalClusters(
         }
     }
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        using var ticks = new PeriodicTimer(TickInterval, time);
-        Task probing = Task.CompletedTask;
-        for (long tick = 1; await ticks.WaitForNextTickAsync(stoppingToken); tick++)
-        {
-            if (!log.IsOpen || !voters.IsVoter || lifetime.HaltReason is not null)
-            {
-                continue;
-            }
-
-            if (tick % TicksPerPeerProbe == 0 && probing.IsCompleted)
-            {
-                await probing;
-                probing = ProbeAbsentPeerAsync(tick / TicksPerPeerProbe, stoppingToken);
-            }
-
-            await CallBackAsync(stoppingToken);
-        }
-    }
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) => Task.WhenAll(
+        loop.RunLaterAsync("look for other clusters", CallbackInterval, CallBackAsync, stoppingToken),
+        loop.RunLaterAsync("greet its absent peers", PeerProbeInterval, ProbeAbsentPeerAsync, stoppingToken));
 
     private string? FindReportedConflict()
     {
@@ -106,9 +92,9 @@ internal sealed class RivalClusters(
     }
 
     /// <summary>Lets a node in the leader's <c>--peers</c> know of this cluster, unless an operator has removed it.</summary>
-    private async Task ProbeAbsentPeerAsync(long turn, CancellationToken token)
+    private async Task ProbeAbsentPeerAsync(CancellationToken token)
     {
-        if (voters.IsSoleVoter || !discovery.IsSelf)
+        if (!IsWorkingVoter || voters.IsSoleVoter || !discovery.IsSelf)
         {
             return;
         }
@@ -121,14 +107,14 @@ internal sealed class RivalClusters(
         ];
         if (absent.Length > 0)
         {
-            await discovery.GreetAsync(absent[turn % absent.Length], token);
+            await discovery.GreetAsync(absent[++_peerProbes % absent.Length], token);
         }
     }
 
     private async Task CallBackAsync(CancellationToken token)
     {
         Rival? known = _rival;
-        if (known is null && _callers.IsEmpty)
+        if (!IsWorkingVoter || (known is null && _callers.IsEmpty))
         {
             return;
         }

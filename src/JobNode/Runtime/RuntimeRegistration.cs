@@ -9,6 +9,7 @@ internal static class RuntimeRegistration
         .AddKeyedSingleton(FailureClockAttribute.ServiceKey, failureClock)
         .AddSingleton(new DebouncedClock(time))
         .AddSingleton<TimeProvider>(provider => provider.GetRequiredService<DebouncedClock>())
+        .AddSingleton<ObserverLoop>()
         .AddSingleton<NodeConditions>()
         .AddSingleton<NodeLifetime>();
 

@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Transport;
@@ -8,7 +9,8 @@ namespace JobNode.Transport;
 /// Takes what nodes say about addresses into the <see cref="AddressBook"/>. A claim that would cost a voter its address is tested
 /// first, and counts only if the node answers there.
 /// </summary>
-internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, TimeProvider time) : BackgroundService
+internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, ObserverLoop loop, TimeProvider time)
+    : BackgroundService
 {
     /// <summary>Claims are repeated with every heartbeat, so one that finds no room is only delayed.</summary>
     private const int MaxClaims = 64;
@@ -98,9 +100,14 @@ internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, T
     protected override Task ExecuteAsync(CancellationToken stoppingToken) => Parallel.ForEachAsync(
         _new.Reader.ReadAllAsync(stoppingToken),
         new ParallelOptions { MaxDegreeOfParallelism = MaxClaims, CancellationToken = stoppingToken },
-        TestAsync);
+        async (claim, token) =>
+        {
+            await loop.RunOnceAsync("test another node's address", _ => TestAsync(claim, token), token);
+            using Lock.Scope scope = _lock.EnterScope();
+            _open.Remove(claim);
+        });
 
-    private async ValueTask TestAsync(Claim claim, CancellationToken token)
+    private async Task TestAsync(Claim claim, CancellationToken token)
     {
         while (IsRepeated(claim))
         {
@@ -118,9 +125,6 @@ internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, T
 
             await Task.Delay(RetryDelay, time, token);
         }
-
-        using Lock.Scope scope = _lock.EnterScope();
-        _open.Remove(claim);
     }
 
     private bool IsRepeated(Claim claim)

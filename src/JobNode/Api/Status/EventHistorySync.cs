@@ -1,5 +1,6 @@
 using JobNode.Forwarding;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Api.Status;
@@ -9,8 +10,12 @@ namespace JobNode.Api.Status;
 /// history survives the loss of any node.
 /// </summary>
 internal sealed class EventHistorySync(
-    EventHistory history, BackgroundWriter writer, StatusView view, LeaderClient leaderClient, TimeProvider time)
-    : BackgroundService
+    EventHistory history,
+    BackgroundWriter writer,
+    StatusView view,
+    LeaderClient leaderClient,
+    ObserverLoop loop,
+    TimeProvider time) : BackgroundService
 {
     /// <summary>
     /// An incremental sync overlaps the last one by this much. Older entries have reached every node that has not just started.
@@ -47,48 +52,48 @@ internal sealed class EventHistorySync(
         int samples = 0;
         try
         {
-            while (true)
-            {
-                ClusterStatus status = view.Describe();
-                long now = time.GetUtcNow().ToUnixTimeSeconds() / 60;
-                if (minute.Minute != now)
-                {
-                    if (samples > 0)
-                    {
-                        history.Add(new EventHistoryData { Minutes = { minute } });
-                    }
-
-                    minute = new HistoryMinute { Minute = now };
-                    samples = 0;
-                }
-
-                // Without a leader, the counts are stale.
-                if (!status.Queue.LastKnown && status.Node.State is not "starting")
-                {
-                    minute.Pending = (ulong)status.Queue.Pending;
-                    minute.Running = (ulong)status.Queue.Running;
-                    minute.Completed = (ulong)status.Queue.Completed;
-                    minute.Nodes = view.Totals?.Alive ?? 0;
-
-                    // The rate is the running mean of the minute's samples.
-                    samples++;
-                    minute.Rate += (status.IterationsPerSecondNow - minute.Rate) / samples;
-                }
-
-                if (history.Version != saved || leaderClient.Address != leader)
-                {
-                    saved = history.Version;
-                    leader = leaderClient.Address;
-                    await SyncAsync(isFull: false, stoppingToken);
-                    writer.Post(history, history.Save);
-                }
-
-                await Task.Delay(SampleInterval, time, stoppingToken);
-            }
+            await loop.RunAsync("keep its history", SampleInterval, SampleAsync, stoppingToken);
         }
         finally
         {
             writer.Post(history, history.Save);
+        }
+
+        async Task SampleAsync(CancellationToken token)
+        {
+            ClusterStatus status = view.Describe();
+            long now = time.GetUtcNow().ToUnixTimeSeconds() / 60;
+            if (minute.Minute != now)
+            {
+                if (samples > 0)
+                {
+                    history.Add(new EventHistoryData { Minutes = { minute } });
+                }
+
+                minute = new HistoryMinute { Minute = now };
+                samples = 0;
+            }
+
+            // Without a leader, the counts are stale.
+            if (!status.Queue.LastKnown && status.Node.State is not "starting")
+            {
+                minute.Pending = (ulong)status.Queue.Pending;
+                minute.Running = (ulong)status.Queue.Running;
+                minute.Completed = (ulong)status.Queue.Completed;
+                minute.Nodes = view.Totals?.Alive ?? 0;
+
+                // The rate is the running mean of the minute's samples.
+                samples++;
+                minute.Rate += (status.IterationsPerSecondNow - minute.Rate) / samples;
+            }
+
+            if (history.Version != saved || leaderClient.Address != leader)
+            {
+                saved = history.Version;
+                leader = leaderClient.Address;
+                await SyncAsync(isFull: false, token);
+                writer.Post(history, history.Save);
+            }
         }
     }
 }

@@ -56,6 +56,7 @@ internal sealed partial class EventLog(
     OwnAddresses self,
     NodeOptions flags,
     EffectiveSettings settings,
+    ObserverLoop loop,
     TimeProvider time,
     ILogger<EventLog> logger) : BackgroundService
 {
@@ -68,16 +69,23 @@ internal sealed partial class EventLog(
     public void Add(HttpContext http, string action, string node = "") =>
         Add(new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{Caller.Of(http).Name} {action}"));
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        NodeStatus local = view.Describe().Node;
-        Add(new ClusterEvent(
-            EventKind.Started, time.GetUtcNow(), local.Id, $"{self.Name} has started with jobnode {local.Version}"));
+        bool hasStarted = false;
         StatusChangeDetector changes = new();
         VerdictChangeDetector verdicts = new();
         bool wasVoter = false;
-        while (true)
+        return loop.RunAsync("record events", PollInterval, PollAsync, stoppingToken);
+
+        async Task PollAsync(CancellationToken token)
         {
+            if (!hasStarted)
+            {
+                string text = $"{self.Name} has started with jobnode {BuildInfo.Version}";
+                Add(new ClusterEvent(EventKind.Started, time.GetUtcNow(), view.Describe().Node.Id, text));
+                hasStarted = true;
+            }
+
             // Workers watch only the voters. Otherwise each node's overhead would grow with the size of the cluster.
             bool isVoter = voters.IsVoter;
             if (isVoter != wasVoter)
@@ -86,7 +94,7 @@ internal sealed partial class EventLog(
                 changes = new StatusChangeDetector();
             }
 
-            ClusterStatus status = isVoter ? await view.DescribeAllAsync(stoppingToken) : view.Describe();
+            ClusterStatus status = isVoter ? await view.DescribeAllAsync(token) : view.Describe();
             foreach (ClusterEvent change in changes.Detect(status, time.GetUtcNow()))
             {
                 Add(change);
@@ -102,8 +110,7 @@ internal sealed partial class EventLog(
                 Add(new ClusterEvent(EventKind.Evicted, time.GetUtcNow(), Node: "", eviction));
             }
 
-            ReportData(local.Id);
-            await Task.Delay(PollInterval, time, stoppingToken);
+            ReportData(status.Node.Id);
         }
     }
 

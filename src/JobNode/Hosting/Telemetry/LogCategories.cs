@@ -44,6 +44,7 @@ internal static class LogCategories
         [typeof(JoinToken)] = "JobNode.Hosting.JoinToken",
         [typeof(NodeHealth)] = "JobNode.Cluster.NodeCondition",
         [typeof(NodeLifetime)] = "JobNode.Cluster.NodeLife",
+        [typeof(ObserverLoop)] = "JobNode.Cluster.NodeLife",
         [typeof(OtlpHandler)] = "JobNode.Hosting.Collector",
         [typeof(PeerListener)] = "JobNode.Hosting.PlainPort",
         [typeof(ProblemException)] = "JobNode.Api.ProblemException",

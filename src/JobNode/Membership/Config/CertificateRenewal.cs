@@ -26,15 +26,15 @@ internal sealed class CertificateRenewal(
     DataDirectory directory,
     OwnAddresses self,
     NodeOptions options,
+    ObserverLoop loop,
     TimeProvider time) : BackgroundService
 {
-    private const int FailuresBeforeWarning = 3;
+    private const int FailuresBeforeWarning = 4;
 
     private const string Expired =
         "This node has been away for so long that its certificate has expired. Run 'jobnode join' with a new invitation.";
 
     private static readonly TimeSpan Interval = TimeSpan.FromDays(1);
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
 
     /// <summary>There may be no leader until this node renews, as after its clock was corrected.</summary>
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(5);
@@ -80,7 +80,9 @@ internal sealed class CertificateRenewal(
 
         (DateTimeOffset At, string Names)? recorded = null;
         int failures = 0;
-        while (true)
+        await loop.RunAsync("renew its certificate", PollInterval, PollAsync, stoppingToken);
+
+        async Task PollAsync(CancellationToken token)
         {
             DateTimeOffset now = time.GetUtcNow();
             string[] hosts = Listening.HostsOf(options);
@@ -89,7 +91,7 @@ internal sealed class CertificateRenewal(
             {
                 try
                 {
-                    recorded = await RenewAndRecordAsync(credentials, hosts, now, stoppingToken) ? (now, names) : null;
+                    recorded = await RenewAndRecordAsync(credentials, hosts, now, token) ? (now, names) : null;
                     failures = 0;
                     Warning = null;
                 }
@@ -100,8 +102,6 @@ internal sealed class CertificateRenewal(
                     Warning = failures < FailuresBeforeWarning ? null : $"Cannot renew this node's certificate: {error.Message}";
                 }
             }
-
-            await Task.Delay(failures > 0 ? RetryDelay : PollInterval, time, stoppingToken);
         }
     }
 
