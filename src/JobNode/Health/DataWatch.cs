@@ -20,27 +20,39 @@ internal sealed class DataWatch(
     Rescue rescue,
     NodeOptions options,
     NodeLifetime lifetime,
-    TimeProvider time) : BackgroundService
+    ObserverLoop loop) : BackgroundService
 {
     /// <summary>Every heartbeat repeats the list.</summary>
     private const int MaxSetAside = 10;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
+    /// <summary>A hung disk must not hold up a shutdown.</summary>
+    private static readonly TimeSpan StopCheckTimeout = TimeSpan.FromMilliseconds(100);
+
     /// <summary>Which file has vanished; null until the node halts.</summary>
     private volatile string? _problem;
     private volatile string? _announced;
     private volatile IReadOnlyList<SetAsideData> _setAside = [];
+    private volatile bool _wasIntactAtStop;
+    private bool _isOnStandby;
 
     /// <summary>The newest folders that were set aside in the data directory.</summary>
     public IReadOnlyList<SetAsideData> SetAside => _setAside;
 
+    /// <summary>Whether the files were in place when the node was told to stop. Their owner may then delete them.</summary>
+    public bool WasIntactAtStop => _wasIntactAtStop;
+
     private bool HoldsJobs => log.IsOpen && directory.Voters.Names.Count > 0;
+
+    /// <summary>A backup that exists is kept current, or it would bring back jobs that have gone since.</summary>
+    private bool NeedsBackup => HoldsJobs && !_wasIntactAtStop && (rescue.Saved is not null || rescue.HasAnythingToSave);
 
     public override Task StartAsync(CancellationToken cancellationToken)
     {
         // A write into a deleted directory may fail before the next poll, and ask for a restart.
         lifetime.MayRestart = CheckFiles;
+        lifetime.OnStopRequested = CheckAtStop;
         return base.StartAsync(cancellationToken);
     }
 
@@ -49,7 +61,7 @@ internal sealed class DataWatch(
     public override async Task StopAsync(CancellationToken cancellationToken)
     {
         await base.StopAsync(cancellationToken);
-        if (!HoldsJobs || lifetime.WillRestart)
+        if (!HoldsJobs || lifetime.WillRestart || _wasIntactAtStop)
         {
             return;
         }
@@ -62,31 +74,40 @@ internal sealed class DataWatch(
         }
     }
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        loop.RunAsync("check its files", PollInterval, PollAsync, stoppingToken);
+
+    private async Task PollAsync(CancellationToken token)
     {
-        bool isOnStandby = false;
-        while (true)
+        // These calls can block on a hung disk, so keep them off the thread pool.
+        bool areInPlace = await DedicatedThread.RunAsync(Inspect).WaitAsync(token);
+        try
         {
-            // These calls can block on a hung disk, so keep them off the thread pool.
-            bool areInPlace = await DedicatedThread.RunAsync(Inspect).WaitAsync(stoppingToken);
             if (areInPlace && _problem is not null)
             {
                 lifetime.Restart("its files were missing for a while");
             }
-            else if (lifetime.HaltReason is not null && log.IsOpen && !isOnStandby)
+            else if (lifetime.HaltReason is not null && log.IsOpen && !_isOnStandby)
             {
-                isOnStandby = true;
                 await transfer.StandByAsync();
+                _isOnStandby = true;
             }
-
+        }
+        finally
+        {
             if (!areInPlace && rescue.IsDue)
             {
-                await DedicatedThread.RunAsync(SaveAndAnnounce).WaitAsync(stoppingToken);
+                await DedicatedThread.RunAsync(SaveAndAnnounce).WaitAsync(token);
             }
-
-            await Task.Delay(PollInterval, time, stoppingToken);
         }
     }
+
+    /// <summary>After <c>kill $pid; rm -rf $dir</c>, this has about a millisecond, so the shutdown waits for it. If it comes too
+    /// late or fails, the node saves a backup.</summary>
+    private void CheckAtStop() => Task.WaitAny(
+        [DedicatedThread.RunAsync(() => _wasIntactAtStop = _problem is null && FindLostFile() is null)], StopCheckTimeout);
+
+    private string? FindLostFile() => directory.FindLostFile() ?? log.FindLostFile() ?? jobs.FindLostFile();
 
     private bool Inspect()
     {
@@ -121,7 +142,7 @@ internal sealed class DataWatch(
             return true;
         }
 
-        if ((directory.FindLostFile() ?? log.FindLostFile() ?? jobs.FindLostFile()) is not { } lost)
+        if (FindLostFile() is not { } lost)
         {
             return true;
         }
@@ -138,7 +159,7 @@ internal sealed class DataWatch(
 
     private void SaveAndAnnounce()
     {
-        if (HoldsJobs)
+        if (NeedsBackup)
         {
             rescue.Save();
         }
@@ -159,6 +180,11 @@ internal sealed class DataWatch(
 
     private string Advise()
     {
+        if (_wasIntactAtStop)
+        {
+            return "It had already been told to stop, so it needs no backup.";
+        }
+
         var commands = new NodeCommands(options.StateFolders, directory.Root);
         bool lacksCredentials = options.IsEnrolled && NodeCredentials.Find(directory.Root) is null;
         bool mustJoin = lacksCredentials || (options.IsEnrolled && !DataDirectory.KnowsCluster(directory.Root));
@@ -170,20 +196,22 @@ internal sealed class DataWatch(
 
         bool isAlone = directory.Voters.Names.Count == 1;
         string next = isAlone ? "Unless the files return," : $"If the other voters have a leader, {restart}. Otherwise,";
+        const string AskOthers = "start them, and follow 'jobnode status' on one that has its data.";
         if (rescue.Saved is { } backup)
         {
             string restore = lacksCredentials
-                ? commands.Restore(backup.Name)
+                ? commands.Restore(backup.Path)
                 : "restore that backup as docs/recovery.md#files-were-deleted says";
-            string saved = $"It has saved {HumanFormat.Count(backup.Jobs, "job")} to {backup.Name} (index {backup.Index}).";
-            if (isAlone)
-            {
-                return $"{saved} {next} {restore}.";
-            }
+            string steps = isAlone
+                ? restore
+                : $"{AskOthers} If none has, or that names this node, {RescueFile.AdviseChoice(restore)}";
+            return $"{backup.Describe()} {next} {steps}.";
+        }
 
-            return $"{saved} {next} start them, and follow 'jobnode status' on one that has its data. If none has, or that names "
-                + "this node, restore a backup with the highest index on one node only, and let the others join it. To restore "
-                + $"this one, {restore}.";
+        if (!NeedsBackup)
+        {
+            string steps = isAlone ? "restart it, and follow what it then says." : AskOthers;
+            return $"It has no jobs, tokens or settings, so it needs no backup. {next} {steps}";
         }
 
         if (rescue.Failure is { } failure)

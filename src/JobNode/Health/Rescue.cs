@@ -17,11 +17,15 @@ internal sealed class Rescue(ReplicatedJobs jobs, ClusterIdentity cluster, NodeO
     private long _attemptedAt;
     private string? _name;
 
-    /// <summary>The backup under its full path; null while there is none.</summary>
-    public BackupSummary? Saved { get; private set; }
+    /// <summary>Null while there is no backup.</summary>
+    public RescueFile? Saved { get; private set; }
 
     /// <summary>Why the last attempt has failed, or null.</summary>
     public string? Failure { get; private set; }
+
+    /// <summary>False if the node has no jobs, tokens or settings. A new cluster would lack nothing then.</summary>
+    public bool HasAnythingToSave => jobs.Read(tables => tables.Jobs.Count > 0 || tables.Pauses.All.Count > 0
+        || tables.Config.Current is { Tokens.Count: > 0 } or { Settings.Count: > 0 });
 
     public bool IsDue => Failure is null || time.GetElapsedTime(_attemptedAt) >= RetryDelay;
 
@@ -30,7 +34,7 @@ internal sealed class Rescue(ReplicatedJobs jobs, ClusterIdentity cluster, NodeO
     public void Save()
     {
         using Lock.Scope scope = _saving.EnterScope();
-        if (Saved is not null && Saved.Index >= jobs.AppliedIndex && File.Exists(Saved.Name))
+        if (Saved is not null && Saved.Summary.Index >= jobs.AppliedIndex && File.Exists(Saved.Path))
         {
             return;
         }
@@ -61,11 +65,10 @@ internal sealed class Rescue(ReplicatedJobs jobs, ClusterIdentity cluster, NodeO
         _attemptedAt = time.GetTimestamp();
     }
 
-    private BackupSummary Write(string path)
+    private RescueFile Write(string path)
     {
         using FrozenStates.State state = jobs.Freeze(cluster.Id).State;
         DurableFile.Write(path, state.Write);
-        BackupSummary written = BackupSummary.Read(path) ?? throw new IOException("the backup was deleted at once");
-        return written with { Name = path };
+        return RescueFile.Read(path) ?? throw new IOException("the backup was deleted at once");
     }
 }

@@ -1,4 +1,5 @@
 using JobNode.Hashing.Kernels;
+using JobNode.Health;
 using JobNode.Hosting.Legacy;
 using JobNode.Membership;
 using JobNode.Platform;
@@ -111,7 +112,15 @@ internal static partial class NodeHost
                 return;
             }
 
+            bool hasSavedBackup = app.Services.GetRequiredService<Rescue>().Saved is not null;
             await run.PrepareRestartAsync();
+
+            // The files are back, so the node will outlive its backup. Only one that is newer than the record is ever offered.
+            if (hasSavedBackup && !signals.Stop.IsCancellationRequested && RecordWriter.Save(options) is { } problem)
+            {
+                run.Lifetime.Warn(problem);
+            }
+
             failure = run.Lifetime.Failure;
         }
     }

@@ -25,6 +25,9 @@ internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOption
     /// <summary>Asked before each restart, which would drop the jobs in memory.</summary>
     public Func<bool> MayRestart { get; set; } = () => true;
 
+    /// <summary>Called first when somebody asks for a shutdown. It must not block for long.</summary>
+    public Action OnStopRequested { get; set; } = () => { };
+
     /// <summary>Why this node cannot use its data, and the remedy; null if it can. A halted node serves no jobs.</summary>
     public string? HaltReason => conditions.Halt?.Reason;
 
@@ -45,6 +48,7 @@ internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOption
     {
         if (!Stopping.IsCancellationRequested)
         {
+            OnStopRequested();
             LogEnd(logger, reason);
             _stopping.Cancel();
         }

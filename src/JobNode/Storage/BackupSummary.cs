@@ -15,7 +15,7 @@ namespace JobNode.Storage;
 internal sealed record BackupSummary(string Name, string ClusterId, long Index, long TimeMs, long Jobs, ulong Finished)
 {
     /// <summary>False if this user may not read the file. Nothing but its name is known then.</summary>
-    private bool IsReadable { get; init; } = true;
+    public bool IsReadable { get; private init; } = true;
 
     /// <returns>Null if the file is gone, or does not begin as a backup does.</returns>
     public static BackupSummary? Read(string path)

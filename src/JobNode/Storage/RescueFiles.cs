@@ -25,9 +25,9 @@ internal sealed class RescueFiles(StateFolders folders, string dataDirectory)
         + now.UtcDateTime.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture)
         + $"-{RandomNumberGenerator.GetHexString(6, lowercase: true)}.backup";
 
-    /// <returns>The path of the last one that was saved from this time on, or null.</returns>
-    public string? FindLast(DateTime sinceUtc) =>
-        List(Prefix).Where(path => File.GetLastWriteTimeUtc(path) >= sinceUtc).MaxBy(File.GetLastWriteTimeUtc);
+    /// <param name="sinceUtc">When the node last started. It has outlived the earlier ones.</param>
+    public RescueFile? FindLast(DateTime sinceUtc) => List(Prefix).Where(path => File.GetLastWriteTimeUtc(path) >= sinceUtc)
+        .Select(RescueFile.Read).OfType<RescueFile>().MaxBy(file => file.SavedAt);
 
     /// <summary>Each may be the only copy of its jobs, so nothing deletes them. They must not fill the disk unnoticed either.
     /// </summary>
