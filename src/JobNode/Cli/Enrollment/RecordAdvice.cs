@@ -54,11 +54,11 @@ internal static class RecordAdvice
 
         if (new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt) is { } backup)
         {
-            return $"{lost} It has saved its memory to a backup. If no other voter has its data, restore one node only, and let "
-                + $"the others join it. To restore this one, {commands.Restore(backup)}.";
+            return $"{lost} {backup.Describe()} If no other voter has its data, "
+                + $"{RescueFile.AdviseChoice(commands.Restore(backup.Path))}.";
         }
 
-        return $"{lost} If no other voter has the jobs, leave it running until its log names a backup, and restore that or your "
-            + "own: see docs/recovery.md#files-were-deleted.";
+        return $"{lost} If no other voter has the jobs, leave it running until its log names a backup or says that it needs "
+            + "none. Restore that backup or your own: see docs/recovery.md#files-were-deleted.";
     }
 }
