@@ -21,16 +21,17 @@ services:
     <<: *node
     environment: {<<: *settings, JOBNODE_ADVERTISE: a}
     ports: ["127.0.0.1:5000:5000"]
-    volumes: ["a:/data"]
+    volumes: ["a:/data", "a-state:/var/lib/jobnode-state"]
   b:
     <<: *node
     environment: {<<: *settings, JOBNODE_ADVERTISE: b}
     ports: ["127.0.0.1:5010:5000"]
-    volumes: ["b:/data"]
+    volumes: ["b:/data", "b-state:/var/lib/jobnode-state"]
   c:
     <<: *node
     environment: {<<: *settings, JOBNODE_ADVERTISE: c}
     ports: ["127.0.0.1:5020:5000"]
-    volumes: ["c:/data"]
+    volumes: ["c:/data", "c-state:/var/lib/jobnode-state"]
 
-volumes: {a: , b: , c: }
+# A node whose /data is emptied saves its jobs to its state volume.
+volumes: {a: , b: , c: , a-state: , b-state: , c-state: }
