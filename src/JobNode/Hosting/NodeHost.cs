@@ -6,6 +6,7 @@ using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Hosting;
 

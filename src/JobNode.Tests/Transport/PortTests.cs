@@ -1,12 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
 using JobNode.Client.Settings;
-using JobNode.Hosting;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Support;
+using JobNode.Transport;
 
-namespace JobNode.Tests.Hosting;
+namespace JobNode.Tests.Transport;
 
 public sealed class PortTests
 {

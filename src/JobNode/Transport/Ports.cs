@@ -5,11 +5,10 @@ using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
-using JobNode.Transport;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
-namespace JobNode.Hosting;
+namespace JobNode.Transport;
 
 internal static class Ports
 {
