@@ -711,11 +711,11 @@ async function readCa(path) {
   return text;
 }
 
-/** Returns the SHA-256 of each certificate in a file. @param {string} path @returns {Promise<string[]>} */
-async function readFingerprints(path) {
+/** The fingerprint of a login's CA; empty if it has none. @param {string} folder @returns {Promise<string>} */
+async function readCluster(folder) {
   const { createHash } = await load("crypto");
-  const certificates = [...(await readIfPresent(path)).matchAll(/BEGIN CERTIFICATE-----([^-]+)-/g)];
-  return certificates.map(([, text]) => createHash("sha256").update(text, "base64").digest("hex"));
+  const certificates = [...(await readIfPresent(`${folder}/ca.pem`)).matchAll(/BEGIN CERTIFICATE-----([^-]+)-/g)];
+  return certificates.map(([, text]) => createHash("sha256").update(text, "base64").digest("hex")).join();
 }
 
 /** @param {string} name @returns {string} */
@@ -751,13 +751,25 @@ async function probeFor(source, event, ms, read) {
 const isDefaultOpen = async () =>
   await probeFor((await load("net")).connect(endpointOf(DEFAULT_NODE)), "connect", 250, () => true) ?? false;
 
-/** Sends no secret, and so accepts any certificate. @returns {Promise<boolean>} */
-async function isNodeAtDefault() {
-  for (const scheme of /** @type {const} */ (["http", "https"])) {
-    const request = (await load(scheme)).get(`${scheme}://${DEFAULT_NODE}/livez`, { agent: false, rejectUnauthorized: false });
-    if (await probeFor(request, "response", PROBE_MS, response => response.statusCode === 200)) return true;
-  }
-  return false;
+/**
+ * Sends no secret, and so accepts any certificate.
+ * @param {"http" | "https"} scheme @param {string} name @returns {Promise<boolean>}
+ */
+async function isLive(scheme, name) {
+  const request = (await load(scheme)).get({ ...endpointOf(name), path: "/livez", agent: false, rejectUnauthorized: false });
+  return await probeFor(request, "response", PROBE_MS, response => response.statusCode === 200) ?? false;
+}
+
+/**
+ * Returns the subject of the certificate at an address, unless a CA is given and has not signed it. No request is sent.
+ * @param {string} name @param {string} [ca] @returns {Promise<string | undefined>}
+ */
+async function fetchSubject(name, ca) {
+  const [{ connect }, { isIP }] = await Promise.all([load("tls"), load("net")]);
+  const { host, port } = endpointOf(name);
+  const options = { host, port, servername: isIP(host) ? "" : host, ca, autoSelectFamily: true };
+  const socket = connect({ ...options, rejectUnauthorized: Boolean(ca), checkServerIdentity: () => undefined });
+  return probeFor(socket, "secureConnect", PROBE_MS, () => socket.getPeerX509Certificate()?.subject ?? "");
 }
 
 /**
@@ -772,8 +784,14 @@ class Login {
   /** @type {string[]} */
   nodes = [];
   ca = "";
-  /** The addresses that the cluster does not know as its own, such as public ones. @type {string[]} */
-  #via = [];
+  /**
+   * The addresses that the cluster does not know as its own, such as public ones. Undefined for a login from before 0.28, which
+   * has only saved the address that it has used, as the first.
+   * @type {string[] | undefined}
+   */
+  #via;
+  /** @type {string[]} */
+  #local = [];
 
   /** @param {string} folder an absolute path @param {boolean} isOfUser */
   constructor(folder, isOfUser) {
@@ -781,16 +799,26 @@ class Login {
     this.isOfUser = isOfUser;
   }
 
-  /** @param {string} folder @param {boolean} isOfUser @returns {Promise<Login>} */
-  static async read(folder, isOfUser) {
+  /** @param {string} folder @param {boolean} isOfUser @param {NodeRecord[]} records @returns {Promise<Login>} */
+  static async read(folder, isOfUser, records) {
     const login = new Login((await load("path")).resolve(folder), isOfUser);
     login.nodes = (await readText(`${folder}/nodes`)).match(/\S+/g) ?? [];
     if (login.nodes.length === 0 || !areHttps(login.nodes)) {
       throw new TypeError(`${folder} has no list of HTTPS addresses. Run 'jobnode login' again, or 'jobnode logout'.`);
     }
     login.ca = await readCa(`${folder}/ca.pem`);
-    login.#via = (await readIfPresent(`${folder}/via`)).match(/\S+/g) ?? [];
+    const { existsSync } = await load("fs"), cluster = await readCluster(folder);
+    if (existsSync(`${folder}/via`) || existsSync(`${folder}/client`)) {
+      login.#via = (await readIfPresent(`${folder}/via`)).match(/\S+/g) ?? [];
+    }
+    login.#local = records.filter(record => isOfUser && record.cluster === cluster && record.kind === "node")
+      .map(record => record.listen.replace(/^(\*|0\.0\.0\.0|\[::\]):/, "127.0.0.1:"));
     return login;
+  }
+
+  /** This machine's own nodes come last. They are still in reach when it has lost or changed its network. @returns {string[]} */
+  get addresses() {
+    return [...this.nodes, ...this.#local];
   }
 
   /** A sentence for errors, since the user may have forgotten where the address came from. @returns {string} */
@@ -806,22 +834,18 @@ class Login {
   async isFor(names) {
     const urls = [...new Set(names.map(httpsUrlOf))], saved = this.nodes.map(httpsUrlOf);
     if (urls.every(url => saved.includes(url))) return true;
-    const found = await Promise.all(urls.map(url => this.fetchFingerprint(url)));
-    if (this.isOfUser) return found.some(Boolean);
-    return found.length === 1 && (await readFingerprints(`${this.folder}/node.pem`)).includes(found[0] ?? "");
+    if (this.isOfUser) return (await Promise.all(urls.map(url => fetchSubject(url, this.ca)))).some(Boolean);
+    return urls.length === 1 && await this.isNodeAt(urls[0]) === true;
   }
 
   /**
-   * Returns the SHA-256 of the certificate at an address, if this login's CA has signed it. No request is sent.
-   * @param {string} name @returns {Promise<string | undefined>}
+   * Whether this is the login of the node there; undefined if no node answers. This only chooses, and verifies nothing.
+   * @param {string} name @returns {Promise<boolean | undefined>}
    */
-  async fetchFingerprint(name) {
-    const [{ connect }, { isIP }] = await Promise.all([load("tls"), load("net")]);
-    const { host, port } = endpointOf(name);
-    const options = { host, port, servername: isIP(host) ? "" : host, ca: this.ca, autoSelectFamily: true };
-    const socket = connect({ ...options, checkServerIdentity: () => undefined });
-    return probeFor(
-      socket, "secureConnect", PROBE_MS, () => socket.getPeerCertificate().fingerprint256.replaceAll(":", "").toLowerCase());
+  async isNodeAt(name) {
+    const subject = await fetchSubject(name), { X509Certificate } = await load("crypto");
+    if (subject !== undefined) return subject === new X509Certificate(await readCa(`${this.folder}/node.pem`)).subject;
+    return await isLive("http", name) ? false : undefined;
   }
 
   /**
@@ -834,22 +858,26 @@ class Login {
     const saved = this.nodes, reached = [...saved, ...voters].filter(node => node && httpsUrlOf(node) === reporter);
     // A new leader may not know every address yet, and those that it knows may be out of reach.
     const kept = reached.length > 0 && voters.every(Boolean) ? [] : saved;
+    // The login may be read-only, or gone. The next client then learns the addresses again.
+    if (!this.#via) {
+      this.#via = saved.slice(0, 1).filter(node => !voters.includes(node));
+      await this.#save("via", this.#via).catch(() => {});
+    }
     const nodes = [...new Set([...reached, ...this.#via, ...voters, ...kept])].filter(Boolean).slice(0, MAX_SAVED_NODES);
     if (nodes[0] === saved[0] && nodes.length === saved.length && nodes.every(node => saved.includes(node))) return;
     this.nodes = nodes;
-    // The login may be read-only, or gone. The next client then learns the addresses again.
-    await this.#saveNodes().catch(() => {});
+    await this.#save("nodes", nodes).catch(() => {});
   }
 
-  /** @returns {Promise<void>} */
-  async #saveNodes() {
+  /** @param {string} name @param {string[]} nodes @returns {Promise<void>} */
+  async #save(name, nodes) {
     const { chmod, rename, rm, writeFile } = await load("fs/promises");
-    const temporary = `${this.folder}/nodes.${await newKey()}`;
+    const temporary = `${this.folder}/${name}.${await newKey()}`;
     try {
-      await writeFile(temporary, `${this.nodes.join("\n")}\n`, { flag: "wx", flush: true });
+      await writeFile(temporary, `${nodes.join("\n")}\n`, { flag: "wx", flush: true });
       // The folder is private. Its owner must be able to read what root has written.
       await chmod(temporary, 0o644);
-      if (await readCa(`${this.folder}/ca.pem`) === this.ca) await rename(temporary, `${this.folder}/nodes`);
+      if (await readCa(`${this.folder}/ca.pem`) === this.ca) await rename(temporary, `${this.folder}/${name}`);
     } finally {
       await rm(temporary, { force: true });
     }
@@ -859,13 +887,16 @@ class Login {
 /**
  * What this machine remembers about an enrolled node. The texts are empty if the file is damaged. `isPresent` says that this user
  * can read the node's credentials in `directory`.
- * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean }} NodeRecord
+ * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean, cluster?: string,
+ *   kind?: string }} NodeRecord
  */
 
 /** Finds the login for the addresses that the user has named, if any. All clients follow the same rules. */
 class LoginLookup {
   /** For errors: why a login that exists is not used. */
   hint = "";
+  /** The user's token may be for a recorded node, so another at its address gets it only if it asks for one. */
+  withholdsToken = false;
   #names;
   #hasCa;
   #data = variable("JOBNODE_DATA_DIR");
@@ -886,15 +917,15 @@ class LoginLookup {
   async find() {
     const [{ existsSync }, { resolve }] = await Promise.all([load("fs"), load("path")]);
     const named = this.#data && await realPathOf(this.#data);
-    const meant = (await readRecords()).filter(record => !named || record.directory === named);
-    const latest = [...new Map(meant.map(record => [record.listen, record])).values()];
+    const all = await readRecords(), meant = all.filter(record => !named || record.directory === named);
+    const latest = [...new Map(meant.map(record => [record.directory, record])).values()].reverse();
     // The nodes that scripts have deleted must not hide the machine's own.
     this.#records = latest.filter(each => latest.length === 1 || each.port === endpointOf(DEFAULT_NODE).port || !each.isDeleted);
     for await (const folder of this.#listFolders()) {
       if (!existsSync(`${folder}/nodes`)) continue;
       let reason = await this.#findObjection(folder);
       if (!reason) {
-        const login = await Login.read(folder, this.#ofUser.includes(folder));
+        const login = await Login.read(folder, this.#ofUser.includes(folder), all);
         if (await login.isFor(this.#names)) {
           await this.#warnOfOtherNode(login);
           return login;
@@ -923,8 +954,11 @@ class LoginLookup {
    */
   async #chooseRecords() {
     const { port } = endpointOf(this.#names[0] ?? DEFAULT_NODE), onPort = this.#records.filter(record => record.port === port);
-    if (this.#names.length > 0 || onPort.length === 1) return onPort;
-    if (this.#records.length !== 1) return [];
+    // Records with one address are of nodes that take turns there, or of cloned machines that share a home.
+    /** @param {NodeRecord[]} records */
+    const countAddresses = records => new Set(records.map(record => record.listen)).size;
+    if (this.#names.length > 0 || (onPort.length > 0 && countAddresses(onPort.filter(each => each.isPresent)) < 2)) return onPort;
+    if (countAddresses(this.#records) !== 1) return [];
     const hasOtherDefault = !this.#data && ((await listIfPresent("jobnode-data")).length > 0 || await isDefaultOpen());
     return hasOtherDefault ? [] : this.#records;
   }
@@ -944,33 +978,45 @@ class LoginLookup {
         return "it belongs to another user, and JOBNODE_DATA_DIR does not name it";
       }
     }
-    for (const other of this.#records.filter(record => record.isPresent).map(record => `${record.directory}/credentials`)) {
-      const isElsewhere = await realPathOf(other) !== await realPathOf(folder);
-      if (isElsewhere && await readIfPresent(`${other}/nodes`) === await readText(`${folder}/nodes`)) {
-        return "this machine has recorded another node at its address";
-      }
+    const nodes = await readText(`${folder}/nodes`), recorded = [];
+    for (const { directory } of this.#records.filter(record => record.isPresent && !this.#data)) {
+      const other = `${directory}/credentials`;
+      if (await readIfPresent(`${other}/nodes`) === nodes) recorded.push(await realPathOf(other));
     }
-    return undefined;
+    if (recorded.length === 0) return undefined;
+    // A record may be stale, so the node that answers decides.
+    const login = await Login.read(folder, false, []), isOwn = await login.isNodeAt(login.nodes[0]);
+    if (isOwn === undefined && !recorded.includes(await realPathOf(folder))) {
+      return "this machine has recorded another node at its address";
+    }
+    return isOwn === false ? "another node answers at its address" : undefined;
   }
 
-  /** If a recorded node is meant, whatever answers at the default address without TLS is another. @returns {Promise<void>} */
+  /**
+   * If a recorded node is meant but has no login, only a node without TLS can still be used in its place.
+   * @returns {Promise<void>}
+   */
   async #requireNoRecord() {
+    const chosen = await this.#chooseRecords(), isOnDefault = chosen[0]?.port === endpointOf(DEFAULT_NODE).port;
+    this.withholdsToken = isOnDefault && !this.#data && await isLive("http", DEFAULT_NODE);
+    if (this.withholdsToken) return;
     const directories = this.#records.map(record => record.directory).filter(Boolean).join(" and ");
     const reason = ` ${this.hint}`.trimEnd();
     if (directories) {
       this.hint = `This machine's records name ${directories}. To use such a node, set JOBNODE_DATA_DIR to it.${reason}`;
     }
-    for (const { port } of await this.#chooseRecords()) {
+    for (const { port } of chosen.slice(0, 1)) {
       this.hint = `This machine's node on port ${port} has no credentials that this user can read. `
         + `'jobnode status' says what to do.${reason}`;
-      if (this.#data || port === endpointOf(DEFAULT_NODE).port) throw new Error(this.hint);
+      if (this.#data || isOnDefault) throw new Error(this.hint);
     }
   }
 
   /** @param {Login} login @returns {Promise<void>} */
   async #warnOfOtherNode(login) {
     if (this.#names.length > 0 || this.#data || login.nodes.join() === DEFAULT_NODE || !await isDefaultOpen()) return;
-    if (await isNodeAtDefault() && !await login.fetchFingerprint(DEFAULT_NODE)) {
+    const isLiveNode = await isLive("http", DEFAULT_NODE) || await isLive("https", DEFAULT_NODE);
+    if (isLiveNode && !await fetchSubject(DEFAULT_NODE, login.ca)) {
       warn(`the node at ${DEFAULT_NODE} is not used. ${login.origin}`);
     }
   }
@@ -1015,10 +1061,11 @@ async function readRecord(path, port) {
   const [, head = "", directory = ""] = /^(.*?)\ndata-dir (.*)\n$/s.exec(await readIfPresent(path)) ?? [];
   const isDamaged = !(await load("path")).isAbsolute(directory) || directory.includes("\0");
   if (isDamaged) return { port, listen: "", directory: "", isPresent: false };
-  const { listen, cluster, machine, mount = "" } = Object.fromEntries(head.split("\n").map(line => line.split(/ (.*)/)));
+  const { listen, cluster, kind, machine, mount = "" } = Object.fromEntries(head.split("\n").map(line => line.split(/ (.*)/)));
   if (!path.startsWith(`${MACHINE_RECORDS}/`) && machine !== await readMachineId()) return undefined;
-  const isPresent = (await readFingerprints(`${directory}/credentials/ca.pem`)).join() === cluster;
-  return { port, listen, directory: await realPathOf(directory), isPresent, isDeleted: await isDeleted(directory, mount) };
+  const record = { port, listen, cluster, kind, directory: await realPathOf(directory) };
+  const isPresent = await readCluster(`${directory}/credentials`) === cluster;
+  return { ...record, isPresent, isDeleted: await isDeleted(directory, mount) };
 }
 
 /**
@@ -1311,6 +1358,8 @@ async function send(fetcher, url, timeoutMs, { blocks, isText, signal, ...option
 class Http {
   /** @type {Login | undefined} */
   login;
+  /** Whether the token is sent only once a node has asked for one. */
+  withholdsToken = false;
   /** The origins of the addresses that the user has named. @type {string[]} */
   #named;
   /** @type {string | undefined} */
@@ -1338,7 +1387,7 @@ class Http {
   /** @returns {{ headers: [string, string][], ca?: string, named: string[], checksName: boolean }} */
   get credentials() {
     const trust = { ca: this.#ca, named: this.#named, checksName: !this.login };
-    return { headers: this.#token ? [["Authorization", `Bearer ${this.#token}`]] : [], ...trust };
+    return { headers: this.#token && !this.withholdsToken ? [["Authorization", `Bearer ${this.#token}`]] : [], ...trust };
   }
 
   /** Reads the token and the CA, before the first request. */
@@ -1377,7 +1426,7 @@ class Http {
     /** @type {Fetcher} */
     const fetcher = (target, init) => this.#fetch(target, init, isFresh);
     for (let target = url, redirects = 0, redirectStatus = 0, maySendToken = true; ;) {
-      const token = this.#token;
+      const token = this.withholdsToken ? undefined : this.#token;
       const authorized = [...headers, ...maySendToken ? this.credentials.headers : []];
       const answer = await send(fetcher, target, timeoutMs, { ...options, headers: authorized }).catch(error => {
         if (isFresh || error?.cause?.message !== "unexpected redirect") throw error;
@@ -1401,6 +1450,7 @@ class Http {
         throw redirectError(redirectStatus, target, "the token is not sent to another origin");
       }
       if (status !== 401) return answer;
+      this.withholdsToken = false;
       await this.#reloadToken();
       if (this.#token === token) return answer;
     }
@@ -1686,10 +1736,11 @@ class Connection {
     const lookup = new LoginLookup(this.#names, this.#hasCa), { http } = this.#nodes;
     const login = http.login ?? await lookup.find();
     if (login && !http.login) {
-      const given = this.#listGiven(login.nodes, "https:");
+      const given = this.#listGiven(login.addresses, "https:");
       this.#nodes = new Nodes(given, await http.withLogin(login, this.#names.length > 0 || !login.isOfUser ? given : []));
     }
     this.#hint = login ? "" : lookup.hint;
+    http.withholdsToken = lookup.withholdsToken;
   }
 
   /** @param {Nodes} nodes @param {string} reporter @param {Membership} status @returns {Promise<void>} */
@@ -1698,7 +1749,7 @@ class Connection {
     const { login } = nodes.http;
     if (!login?.isOfUser) return;
     await login.follow(reporter, status);
-    nodes.given = this.#listGiven(login.nodes, "https:");
+    nodes.given = this.#listGiven(login.addresses, "https:");
   }
 
   /** What a worker thread needs to send requests of its own. */
@@ -1883,7 +1934,8 @@ class Connection {
     const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
     const text = `${node} is unreachable (${messageOf(cause).trim()}).${hint}${this.#origin}`;
     if (!this.#nodes.http.login?.isOfUser) return text;
-    return `${text} If all its addresses have changed, run 'jobnode login' with an invitation from 'jobnode invite client'.`;
+    return `${text} If all its addresses have changed, run 'jobnode login' with an invitation from `
+      + "'jobnode invite client NAME --scopes SCOPE,SCOPE'.";
   }
 }
 

@@ -472,8 +472,18 @@ class _Login:
         if not self.nodes or not _are_https(self.nodes):
             raise ValueError(f"{folder} has no list of HTTPS addresses. Run 'jobnode login' again, or 'jobnode logout'.")
         self.ca = _read_ca(folder / "ca.pem")
-        # The addresses that the cluster does not know as its own, such as public ones.
-        self._via = _read_if_present(folder / "via").split()
+        # The addresses that the cluster does not know as its own, such as public ones. None for a login from before 0.28, which
+        # has only saved the address that it has used, as the first.
+        is_known = (folder / "via").exists() or (folder / "client").exists()
+        self._via = _read_if_present(folder / "via").split() if is_known else None
+        cluster = _read_cluster(folder)
+        own = [record for record in _read_records() if is_of_user and record.cluster == cluster and record.kind == "node"]
+        self._local = [re.sub(r"^(\*|0\.0\.0\.0|\[::\]):", "127.0.0.1:", record.listen) for record in own]
+
+    @property
+    def addresses(self) -> list[str]:
+        """This machine's own nodes come last. They are still in reach when it has lost or changed its network."""
+        return list(dict.fromkeys(self.nodes + self._local))
 
     @property
     def origin(self) -> str:
@@ -488,18 +498,14 @@ class _Login:
         if urls <= {_url(node, "https").lower() for node in self.nodes}:
             return True
         if self.is_of_user:
-            return any(self.fetch_certificate(url) for url in urls)
-        return len(urls) == 1 and self.fetch_certificate(urls.pop()) in _read_certificates(self.folder / "node.pem")
+            return any(_fetch_certificate(url, self.ca) for url in urls)
+        return len(urls) == 1 and self.is_node_at(urls.pop()) is True
 
-    def fetch_certificate(self, url: str) -> bytes | None:
-        """Returns the certificate at an address, if this login's CA has signed it. No request is sent."""
-        _, host, port = _origin_of(url)
-        try:
-            with _connect((host or "", port), _PROBE_SECONDS, None) as plain:
-                with _tls_context(self.ca, checks_name=False).wrap_socket(plain, server_hostname=host) as secure:
-                    return secure.getpeercert(binary_form=True)
-        except OSError:
-            return None
+    def is_node_at(self, url: str) -> bool | None:
+        """Whether this is the login of the node there; None if no node answers. This only chooses, and verifies nothing."""
+        if certificate := _fetch_certificate(url, None):
+            return _common_name_of(certificate) in map(_common_name_of, _read_certificates(self.folder / "node.pem"))
+        return False if _is_live(url, over_tls=False) else None
 
     def follow(self, reporter: str, status: dict[str, Any]) -> None:
         """Saves the current voters in place of the earlier ones. The address that has just answered comes first."""
@@ -509,11 +515,16 @@ class _Login:
         reached = [node for node in self.nodes + voters if node and _url(node, "https") == reporter]
         # A new leader may not know every address yet, and those that it knows may be out of reach.
         kept = [] if reached and all(voters) else self.nodes
+        if self._via is None:
+            self._via = [node for node in self.nodes[:1] if node not in voters]
+            self._save("via", self._via)
         nodes = [node for node in dict.fromkeys(reached + self._via + voters + kept) if node][:_MAX_SAVED_NODES]
-        if nodes[0] == self.nodes[0] and set(nodes) == set(self.nodes):
-            return
-        self.nodes = nodes
-        temporary = self.folder / f"nodes.{uuid.uuid4().hex}"
+        if nodes[0] != self.nodes[0] or set(nodes) != set(self.nodes):
+            self.nodes = nodes
+            self._save("nodes", nodes)
+
+    def _save(self, name: str, nodes: list[str]) -> None:
+        temporary = self.folder / f"{name}.{uuid.uuid4().hex}"
         # The login may be read-only, or gone. The next client then learns the addresses again.
         with contextlib.suppress(OSError), contextlib.ExitStack() as cleanup:
             cleanup.callback(temporary.unlink, missing_ok=True)
@@ -524,7 +535,7 @@ class _Login:
             # The folder is private. Its owner must be able to read what root has written.
             temporary.chmod(0o644)
             if _read_ca(self.folder / "ca.pem") == self.ca:
-                temporary.replace(self.folder / "nodes")
+                temporary.replace(self.folder / name)
 
 
 @dataclass(frozen=True)
@@ -536,6 +547,7 @@ class _Record:
     cluster: str = ""
     directory: str = ""
     mount: str = ""
+    kind: str = ""
 
     @property
     def folder(self) -> Path:
@@ -543,8 +555,7 @@ class _Record:
 
     @property
     def is_present(self) -> bool:
-        fingerprints = ",".join(hashlib.sha256(ca).hexdigest() for ca in _read_certificates(self.folder / "ca.pem"))
-        return bool(self.cluster) and fingerprints == self.cluster
+        return bool(self.cluster) and _read_cluster(self.folder) == self.cluster
 
     @property
     def is_deleted(self) -> bool:
@@ -568,6 +579,8 @@ class _LoginLookup:
         self._working = Path("jobnode-data/credentials")
         # For errors: why a login that exists is not used.
         self.hint = ""
+        # The user's token may be for a recorded node, so another at its address gets it only if it asks for one.
+        self.withholds_token = False
 
     def find(self) -> _Login | None:
         for folder in self._list_folders():
@@ -590,7 +603,7 @@ class _LoginLookup:
     def _records(self) -> list[_Record]:
         named = self._data and os.path.realpath(self._data)
         meant = [each for each in _read_records() if not named or (each.directory and os.path.realpath(each.directory) == named)]
-        latest = {record.listen: record for record in meant}.values()
+        latest = list({record.directory: record for record in meant}.values())[::-1]
         # The nodes that scripts have deleted must not hide the machine's own.
         return [each for each in latest if len(latest) == 1 or each.port == _port_of(_DEFAULT_NODE) or not each.is_deleted]
 
@@ -605,9 +618,11 @@ class _LoginLookup:
         """Without an address: the node on the default port, or else the only one. A script's own node comes before the latter."""
         port = _port_of(self._names[0] if self._names else _DEFAULT_NODE)
         on_port = [record for record in self._records if record.port == port]
-        if self._names or len(on_port) == 1:
+        # Records with one address are of nodes that take turns there, or of cloned machines that share a home.
+        if self._names or (on_port and len({record.listen for record in on_port if record.is_present}) <= 1):
             return on_port
-        if len(self._records) == 1 and (self._data or not (glob.glob("jobnode-data/*") or _is_default_open())):
+        is_only_node = len({record.listen for record in self._records}) == 1
+        if is_only_node and (self._data or not (glob.glob("jobnode-data/*") or _is_default_open())):
             return self._records
         return []
 
@@ -623,27 +638,38 @@ class _LoginLookup:
         if folder == self._working and not self._data:
             if not {folder.parent.lstat().st_uid, folder.lstat().st_uid} <= _trusted_users():
                 return "it belongs to another user, and JOBNODE_DATA_DIR does not name it"
-        others = [record.folder for record in self._records if record.is_present and not record.folder.samefile(folder)]
-        if any(_read_if_present(other / "nodes") == _read_text(folder / "nodes") for other in others):
+        nodes = _read_text(folder / "nodes")
+        present = [record.folder for record in self._records if record.is_present and not self._data]
+        if not (recorded := [other for other in present if _read_if_present(other / "nodes") == nodes]):
+            return None
+        # A record may be stale, so the node that answers decides.
+        login = _Login(folder, is_of_user=False)
+        is_own = login.is_node_at(_url(login.nodes[0], "https"))
+        if is_own is None and not any(map(folder.samefile, recorded)):
             return "this machine has recorded another node at its address"
-        return None
+        return "another node answers at its address" if is_own is False else None
 
     def _require_no_record(self) -> None:
-        """If a recorded node is meant, whatever answers at the default address without TLS is another."""
+        """If a recorded node is meant but has no login, only a node without TLS can still be used in its place."""
+        chosen, default_port = self._choose_records(), _port_of(_DEFAULT_NODE)
+        if chosen and chosen[0].port == default_port and not self._data and _is_live(_DEFAULT_NODE, over_tls=False):
+            self.withholds_token = True
+            return
         reason = f" {self.hint}".rstrip()
         if directories := " and ".join(record.directory for record in self._records if record.directory):
             self.hint = f"This machine's records name {directories}. To use such a node, set JOBNODE_DATA_DIR to it.{reason}"
-        for record in self._choose_records():
+        for record in chosen[:1]:
             self.hint = (
                 f"This machine's node on port {record.port} has no credentials that this user can read. "
                 f"'jobnode status' says what to do.{reason}")
-            if self._data or record.port == _port_of(_DEFAULT_NODE):
+            if self._data or record.port == default_port:
                 raise OSError(self.hint)
 
     def _warn_of_other_node(self, login: _Login) -> None:
         if self._names or self._data or login.nodes == [_DEFAULT_NODE] or not _is_default_open():
             return
-        if _is_node_at_default() and not login.fetch_certificate(_url(_DEFAULT_NODE, "https")):
+        is_node = _is_live(_DEFAULT_NODE, over_tls=False) or _is_live(_DEFAULT_NODE, over_tls=True)
+        if is_node and not _fetch_certificate(_url(_DEFAULT_NODE, "https"), login.ca):
             _warn(f"the node at {_DEFAULT_NODE} is not used. {login.origin}")
 
 
@@ -690,7 +716,13 @@ def _read_record(path: str, port: int) -> _Record | None:
         return _Record(port)
     if not path.startswith(f"{_MACHINE_RECORDS}/") and fields.get("machine") != _machine_id():
         return None
-    return _Record(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1], fields.get("mount", ""))
+    listen, cluster, mount, kind = (fields.get(name, "") for name in ("listen", "cluster", "mount", "kind"))
+    return _Record(port, listen, cluster, directory[:-1], mount, kind)
+
+
+def _read_cluster(folder: Path) -> str:
+    """The fingerprint of a login's CA."""
+    return ",".join(hashlib.sha256(ca).hexdigest() for ca in _read_certificates(folder / "ca.pem"))
 
 
 def _machine_id() -> str:
@@ -718,18 +750,41 @@ def _is_default_open() -> bool:
         return probe.connect_ex(("127.0.0.1", _port_of(_DEFAULT_NODE))) == 0
 
 
-def _is_node_at_default() -> bool:
-    """Sends no secret, and so accepts any certificate."""
-    anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    anybody.check_hostname = False
-    anybody.verify_mode = ssl.CERT_NONE
-    plain = http.client.HTTPConnection(_DEFAULT_NODE, timeout=_PROBE_SECONDS)
-    for connection in plain, http.client.HTTPSConnection(_DEFAULT_NODE, timeout=_PROBE_SECONDS, context=anybody):
-        with contextlib.suppress(*_TRANSPORT_ERRORS), contextlib.closing(connection):
-            connection.request("GET", "/livez")
-            if connection.getresponse().status == 200:
-                return True
+def _trust_anybody() -> ssl.SSLContext:
+    """For probes, which send no secret."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def _is_live(name: str, over_tls: bool) -> bool:
+    _, host, port = _origin_of(_url(name, "https"))
+    connection = http.client.HTTPConnection(host or "", port, timeout=_PROBE_SECONDS)
+    if over_tls:
+        connection = http.client.HTTPSConnection(host or "", port, timeout=_PROBE_SECONDS, context=_trust_anybody())
+    with contextlib.suppress(*_TRANSPORT_ERRORS), contextlib.closing(connection):
+        connection.request("GET", "/livez")
+        return connection.getresponse().status == 200
     return False
+
+
+def _fetch_certificate(url: str, ca: str | None) -> bytes | None:
+    """Returns the certificate at an address, unless a CA is given and has not signed it. No request is sent."""
+    _, host, port = _origin_of(url)
+    context = _tls_context(ca, checks_name=False) if ca else _trust_anybody()
+    try:
+        with _connect((host or "", port), _PROBE_SECONDS, None) as plain:
+            with context.wrap_socket(plain, server_hostname=host) as secure:
+                return secure.getpeercert(binary_form=True)
+    except OSError:
+        return None
+
+
+def _common_name_of(certificate: bytes) -> bytes:
+    """A node's name outlasts a renewal. In DER, it follows the issuer's, after its OID (2.5.4.3), a tag and a length."""
+    parts = certificate.split(b"\x06\x03\x55\x04\x03")
+    return parts[2][2:2 + parts[2][1]] if len(parts) > 2 else b""
 
 
 # ---- Requests ----
@@ -744,6 +799,8 @@ class _Http:
     def __init__(self, token: str | None, ca_file: str | os.PathLike[str] | None, named: list[str]) -> None:
         self._named = set(map(_origin_of, named))
         self.login: _Login | None = None
+        # Whether the token is sent only once a node has asked for one.
+        self.withholds_token = False
         self._token_file = ""
         if token is None:
             file = _variable("JOBNODE_TOKEN_FILE")
@@ -777,7 +834,7 @@ class _Http:
         start = body.tell() if body else 0
         origin, redirects, status, may_send_token = _origin_of(url), 0, 0, True
         while True:
-            token = self._token
+            token = None if self.withholds_token else self._token
             authorization = {"Authorization": f"Bearer {token}"} if token and may_send_token else {}
             blocks = iter(functools.partial(body.read, 1 << 16), b"") if body else None
             request = urllib.request.Request(url, blocks, {**headers, **authorization}, method=method)
@@ -796,6 +853,7 @@ class _Http:
                     raise _redirect_error(status, url, "the token is not sent to another origin") from None
                 else:
                     if rejection.code == 401:
+                        self.withholds_token = False
                         self._reload_token()
                     if rejection.code != 401 or self._token == token:
                         raise
@@ -1082,8 +1140,9 @@ class _Connection:
         lookup, http = _LoginLookup(self._names, self._has_ca), self._nodes.http
         login = http.login or lookup.find()
         self._hint = "" if login else lookup.hint
+        http.withholds_token = lookup.withholds_token
         if login and not http.login:
-            given = [_url(name, "https") for name in self._names or login.nodes]
+            given = [_url(name, "https") for name in self._names or login.addresses]
             self._nodes = _Nodes(given, http.with_login(login, given if self._names or not login.is_of_user else []))
 
     def _learn(self, nodes: _Nodes, reporter: str, status: dict[str, Any]) -> None:
@@ -1092,7 +1151,7 @@ class _Connection:
         login = nodes.http.login
         if login and login.is_of_user:
             login.follow(reporter, status)
-            nodes.given = [_url(name, "https") for name in self._names or login.nodes]
+            nodes.given = [_url(name, "https") for name in self._names or login.addresses]
 
     def _choose_failure(self, failures: dict[str, Exception]) -> Exception:
         """Returns the most telling of the addresses' failures, and of equal ones the first."""
@@ -1113,7 +1172,8 @@ class _Connection:
         text = f"{node} is unreachable ({reason}).{_tls_hint(reason)}{self._origin}"
         login = self._nodes.http.login
         if login and login.is_of_user:
-            text += " If all its addresses have changed, run 'jobnode login' with an invitation from 'jobnode invite client'."
+            text += (" If all its addresses have changed, run 'jobnode login' with an invitation from "
+                     "'jobnode invite client NAME --scopes SCOPE,SCOPE'.")
         return text
 
     def _find_lasting_outage(self, queued_at: float) -> Exception | None:

@@ -10,7 +10,7 @@ internal sealed record ConnectionSettings
 
     public string? Token { get; init; }
 
-    /// <summary>Reads the token's file again. Null if the token did not come from a file that can be read twice.</summary>
+    /// <summary>Supplies the token after a 401: its file is read again, or it was withheld until then. Null otherwise.</summary>
     public Func<string>? ReadToken { get; init; }
 
     /// <summary>The only CAs to trust; null for those of the machine.</summary>

@@ -165,17 +165,19 @@ internal sealed class HttpTransport : IDisposable
         var url = new Uri(node, request.Path.TrimStart('/'));
         for (int hops = 0; ; hops++)
         {
+            string? token = _token;
+
             // A request that began before the login was found may still have an address without TLS.
             bool sendsToken = Redirects.IsSameOrigin(node, url) && (_settings.Login is null || url.Scheme == Uri.UriSchemeHttps);
 
             // The message is not disposed, because that would dispose its body, which may be sent again.
-            HttpRequestMessage message = CreateMessage(url, request, sendsToken ? _token : null);
+            HttpRequestMessage message = CreateMessage(url, request, sendsToken ? token : null);
             using HttpResponseMessage response = await ClientOf(node)
                 .SendAsync(message, HttpCompletionOption.ResponseHeadersRead, cancellation).ConfigureAwait(false);
 
             // The caller's own HttpClient follows redirects by itself, and changes the message as it does.
             Uri reached = message.RequestUri ?? url;
-            bool lacksToken = (int)response.StatusCode == 401 && _token is not null && message.Headers.Authorization is null;
+            bool lacksToken = (int)response.StatusCode == 401 && token is not null && message.Headers.Authorization is null;
             if (message.Method != request.Method || lacksToken)
             {
                 throw _failures.OfRedirect(node, request, reached);

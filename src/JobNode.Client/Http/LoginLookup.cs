@@ -10,7 +10,8 @@ namespace JobNode.Client.Http;
 /// <param name="addresses">Those that the user has named, or null.</param>
 internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolders folders, TimeProvider time, string? addresses)
 {
-    private const string ImageData = "/data";
+    /// <summary>The container image sets <c>JOBNODE_DATA_DIR</c> to this.</summary>
+    public const string ImageData = "/data";
 
     private readonly string? _data = readVariable("JOBNODE_DATA_DIR");
     private readonly Uri[]? _named = addresses is null ? null : NodeAddress.ParseList(addresses, "https");
@@ -43,7 +44,7 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
         ConnectionSettings unused = settings;
         foreach (SavedLogin login in ListPlaces().Where(place => place.Exists))
         {
-            string? reason = ownTrust ?? FindObjection(login);
+            string? reason = ownTrust ?? await FindObjectionAsync(login).ConfigureAwait(false);
             if (reason is null)
             {
                 if (await IsForNamedAsync(login).ConfigureAwait(false))
@@ -59,12 +60,22 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
             unused = unused with { Origin = unused.Origin ?? hint };
         }
 
-        return _named is null && ownTrust is null ? RequireNoRecord(unused) : unused;
+        return _named is null && ownTrust is null ? await RequireNoRecordAsync(unused).ConfigureAwait(false) : unused;
     }
 
     /// <summary>Returns the login of this machine's node, whether or not that runs; or null.</summary>
-    public SavedLogin? FindOfNode() =>
-        ListPlaces().FirstOrDefault(login => login is { IsOfUser: false, Exists: true } && FindObjection(login) is null);
+    public async Task<SavedLogin?> FindOfNodeAsync()
+    {
+        foreach (SavedLogin login in ListPlaces().Where(place => place is { IsOfUser: false, Exists: true }))
+        {
+            if (await FindObjectionAsync(login).ConfigureAwait(false) is null)
+            {
+                return login;
+            }
+        }
+
+        return null;
+    }
 
     private static bool HasEntries(string? directory) =>
         Directory.Exists(directory) && UserFiles.MayRead(directory) && Directory.EnumerateFileSystemEntries(directory).Any();
@@ -72,14 +83,18 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
     private static IEnumerable<SavedLogin> LoginsOf(IEnumerable<RecordFile> records) =>
         records.Where(file => file.Node?.Locate() == Presence.Present).Select(file => SavedLogin.OfNode(file.Node!.Directory));
 
-    /// <summary>The nodes that scripts have deleted must not hide the machine's own.</summary>
+    /// <summary>Records with one address are of nodes that take turns there, or of cloned machines that share a home.</summary>
+    private static bool HaveOneAddress(IEnumerable<RecordFile> records) =>
+        !records.DistinctBy(file => file.Node?.Listen).Skip(1).Any();
+
+    /// <summary>The newest comes first. The nodes that scripts have deleted must not hide the machine's own.</summary>
     private RecordFile[] ReadRecords()
     {
         RecordFile[] all =
         [
             .. RecordFile.List(folders).Where(file => file.IsTrusted && IsMeant(file))
                 .OrderByDescending(file => file.WrittenAt)
-                .DistinctBy(file => file.Node?.Listen),
+                .DistinctBy(file => file.Node?.Directory),
         ];
         return Array.FindAll(all, file => all.Length == 1 || file.Port == _default.Port || file.Node?.IsDeleted != true);
     }
@@ -118,12 +133,14 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
     private RecordFile[] ChooseRecords()
     {
         RecordFile[] onPort = Array.FindAll(Records, file => file.Port == (_named?[0] ?? _default).Port);
-        if (_named is not null || onPort.Length == 1)
+        IEnumerable<RecordFile> present = onPort.Where(file => file.Node?.Locate() == Presence.Present);
+        if (_named is not null || (onPort.Length > 0 && HaveOneAddress(present)))
         {
             return onPort;
         }
 
-        return Records.Length == 1 && (_data is not null || !(HasEntries(folders.DefaultData) || IsDefaultOpen())) ? Records : [];
+        bool isOnlyNode = Records.Length > 0 && HaveOneAddress(Records);
+        return isOnlyNode && (_data is not null || !(HasEntries(folders.DefaultData) || IsDefaultOpen())) ? Records : [];
     }
 
     private bool IsMeant(RecordFile file) => _data is null || (file.Node is { } node && FullPaths.AreSame(node.Directory, _data));
@@ -132,7 +149,7 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
 
     private bool IsOwn(string path) => UserFiles.Inspect(path) is { } entry && folders.TrustedUsers.Contains(entry.Owner);
 
-    private string? FindObjection(SavedLogin login)
+    private async Task<string?> FindObjectionAsync(SavedLogin login)
     {
         if (Array.Exists(_named ?? [], node => node.Scheme != Uri.UriSchemeHttps))
         {
@@ -150,13 +167,24 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
             return "it belongs to another user, and JOBNODE_DATA_DIR does not name it";
         }
 
+        // A record may be stale, so the node that answers decides.
         string[] nodes = login.ReadNodes();
-        bool isDisplaced =
-            LoginsOf(Records.Where(file => file.Node is { } node && IsRival(SavedLogin.OfNode(node.Directory)))).Any();
-        return isDisplaced ? "this machine has recorded another node at its address" : null;
+        SavedLogin[] recorded = [.. LoginsOf(Records.Where(file => _data is null && SharesAddress(file.Node)))];
+        if (recorded.Length == 0)
+        {
+            return null;
+        }
 
-        bool IsRival(SavedLogin other) => !FullPaths.AreSame(other.Root, login.Root)
-            && NodeAddress.Split(UserFiles.ReadPublic(Path.Combine(other.Root, SavedLogin.NodesFile))).SequenceEqual(nodes);
+        return await new NodeProbe(NodeAddress.OverHttps(nodes)[0], time).IsNodeOfAsync(login).ConfigureAwait(false) switch
+        {
+            false => "another node answers at its address",
+            null when !Array.Exists(recorded, other => FullPaths.AreSame(other.Root, login.Root)) =>
+                "this machine has recorded another node at its address",
+            _ => null,
+        };
+
+        bool SharesAddress(NodeRecord? node) => node is not null && nodes.SequenceEqual(
+            NodeAddress.Split(UserFiles.ReadPublic(Path.Combine(SavedLogin.OfNode(node.Directory).Root, SavedLogin.NodesFile))));
     }
 
     /// <summary>
@@ -170,24 +198,23 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
             return true;
         }
 
-        string?[] subjects =
-            await Task.WhenAll(_named.Select(node => new NodeProbe(node, time).FetchSubjectAsync(login))).ConfigureAwait(false);
+        NodeProbe[] probes = Array.ConvertAll(_named, node => new NodeProbe(node, time));
         if (login.IsOfUser)
         {
-            return Array.Exists(subjects, subject => subject is not null);
+            bool[] found = await Task.WhenAll(probes.Select(probe => probe.IsInClusterAsync(login))).ConfigureAwait(false);
+            return found.Contains(true);
         }
 
-        return subjects is [{ } only]
-            && only == NodeTrust.ReadCertificates(Path.Combine(login.Root, SavedLogin.CertificateFile))[0].Subject;
+        return probes is [var only] && await only.IsNodeOfAsync(login).ConfigureAwait(false) == true;
     }
 
     private async Task<ConnectionSettings> UseAsync(SavedLogin login, ConnectionSettings settings)
     {
-        ConnectionSettings used = login.ApplyTo(settings, _named);
+        ConnectionSettings used = login.ApplyTo(settings, _named, folders);
         var probe = new NodeProbe(_default, time);
         bool mayMeanDefault = _named is null && _data is null && used.Nodes.Any(node => node != _default) && IsDefaultOpen();
         if (mayMeanDefault && await probe.IsNodeAsync().ConfigureAwait(false)
-            && await probe.FetchSubjectAsync(login).ConfigureAwait(false) is null)
+            && !await probe.IsInClusterAsync(login).ConfigureAwait(false))
         {
             settings.Warn($"the node at {_default.Authority} is not used. {used.Origin}");
         }
@@ -195,12 +222,21 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
         return UsesSavedToken ? used : used with { Token = settings.Token };
     }
 
-    /// <summary>If a recorded node is meant, whatever answers at the default address without TLS is another.</summary>
-    private ConnectionSettings RequireNoRecord(ConnectionSettings settings)
+    /// <summary>If a recorded node is meant but has no login, only a node without TLS can still be used in its place.</summary>
+    private async Task<ConnectionSettings> RequireNoRecordAsync(ConnectionSettings settings)
     {
-        if (ChooseRecords() is [var meant] && (_data is not null || meant.Port == _default.Port))
+        if (ChooseRecords() is [var meant, ..] && (_data is not null || meant.Port == _default.Port))
         {
-            throw new JobNodeException(JobNodeException.Unreachable, WithReason(DescribeLoss(meant)));
+            var probe = new NodeProbe(_default, time);
+            if (_data is not null || !IsDefaultOpen() || !await probe.IsPlainNodeAsync().ConfigureAwait(false))
+            {
+                throw new JobNodeException(JobNodeException.Unreachable, WithReason(DescribeLoss(meant)));
+            }
+
+            // The user's token may be for the recorded node, so this one gets it only if it asks for one.
+            return settings.Token is { } token
+                ? settings with { Token = null, ReadToken = settings.ReadToken ?? (() => token) }
+                : settings;
         }
 
         // A node without a record may be starting at the default address, so that is still tried.

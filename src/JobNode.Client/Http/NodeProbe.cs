@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using JobNode.Client.Platform;
 
 namespace JobNode.Client.Http;
 
@@ -34,11 +35,35 @@ internal sealed class NodeProbe(Uri node, TimeProvider time)
     public async Task<bool> IsNodeAsync() =>
         await IsLiveAsync("http").ConfigureAwait(false) || await IsLiveAsync("https").ConfigureAwait(false);
 
-    /// <summary>Returns the subject of the certificate there, or null unless the login's CA has signed it.</summary>
-    public async Task<string?> FetchSubjectAsync(SavedLogin login)
+    /// <summary>Whether a node answers without TLS.</summary>
+    public Task<bool> IsPlainNodeAsync() => IsLiveAsync("http");
+
+    /// <summary>Whether the login's CA has signed the certificate there.</summary>
+    public async Task<bool> IsInClusterAsync(SavedLogin login)
     {
-        SslClientAuthenticationOptions options =
-            new NodeTrust(login.ReadCa(), IsClusterCa: true, IsNamed: true).CreateOptions((_, _, _) => "it has another CA.");
+        var trust = new NodeTrust(login.ReadCa(), IsClusterCa: true, IsNamed: true);
+        return await FetchSubjectAsync(trust.CreateOptions((_, _, _) => "it has another CA.")).ConfigureAwait(false) is not null;
+    }
+
+    /// <summary>Whether a node's login is that of the node there. This only chooses, so the certificate is not verified.
+    /// </summary>
+    /// <returns>Null if no node answers.</returns>
+    public async Task<bool?> IsNodeOfAsync(SavedLogin login)
+    {
+        OpenSsl.Require();
+        if (await FetchSubjectAsync(TrustAnybody()).ConfigureAwait(false) is { } subject)
+        {
+            return subject == login.ReadSubject();
+        }
+
+        return await IsPlainNodeAsync().ConfigureAwait(false) ? false : null;
+    }
+
+    private static SslClientAuthenticationOptions TrustAnybody() =>
+        new() { RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null };
+
+    private async Task<string?> FetchSubjectAsync(SslClientAuthenticationOptions options)
+    {
         options.TargetHost = node.IdnHost;
         using var timeout = new CancellationTokenSource(AnswerTimeout, time);
         try
@@ -60,8 +85,7 @@ internal sealed class NodeProbe(Uri node, TimeProvider time)
 
     private async Task<bool> IsLiveAsync(string scheme)
     {
-        var handler = new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false };
-        handler.SslOptions.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
+        var handler = new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false, SslOptions = TrustAnybody() };
         using var anybody = new HttpMessageInvoker(handler);
         using var request = new HttpRequestMessage(HttpMethod.Get, new Uri($"{scheme}://{node.Authority}/livez"));
         using var timeout = new CancellationTokenSource(AnswerTimeout, time);

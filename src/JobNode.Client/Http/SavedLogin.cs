@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Client.Platform;
 using JobNode.Client.Settings;
@@ -23,6 +24,12 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
     /// <summary>In a user's login: the addresses that the cluster does not know as its own, such as public ones.</summary>
     public const string ViaFile = "via";
 
+    /// <summary>In a user's login from 0.28 on: the token's name and scopes.</summary>
+    public const string ClientFile = "client";
+
+    /// <summary>The command with which an operator invites a client.</summary>
+    public const string InviteCommand = "'jobnode invite client NAME --scopes SCOPE,SCOPE'";
+
     /// <summary>The variables that <see cref="OfUser"/> reads.</summary>
     public static readonly string[] HomeVariables = ["XDG_CONFIG_HOME", "APPDATA", "HOME"];
 
@@ -38,7 +45,7 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
 
     /// <summary>A sentence for when no node answers, or null. A node keeps its own login up to date.</summary>
     public string? UnreachableAdvice => IsOfUser
-        ? "If all its addresses have changed, run 'jobnode login' with an invitation from 'jobnode invite client'."
+        ? $"If all its addresses have changed, run 'jobnode login' with an invitation from {InviteCommand}."
         : null;
 
     /// <returns>The place of the user's login, whether or not there is one; null if the user has no home.</returns>
@@ -78,18 +85,31 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
         return NodeTrust.ReadCertificates(CaPath);
     }
 
+    /// <summary>The CA's fingerprint. Clients trust every certificate in the file, so an added one makes it another cluster's.
+    /// </summary>
+    public string ReadCluster() =>
+        string.Join(',', ReadCa().Select(ca => string.Concat(SHA256.HashData(ca.RawData).Select(b => $"{b:x2}"))));
+
+    /// <summary>The subject of a node's own certificate, which outlasts a renewal.</summary>
+    public string ReadSubject() => NodeTrust.ReadCertificates(Path.Combine(Root, CertificateFile))[0].Subject;
+
     /// <summary>Supplies the CA, and the token unless the settings have one.</summary>
     /// <param name="settings">What the user has set.</param>
     /// <param name="named">The addresses that the user has named, or null.</param>
+    /// <param name="folders">Where the nodes of this machine are.</param>
     /// <exception cref="IOException">A file is unusable.</exception>
-    public ConnectionSettings ApplyTo(ConnectionSettings settings, Uri[]? named) => settings with
+    public ConnectionSettings ApplyTo(ConnectionSettings settings, Uri[]? named, StateFolders folders)
     {
-        Nodes = named ?? NodeAddress.OverHttps(ReadNodes()),
-        CaCertificates = ReadCa(),
-        Token = settings.Token ?? ReadToken(),
-        Login = this,
-        SavedNodes = IsOfUser ? new SavedNodes(this) : null,
-        UsesSavedNodes = IsOfUser && named is null,
-        Origin = Origin,
-    };
+        SavedNodes? saved = IsOfUser ? new SavedNodes(this, folders) : null;
+        return settings with
+        {
+            Nodes = named ?? saved?.Current ?? NodeAddress.OverHttps(ReadNodes()),
+            CaCertificates = ReadCa(),
+            Token = settings.Token ?? ReadToken(),
+            Login = this,
+            SavedNodes = saved,
+            UsesSavedNodes = IsOfUser && named is null,
+            Origin = Origin,
+        };
+    }
 }

@@ -1,20 +1,25 @@
 using System.Text;
 using JobNode.Client.Api;
 using JobNode.Client.Platform;
+using JobNode.Client.Security.Enrollment;
 
 namespace JobNode.Client.Http;
 
 /// <summary>The addresses of a user's login, which follow the voters as machines move or are replaced.</summary>
-internal sealed class SavedNodes(SavedLogin login)
+internal sealed class SavedNodes(SavedLogin login, StateFolders folders)
 {
     /// <summary>Each is tried in turn when a request fails, so the list stays short.</summary>
     private const int MaxNodes = 8;
 
     private readonly string _ca = File.ReadAllText(login.CaPath);
-    private readonly string[] _via = NodeAddress.Split(UserFiles.ReadPublic(Path.Combine(login.Root, SavedLogin.ViaFile)));
+    private readonly string[] _local = ListLocal(login.ReadCluster(), folders);
     private volatile string[] _nodes = login.ReadNodes();
 
-    public Uri[] Current => NodeAddress.OverHttps(_nodes);
+    /// <summary>Null for a login from before 0.28, which has only saved the address that it has used, as the first.</summary>
+    private volatile string[]? _via = ReadVia(login);
+
+    /// <summary>This machine's own nodes come last. They are still in reach when it has lost or changed its network.</summary>
+    public Uri[] Current => NodeAddress.OverHttps([.. _nodes.Union(_local)]);
 
     public static string Format(IEnumerable<string> nodes) =>
         string.Concat(nodes.Distinct().Take(MaxNodes).Select(node => $"{node}\n"));
@@ -38,17 +43,41 @@ internal sealed class SavedNodes(SavedLogin login)
 
         // A new leader may not know every address yet, and those that it knows may be out of reach.
         string[] kept = reached.Length > 0 && known.Length == voters.Length ? [] : saved;
-        string text = Format([.. reached, .. _via, .. known, .. kept]);
-        string[] nodes = NodeAddress.Split(text);
-        if (nodes[0] == saved[0] && nodes.ToHashSet().SetEquals(saved))
+        if (_via is null)
         {
-            return;
+            _via = [.. saved.Take(1).Except(known)];
+            Save(SavedLogin.ViaFile, Format(_via));
         }
 
-        _nodes = nodes;
+        string text = Format([.. reached, .. _via, .. known, .. kept]);
+        string[] nodes = NodeAddress.Split(text);
+        if (nodes[0] != saved[0] || !nodes.ToHashSet().SetEquals(saved))
+        {
+            _nodes = nodes;
+            Save(SavedLogin.NodesFile, text);
+        }
+    }
+
+    private static string[] ListLocal(string cluster, StateFolders folders) =>
+    [
+        .. RecordFile.List(folders).Where(file => file is { IsTrusted: true, Node.IsComputeOnly: false })
+            .Where(file => file.Node!.Cluster == cluster)
+            .Select(file => file.Node!.Listen)
+            .Select(listen => $"{(listen.IsWildcard ? listen with { Host = "127.0.0.1" } : listen)}"),
+    ];
+
+    private static string[]? ReadVia(SavedLogin login)
+    {
+        string path = Path.Combine(login.Root, SavedLogin.ViaFile);
+        bool isKnown = File.Exists(path) || File.Exists(Path.Combine(login.Root, SavedLogin.ClientFile));
+        return isKnown ? NodeAddress.Split(UserFiles.ReadPublic(path)) : null;
+    }
+
+    private void Save(string name, string text)
+    {
         try
         {
-            Save(text);
+            Replace(Path.Combine(login.Root, name), text);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
@@ -56,9 +85,8 @@ internal sealed class SavedNodes(SavedLogin login)
         }
     }
 
-    private void Save(string text)
+    private void Replace(string path, string text)
     {
-        string path = Path.Combine(login.Root, SavedLogin.NodesFile);
         string temporary = $"{path}.{Guid.NewGuid():N}";
         try
         {

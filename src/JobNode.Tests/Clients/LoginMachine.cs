@@ -31,7 +31,9 @@ namespace JobNode.Tests.Clients;
 /// "dead" does not run. No certificate names its server's address, as behind NAT. A token is named after its place.
 /// <code>
 /// login, via, saved      the user's login, its own addresses, and its addresses afterwards
+/// old, saved-via         the login is from 0.26; its own addresses afterwards
 /// data, cwd, record      the node in JOBNODE_DATA_DIR, in ./jobnode-data, or in a recorded directory
+/// b@a                    the node b, which has listened where a does now; its token is "stale"
 /// emptied, shared-home   the recorded directory is empty; the record is another machine's
 /// deleted, damaged       a recorded node without its directory; one with an empty CA
 /// unmounted              the records name a disk that is not mounted
@@ -39,7 +41,7 @@ namespace JobNode.Tests.Clients;
 /// node, token, ca        JOBNODE_NODE, JOBNODE_TOKEN and JOBNODE_CA
 /// default                the server at the default address
 /// voters, compute-only   what a status lists
-/// https-only             servers that refuse plain HTTP in words
+/// https-only, guarded    servers that refuse plain HTTP in words; those that ask for a token
 /// late, crash            a server that drops its first connection; one that drops all requests after its first
 /// </code>
 /// </remarks>
@@ -75,7 +77,8 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
 
     public async Task SetUpAsync()
     {
-        foreach (string server in Servers.Intersect(_words.Values.SelectMany(values => values)))
+        IEnumerable<string> mentioned = _words.Values.SelectMany(values => values).SelectMany(value => value.Split('@'));
+        foreach (string server in Servers.Intersect(mentioned))
         {
             await StartAsync(server);
         }
@@ -84,7 +87,9 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         await File.WriteAllTextAsync(PathOf("ca.pem"), Ca.ExportCertificatePem());
         if (_words.ContainsKey("login"))
         {
-            new LoginFiles(Ca.ExportCertificatePem(), "login", "", "", AddressesOf("login"), AddressesOf("via")).Replace(Login);
+            string client = _words.ContainsKey("old") ? "" : "ana (pull)";
+            new LoginFiles(Ca.ExportCertificatePem(), "login", client, "", AddressesOf("login"), AddressesOf("via"))
+                .Replace(Login);
         }
 
         Array.ForEach(Read("data"), server => WriteNode(PathOf("data"), server, "data"));
@@ -102,6 +107,12 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         if (_words.ContainsKey("saved"))
         {
             Assert.Equal(AddressesOf("saved"), Login.ReadNodes());
+        }
+
+        if (_words.TryGetValue("saved-via", out string[]? via))
+        {
+            string saved = File.ReadAllText(Path.Combine(Login.Root, SavedLogin.ViaFile));
+            Assert.Equal(via.Where(_ports.ContainsKey).Select(AddressOf), NodeAddress.Split(saved));
         }
     }
 
@@ -169,7 +180,11 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         await File.WriteAllTextAsync(PathOf(Path.GetFileName(library)), source);
         Shell run = await Shell.TryAsync($"cd {_root}\n{program}", Variables);
         Assert.True(run.Code == 0, run.Output);
-        return Array.Find(run.Output.Split('\n'), line => line.StartsWith("error:", StringComparison.Ordinal)) ?? run.Output;
+
+        // With so short a retry timeout, a library takes a failover for an outage.
+        string[] lines =
+            [.. run.Output.Split('\n').Where(line => !line.EndsWith("Retrying.") && !line.Contains("answers again"))];
+        return Array.Find(lines, line => line.StartsWith("error:", StringComparison.Ordinal)) ?? string.Join('\n', lines);
     }
 
     private string[] Read(string word) => _words.GetValueOrDefault(word, []);
@@ -199,9 +214,11 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
     {
         if (server != "none")
         {
+            string[] parts = server.Split('@');
             SavedLogin login = SavedLogin.OfNode(directory);
-            new LoginFiles(Ca.ExportCertificatePem(), token, "", "", [AddressOf(server)], []).Replace(login);
-            File.WriteAllText(Path.Combine(login.Root, SavedLogin.CertificateFile), _certificates[server]);
+            new LoginFiles(Ca.ExportCertificatePem(), parts.Length > 1 ? "stale" : token, "", "", [AddressOf(parts[^1])], [])
+                .Replace(login);
+            File.WriteAllText(Path.Combine(login.Root, SavedLogin.CertificateFile), _certificates[parts[0]]);
         }
     }
 
@@ -209,11 +226,15 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
     {
         string directory = PathOf($"data of {server}");
         WriteNode(directory, server, "record");
-        var listen = new HostPort("127.0.0.1", _ports[server]);
+        var listen = new HostPort("0.0.0.0", _ports[server.Split('@')[^1]]);
         string machine = _words.ContainsKey("shared-home") ? "another" : Folders.MachineId;
         string mount = _words.ContainsKey("unmounted") ? _root : NodeRecord.MountOf(directory);
-        var record = new NodeRecord(directory, NodeRecord.ReadCluster(directory), false, listen, listen, machine, mount);
-        File.WriteAllText($"{Directory.CreateDirectory(Folders.Home!).FullName}/node-{listen.Port}-01234567", record.Text);
+        string cluster = SavedLogin.OfNode(directory).ReadCluster();
+        var record = new NodeRecord(directory, cluster, server == "worker", listen, listen, machine, mount);
+        int index = Array.IndexOf(Read("record"), server);
+        string path = $"{Directory.CreateDirectory(Folders.Home!).FullName}/node-{listen.Port}-{index:d8}";
+        File.WriteAllText(path, record.Text);
+        File.SetLastWriteTimeUtc(path, DateTime.UnixEpoch.AddDays(index));
         if (_words.ContainsKey("emptied"))
         {
             Directory.Delete(SavedLogin.OfNode(directory).Root, recursive: true);
@@ -266,6 +287,12 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         {
             http.Response.StatusCode = StatusCodes.Status400BadRequest;
             return http.Response.WriteAsync(FakeNode.ProblemOf("https-required", 400).Replace("Detail.", "Use HTTPS."));
+        }
+
+        if (Read("guarded").Contains(server) && http.Request.Path != "/livez" && token.Length == 0)
+        {
+            http.Response.StatusCode = StatusCodes.Status401Unauthorized;
+            return http.Response.WriteAsync(FakeNode.ProblemOf("token-needed", 401));
         }
 
         MemberStatus[] nodes =

@@ -18,7 +18,9 @@ public sealed class LoginScenarios
         { "login=a data=none default=open", "open:", "" },
         { "login=a data=none", "", Unused + "JOBNODE_DATA_DIR is set" },
         { "cwd=a record=b", "a:cwd", "" },
-        { "cwd=a record=a default=a", "a:record", "" },
+        { "cwd=a record=a default=a", "a:cwd", "" },
+        { "cwd=b@a record=a default=a", "a:record", "" },
+        { "cwd=a record=b@a default=a", "a:cwd", "" },
         { "cwd=a planted=jobnode-data token", "", Unused + "it belongs to another user" },
 
         // The machine's records.
@@ -35,7 +37,30 @@ public sealed class LoginScenarios
         { "record=a planted=state", "", "refused" },
         { "record=a shared-home", "", "refused" },
         { "record=a emptied", "", "machine's node on port" },
-        { "record=open emptied default=open token", "", "machine's node on port" },
+        { "record=a emptied default=a token", "", "machine's node on port" },
+
+        // A record is stale, or another machine's with the same ID.
+        { "record=open emptied default=open token", "open:", "" },
+        { "record=open emptied default=open token guarded=open", "open: open:variable", "" },
+        { "record=a@open default=open", "open:", "" },
+        { "record=a@open default=open token", "open:", "" },
+        { "record=a@open node=open", "open:", "" },
+        { "record=b@a default=a", "", Unused + "another node answers at its address" },
+        { "record=b@a node=a", "", Unused + "another node answers at its address" },
+        { "record=a@foreign default=foreign", "", Unused + "another node answers at its address" },
+        { "record=a,b@a default=a", "a:record", "" },
+        { "record=b@a,a default=a", "a:record", "" },
+        { "record=a,b@a", "a:record", "" },
+        { "record=a@dead", "", "This is the node whose data" },
+        { "cwd=b@dead record=a@dead", "", "data of a" },
+
+        // A login whose addresses are gone, on a machine with a node of its cluster.
+        { "login=dead record=a saved=a", "a:login", "" },
+        { "login=dead record=a voters=b saved=b,dead", "a:login", "" },
+        { "login=b record=a", "b:login", "" },
+        { "login=dead record=worker", "", "If all its addresses have changed" },
+        { "login=dead record=a@foreign", "", "certificate" },
+        { "login=dead record=a planted=state", "", "If all its addresses have changed" },
 
         // An address that the user names.
         { "login=a node=b", "b:login", "" },
@@ -67,6 +92,8 @@ public sealed class LoginScenarios
         { "login=a,b voters=a crash=a saved=a", "a:login", "error" },
         { "login=a,dead voters=a,b compute-only=worker saved=a,b", "a:login", "" },
         { "login=a,dead via=dead voters=b saved=a,dead,b", "a:login", "" },
+        { "login=dead,a old voters=a saved=a,dead saved-via=dead", "a:login", "" },
+        { "login=a,dead old voters=a saved=a saved-via", "a:login", "" },
     };
 
     /// <summary>Only root can give a folder to another user, so those cases are system tests.</summary>

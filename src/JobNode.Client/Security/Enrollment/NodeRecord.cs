@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using JobNode.Client.Http;
 using JobNode.Client.Platform;
 using JobNode.Client.Settings;
@@ -53,11 +52,6 @@ internal sealed record NodeRecord(
 
     public static string MountOf(string directory) => FullPaths.MountPointOf(directory).ReplaceLineEndings("?");
 
-    /// <summary>Clients trust every certificate in the file, so an added one makes it another cluster's.</summary>
-    public static string ReadCluster(string directory) => string.Join(
-        ',',
-        SavedLogin.OfNode(directory).ReadCa().Select(ca => string.Concat(SHA256.HashData(ca.RawData).Select(b => $"{b:x2}"))));
-
     public bool SharesDirectory(NodeRecord other) => FullPaths.AreSame(Directory, other.Directory);
 
     /// <summary>Whether the two could not run at the same time.</summary>
@@ -77,7 +71,7 @@ internal sealed record NodeRecord(
             return Presence.Lost;
         }
 
-        return ReadCluster(Directory) == Cluster ? Presence.Present : Presence.Replaced;
+        return SavedLogin.OfNode(Directory).ReadCluster() == Cluster ? Presence.Present : Presence.Replaced;
     }
 
     private bool Occupies(HostPort address) => address.Port != 0 && new[] { Listen, ClusterListen }.Any(own =>

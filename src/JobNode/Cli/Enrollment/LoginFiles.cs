@@ -13,14 +13,13 @@ namespace JobNode.Cli.Enrollment;
 /// <param name="Via">See <see cref="SavedLogin.ViaFile"/>.</param>
 internal sealed record LoginFiles(string Ca, string Token, string Client, string Invitation, string[] Nodes, string[] Via)
 {
-    private const string ClientFile = "client";
     private const string InvitationFile = "invitation-id";
 
     /// <exception cref="IOException">The login is damaged.</exception>
     public static LoginFiles Read(SavedLogin login) => new(
         ReadText(login.Root, SavedLogin.CaFile),
         login.ReadToken(),
-        ReadText(login.Root, ClientFile),
+        ReadText(login.Root, SavedLogin.ClientFile),
         ReadText(login.Root, InvitationFile),
         login.ReadNodes(),
         NodeAddress.Split(ReadText(login.Root, SavedLogin.ViaFile)));
@@ -38,7 +37,7 @@ internal sealed record LoginFiles(string Ca, string Token, string Client, string
     {
         Write(SavedLogin.CaFile, Ca);
         Write(SavedLogin.TokenFile, Token);
-        Write(ClientFile, Client);
+        Write(SavedLogin.ClientFile, Client);
         Write(InvitationFile, Invitation);
         Write(SavedLogin.ViaFile, SavedNodes.Format(Via));
         Write(SavedLogin.NodesFile, SavedNodes.Format(Nodes));

@@ -94,7 +94,7 @@ internal sealed class ConnectionFlags(Verb verb)
 
     /// <summary>Connects with a saved login alone, whatever the flags and variables say.</summary>
     public static ApiClient Connect(ParseResult parsed, SavedLogin login) =>
-        new(new Connection(login.ApplyTo(SettingsOf(parsed, [], ca: null), named: null) with { Origin = null }));
+        new(new Connection(login.ApplyTo(SettingsOf(parsed, [], ca: null), null, parsed.StateFolders) with { Origin = null }));
 
     public static LoginLookup LookupOf(ParseResult parsed, string? addresses) =>
         new(parsed.Variables.Find, parsed.StateFolders, parsed.Time, addresses)
@@ -104,7 +104,7 @@ internal sealed class ConnectionFlags(Verb verb)
 
     private static string DescribeLoss(RecordFile file, StateFolders folders) => file.Node?.Locate() == Presence.Hidden
         ? $"this machine's node has its data in {file.Node.Directory}, which this user may not read. Use sudo, or run "
-            + "'jobnode login' with an invitation from 'jobnode invite client'."
+            + $"'jobnode login' with an invitation from {SavedLogin.InviteCommand}."
         : $"{RecordAdvice.Describe(file, folders)} To forget that node, delete {Shell.Quote(file.FullName)}.";
 
     private static ConnectionSettings SettingsOf(ParseResult parsed, Uri[] nodes, string? ca) => new()

@@ -25,7 +25,7 @@ internal static class HealthVerb
         {
             HostPort? listen = parsed.GetValue(address);
             string? named = (listen is { IsWildcard: true } any ? any with { Host = "127.0.0.1" } : listen)?.ToString();
-            SavedLogin? enrolled = ConnectionFlags.LookupOf(parsed, named).FindOfNode();
+            SavedLogin? enrolled = await ConnectionFlags.LookupOf(parsed, named).FindOfNodeAsync();
             string node = named ?? enrolled?.ReadNodes()[0] ?? NodeAddress.Default;
             string scheme = parsed.GetValue(certificate) is null && enrolled is null ? "http" : "https";
             using var handler = new SocketsHttpHandler { UseProxy = false };
