@@ -35,6 +35,9 @@ internal sealed record StateFolders
     /// <summary>The data directory of the packaged service, if that is installed.</summary>
     public string? ServiceData { get; init; }
 
+    /// <summary>Whether systemd runs this process as the service, whose directory a drop-in file may have changed.</summary>
+    public bool IsInService { get; init; }
+
     /// <summary>Where a service has its data, with or without the package. Only root can create it.</summary>
     public string? SystemData { get; init; }
 
@@ -68,6 +71,7 @@ internal sealed record StateFolders
             SudoHome = isCallersHome ? home : callersHome,
             TrustedUsers = [0, self, caller],
             MachineId = HashMachineId(UserFiles.ReadPublic("/etc/machine-id").Trim()),
+            IsInService = UserFiles.ReadPublic("/proc/self/cgroup").Contains("/jobnode.service\n", StringComparison.Ordinal),
             ServiceData = File.Exists("/usr/lib/systemd/system/jobnode.service")
                 ? FindServiceData(UserFiles.ReadPublic("/etc/jobnode/jobnode.env"))
                 : null,
@@ -89,6 +93,10 @@ internal sealed record StateFolders
             File.SetUnixFileMode(file.SafeFileHandle, PublicFile);
         }
     }
+
+    /// <summary>Whether a node with this directory is the service, with or without the package.</summary>
+    public bool BelongsToService(string dataDirectory) =>
+        IsInService || new[] { ServiceData, SystemData }.OfType<string>().Any(own => FullPaths.AreSame(own, dataDirectory));
 
     /// <summary>The folders that exist, whether or not this user may read them.</summary>
     public IEnumerable<string> ToRead() =>

@@ -1,4 +1,6 @@
 using System.IO.Hashing;
+using System.Net;
+using System.Net.Sockets;
 using JobNode.Cli;
 using JobNode.Cli.Enrollment;
 using JobNode.Client.Http;
@@ -7,8 +9,10 @@ using JobNode.Client.Security.Enrollment;
 using JobNode.Client.Settings;
 using JobNode.Harness;
 using JobNode.Platform;
+using JobNode.Raft;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
+using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
@@ -16,10 +20,13 @@ using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Enrollment;
 
-/// <summary>No node runs here, and no port is opened.</summary>
+/// <summary>No node runs here. A start is the check of the record, and then the writing of it.</summary>
 public sealed class NodeRecordTests : IDisposable
 {
     private const string OwnPorts = "--listen 127.0.0.1:6000 --cluster-listen 127.0.0.1:6001";
+    private const string Refused = "refused: ";
+
+    private static readonly string Backup = Repository.PathOf("src/JobNode.Tests/Storage/Legacy/Formats/0.26.backup");
 
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
     private StateFolders _machine;
@@ -30,34 +37,144 @@ public sealed class NodeRecordTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
+    /// <summary>The whole rule. <see cref="ArrangeDirectoryAsync"/> and <see cref="ArrangeRecordAsync"/> explain the words.
+    /// </summary>
     [Theory]
-    [InlineData("", "serve")]
-    [InlineData("", "init")]
-    [InlineData("", "serve --listen 127.0.0.1:6000")]
-    [InlineData("--listen 127.0.0.2:5000 --cluster-listen 127.0.0.2:5001", "serve")]
-    public async Task Another_directory_gets_the_nodes_ports_only_once_the_record_is_deleted(string flags, string command)
+    [InlineData("serve init join", "unnamed named", "none", "")]
+    [InlineData("serve init", "unnamed", "present", "refused: has its data in")]
+    [InlineData("serve init", "unnamed", "emptied deleted unmounted", "refused: has lost its data")]
+    [InlineData("serve init", "unnamed", "damaged", "refused: its record is damaged")]
+    [InlineData("serve init", "unnamed", "planted", "refused: another user of this machine")]
+    [InlineData("serve init", "unnamed", "planted-damaged", "")]
+    [InlineData("serve", "service unpackaged drop-in", "present", "refused: has its data in")]
+    [InlineData("init join", "service unpackaged", "present", "no copy of it")]
+    [InlineData("serve init join", "named data enrolled", "present emptied deleted unmounted", "no copy of it")]
+    [InlineData("serve init join", "named data enrolled", "damaged planted", "damaged or another user's")]
+    [InlineData("serve", "worker peers", "present", "no copy of it")]
+    [InlineData("join", "unnamed", "present emptied deleted leftover", "no copy of it")]
+    [InlineData("serve init join", "copy", "present", "is a copy of it")]
+    [InlineData("serve init join", "copy", "emptied deleted", "belongs to the same cluster")]
+    [InlineData("serve", "unnamed named", "leftover", "")]
+    [InlineData("init", "unnamed named", "leftover", "is no longer in")]
+    [InlineData("serve init join", "recorded", "present", "")]
+    [InlineData("serve init", "recorded", "emptied deleted unmounted", "refused: has lost its data")]
+    [InlineData("serve", "recorded", "leftover", "refused: has lost its data")]
+    [InlineData("init", "recorded", "leftover", "is no longer in")]
+    [InlineData("serve", "recorded", "restored", "refused: but no credentials")]
+    [InlineData("init", "recorded", "restored", "")]
+    [InlineData("join", "recorded", "emptied deleted unmounted leftover restored", "")]
+    [InlineData("serve init join", "recorded", "replaced", "is no longer in")]
+    public async Task The_record_refuses_only_to_found_a_cluster_by_accident(
+        string commands, string directories, string records, string says)
     {
-        await AcceptAsync($"init {flags}", "real");
+        foreach (string record in records.Split(' '))
+        {
+            foreach (string directory in directories.Split(' '))
+            {
+                Directory.Delete(_root, recursive: true);
+                Directory.CreateDirectory(_root);
+                _machine = _machine with { TrustedUsers = [FileOwner.Of(_root).User] };
+                int port = record is "leftover" or "unmounted" ? 6000 : 5000;
+                await RecordAsync(port == 6000 ? OwnPorts : "", "real");
+                NodeOptions options = await ArrangeDirectoryAsync(directory) with { Listen = new HostPort("127.0.0.1", port) };
+                await ArrangeRecordAsync(record);
+                options = options with { StateFolders = options.StateFolders with { TrustedUsers = _machine.TrustedUsers } };
+                foreach (string command in commands.Split(' '))
+                {
+                    string said = Check(options, command, isNamed: directory is "named" or "recorded" || IsService(directory));
 
-        string refusal = await RefuseAsync(command, "other");
+                    bool isExpected = said.StartsWith(Refused) == says.StartsWith(Refused)
+                        && (says.Length == 0 ? said.Length == 0 : said.Contains(says.Replace(Refused, "")));
+                    Assert.True(isExpected, $"{command}, {directory}, {record}: {said}");
+                }
+            }
+        }
 
-        Assert.Contains($"'jobnode serve --data-dir {PathOf("real")}'", refusal);
-        Assert.Contains($"delete {Recorded.FullName}", refusal);
-        Assert.False(Directory.Exists(PathOf("other")));
-        File.Delete(Recorded.FullName);
-        await AcceptAsync(command, "other");
+        static bool IsService(string directory) => directory is "service" or "unpackaged" or "drop-in";
     }
 
     [Theory]
-    [InlineData("serve")]
-    [InlineData("init")]
-    public async Task An_emptied_directory_founds_no_cluster_on_any_port(string command)
+    [InlineData("", "serve")]
+    [InlineData("", "serve --listen 127.0.0.1:6000")]
+    [InlineData("--listen 127.0.0.2:5000 --cluster-listen 127.0.0.2:5001", "serve")]
+    public async Task A_flag_or_a_variable_names_a_directory_but_the_image_does_not(string flags, string command)
+    {
+        await RecordAsync(flags, "real");
+
+        CliRun bare = await CliRun.OnAsync(_machine, command);
+
+        Assert.Equal(ExitCode.Failed, bare.Code);
+        Assert.Contains($"'jobnode serve --data-dir {PathOf("real")}'", bare.Errors);
+        Assert.Contains($"delete {Recorded.FullName}", bare.Errors);
+        Assert.Equal(ExitCode.Failed, (await CliRun.OnAsync(_machine, command, ("JOBNODE_DATA_DIR", "/data"))).Code);
+        Succeed(await CliRun.OnAsync(_machine, command, ("JOBNODE_DATA_DIR", PathOf("other"))));
+        await AcceptAsync(command, "other");
+        File.Delete(Recorded.FullName);
+        Succeed(await CliRun.OnAsync(_machine, command));
+    }
+
+    [Fact]
+    public async Task A_trial_of_init_leaves_the_record_to_the_real_node_until_it_starts()
+    {
+        await RecordAsync(OwnPorts, "real");
+
+        await AcceptAsync($"init {OwnPorts}", "trial");
+        Assert.Equal(PathOf("real"), Recorded.Node!.Directory);
+
+        await AcceptAsync("serve", "trial");
+        Assert.Equal(PathOf("trial"), Recorded.Node!.Directory);
+    }
+
+    [Fact]
+    public async Task Init_warns_of_a_port_in_use_and_records_nothing_unless_its_own_node_has_the_port()
+    {
+        using var other = new TcpListener(IPAddress.Loopback, 0);
+        other.Start();
+        string init = $"init --listen {other.LocalEndpoint} --data-dir {PathOf("trial")}";
+
+        Assert.Contains("the port is already in use", (await CliRun.OnAsync(_machine, init)).Errors);
+        Assert.Empty(RecordFile.List(_machine));
+
+        using var running = new DataDirectory(PathOf("trial"));
+        Assert.Empty((await CliRun.OnAsync(_machine, init)).Errors);
+        Assert.Single(RecordFile.List(_machine));
+    }
+
+    [Fact]
+    public async Task An_address_that_the_machine_lacks_is_recorded_with_a_warning()
+    {
+        CliRun run = await CliRun.OnAsync(_machine, $"init --listen 192.0.2.1:6000 --data-dir {PathOf("real")}");
+
+        Succeed(run);
+        Assert.Contains("--listen 192.0.2.1:6000 cannot be used: this machine has no such address", run.Errors);
+        Assert.Single(RecordFile.List(_machine));
+    }
+
+    [Fact]
+    public async Task A_node_that_runs_on_a_cloned_machine_keeps_its_record()
+    {
+        await RecordAsync("", "a");
+        using var running = new DataDirectory(PathOf("a"));
+
+        await RecordAsync("", "b");
+
+        Assert.Equal(2, RecordFile.List(_machine).Length);
+        Assert.Empty((await CliRun.OnAsync(_machine, $"serve --data-dir {PathOf("a")}")).Errors);
+    }
+
+    [Fact]
+    public async Task An_emptied_service_founds_no_cluster_on_any_port_and_is_restored_as_a_service()
     {
         _machine = _machine with { ServiceData = PathOf("real") };
-        await AcceptAsync($"init {OwnPorts}", "real");
+        await RecordAsync(OwnPorts, "real");
         Directory.Delete(PathOf("real"), recursive: true);
 
-        Assert.Contains($"'sudo jobnode join INVITATION --data-dir {PathOf("real")}'", await RefuseAsync(command, "real"));
+        string join = $"'sudo jobnode join INVITATION --data-dir {PathOf("real")}'";
+        Assert.Contains(join, await RefuseAsync("serve", "real"));
+        Assert.Contains(join, await RefuseAsync($"init {OwnPorts}", "real"));
+
+        string advice = await OfflineData.RestoreAsync(Backup, PathOf("real"), _machine);
+        Assert.EndsWith($"Start it with: {NodeCommands.StartService}", advice);
     }
 
     [Theory]
@@ -68,38 +185,10 @@ public sealed class NodeRecordTests : IDisposable
     public void The_service_has_the_data_directory_of_its_settings(string settings, string directory) =>
         Assert.Equal(directory, StateFolders.FindServiceData(settings));
 
-    [Theory]
-    [InlineData("init", "first")]
-    [InlineData("init", "second")]
-    [InlineData("serve", "second")]
-    public async Task A_script_may_delete_a_node_with_its_own_ports_and_use_them_again(string command, string directory)
-    {
-        await AcceptAsync($"init {OwnPorts}", "first");
-        Directory.Delete(PathOf("first"), recursive: true);
-
-        CliRun run = await CliRun.OnAsync(_machine, $"{command} {OwnPorts} --data-dir {PathOf(directory)}");
-
-        Succeed(run);
-        Assert.Equal(command == "init", run.Errors.Contains("This is a new cluster"));
-        Assert.Single(RecordFile.List(_machine));
-    }
-
-    [Theory]
-    [InlineData(OwnPorts, $"serve {OwnPorts}")]
-    [InlineData(OwnPorts, "init")]
-    [InlineData("", "init --listen 0.0.0.0:5000")]
-    public async Task A_deleted_node_gives_its_directory_only_to_an_init_with_its_own_ports(string flags, string command)
-    {
-        await AcceptAsync($"init {flags}", "real");
-        Directory.Delete(PathOf("real"), recursive: true);
-
-        Assert.Contains("has lost its data", await RefuseAsync(command, "real"));
-    }
-
     [Fact]
     public async Task A_directory_that_is_newer_than_its_record_was_deleted_and_not_emptied()
     {
-        await AcceptAsync($"init {OwnPorts}", "real");
+        await RecordAsync(OwnPorts, "real");
         Directory.Delete(PathOf("real/credentials"), recursive: true);
         Assert.Contains("has lost its data", await RefuseAsync($"init {OwnPorts}", "real"));
 
@@ -107,13 +196,14 @@ public sealed class NodeRecordTests : IDisposable
         File.SetLastWriteTimeUtc(Recorded.FullName, Recorded.WrittenAt.AddDays(-1));
 
         await RefuseAsync($"serve {OwnPorts}", "real");
+        await RefuseAsync("init", "real");
         await AcceptAsync($"init {OwnPorts}", "real");
     }
 
     [Fact]
     public async Task The_records_of_deleted_nodes_do_not_pile_up()
     {
-        await AcceptAsync($"init {OwnPorts}", "real");
+        await RecordAsync(OwnPorts, "real");
         File.SetLastWriteTimeUtc(Recorded.FullName, Recorded.WrittenAt.AddDays(-1));
         NodeRecord deleted = Recorded.Node! with { Directory = PathOf("deleted") };
         foreach (int port in Enumerable.Range(7000, 2 * RecordWriter.RecentRecords))
@@ -121,27 +211,16 @@ public sealed class NodeRecordTests : IDisposable
             await File.WriteAllTextAsync(PathOf($"state/node-{port}-01234567"), deleted.Text.Replace(":6000", $":{port}"));
         }
 
-        await AcceptAsync("init", "other");
+        await RecordAsync("", "other");
 
         Assert.Equal(RecordWriter.RecentRecords + 1, RecordFile.List(_machine).Length);
-        Assert.Equal(["real"], Followed(6000));
-    }
-
-    [Fact]
-    public async Task A_node_whose_disk_is_not_mounted_keeps_its_place()
-    {
-        await AcceptAsync($"init {OwnPorts}", "disk/real");
-        await File.WriteAllTextAsync(Recorded.FullName, (Recorded.Node! with { Mount = PathOf("disk") }).Text);
-        Directory.Delete(PathOf("disk/real"), recursive: true);
-
-        Assert.Contains("not mounted", await RefuseAsync($"init {OwnPorts}", "disk/real"));
-        Assert.Contains("not mounted", await RefuseAsync($"serve {OwnPorts}", "other"));
+        Assert.Equal(["real"], await FollowAsync(6000));
     }
 
     [Fact]
     public async Task Records_of_earlier_and_later_versions_are_read()
     {
-        await AcceptAsync("init", "real");
+        await RecordAsync("", "real");
         NodeRecord node = Recorded.Node!;
 
         Assert.Equal(node, NodeRecord.Parse($"zone a\n{node.Text}"));
@@ -151,15 +230,14 @@ public sealed class NodeRecordTests : IDisposable
     [Fact]
     public async Task An_emptied_node_on_its_own_ports_is_named_by_commands_and_is_restored_on_those_ports()
     {
-        await AcceptAsync($"init {OwnPorts}", "real");
+        await RecordAsync(OwnPorts, "real");
         Directory.Delete(PathOf("real"), recursive: true);
         CliRun status = await CliRun.OnAsync(_machine with { DefaultNode = $"127.0.0.1:{FreePorts.Take(1)[0]}" }, "status");
         Assert.Contains("on port 6000 has lost its data", status.Errors);
         Assert.DoesNotContain("Start a node", status.Errors);
 
-        string backup = Repository.PathOf("src/JobNode.Tests/Storage/Legacy/Formats/0.26.backup");
-        Succeed(await CliRun.OfAsync(["restore", backup, "--data-dir", PathOf("real")]));
-        await AcceptAsync("init", "real");
+        Succeed(await CliRun.OfAsync(["restore", Backup, "--data-dir", PathOf("real")]));
+        await RecordAsync("", "real");
 
         Assert.Equal(OwnPorts, $"--listen {Recorded.Node!.Listen} --cluster-listen {Recorded.Node.ClusterListen}");
     }
@@ -167,63 +245,35 @@ public sealed class NodeRecordTests : IDisposable
     [Fact]
     public async Task Nodes_with_their_own_ports_coexist_and_commands_do_not_guess_between_them()
     {
-        await AcceptAsync($"init {OwnPorts}", "a");
+        await RecordAsync(OwnPorts, "a");
         await AcceptAsync("serve", "open");
-        Assert.Equal(["a"], Followed(port: null));
-        Assert.Empty(Followed(port: null, hasOtherDefault: true));
+        Assert.Equal(["a"], await FollowAsync(port: null));
+        Assert.Empty(await FollowAsync(port: null, hasOtherDefault: true));
 
-        await AcceptAsync($"init {OwnPorts.Replace("600", "700")}", "b");
-        Assert.Empty(Followed(port: null));
-        Assert.Equal(["b"], Followed(7000));
+        await RecordAsync(OwnPorts.Replace("600", "700"), "b");
+        Assert.Empty(await FollowAsync(port: null));
+        Assert.Equal(["b"], await FollowAsync(7000));
 
-        await AcceptAsync("init", "c");
-        Assert.Equal(["c"], Followed(port: null));
-    }
-
-    [Fact]
-    public async Task A_copy_is_refused_until_the_original_is_gone()
-    {
-        await AcceptAsync("init", "real");
-        ClusterUnderTest.CopyDirectory(PathOf("real"), PathOf("copy"));
-        await RefuseAsync("serve", "copy");
-
-        Directory.Delete(PathOf("real"), recursive: true);
-        await AcceptAsync("serve", "copy");
-
-        Assert.Equal(PathOf("copy"), Recorded.Node!.Directory);
-    }
-
-    [Fact]
-    public async Task A_join_elsewhere_is_sent_to_the_nodes_directory_while_that_exists()
-    {
-        await AcceptAsync("init", "real");
-        var check = new RecordCheck(new NodeOptions { DataDirectory = PathOf("other"), StateFolders = _machine }, NodeVerb.Join);
-        string advice = $"'jobnode join INVITATION --data-dir {PathOf("real")}'";
-        Assert.Contains(advice, Assert.Throws<CliException>(check.RequireFree).Message);
-
-        Directory.Delete(PathOf("real/credentials"), recursive: true);
-        Assert.Contains(advice, Assert.Throws<CliException>(check.RequireFree).Message);
-
-        Directory.Delete(PathOf("real"), recursive: true);
-        check.RequireFree();
+        await RecordAsync("", "c");
+        Assert.Equal(["c"], await FollowAsync(port: null));
     }
 
     [Fact]
     public async Task A_lock_does_not_hide_a_record()
     {
         Needs.Unix();
-        await AcceptAsync("init", "real");
+        await RecordAsync("", "real");
 
         await using FileStream locked = File.Open(Recorded.FullName, FileMode.Open, FileAccess.Read, FileShare.None);
 
-        Assert.Equal(["real"], Followed(port: null));
+        Assert.Equal(["real"], await FollowAsync(port: null));
     }
 
     [Fact]
     public async Task A_link_leads_to_the_same_node()
     {
         Needs.Unix();
-        await AcceptAsync("init", "real");
+        await RecordAsync("", "real");
         Directory.CreateSymbolicLink(PathOf("link"), PathOf("real"));
 
         await AcceptAsync("serve", "link/");
@@ -232,14 +282,15 @@ public sealed class NodeRecordTests : IDisposable
     }
 
     [Fact]
-    public async Task Another_clusters_data_in_the_directory_is_neither_served_nor_followed()
+    public async Task Another_clusters_data_in_the_directory_is_followed_only_once_it_has_started()
     {
-        await AcceptAsync("init", "real");
+        await RecordAsync("", "real");
         Directory.Delete(PathOf("real"), recursive: true);
         Succeed(await CliRun.OfAsync($"init --data-dir {PathOf("real")}"));
 
-        Assert.Contains("another cluster", await RefuseAsync("serve", "real"));
-        Assert.Empty(Followed(port: null));
+        Assert.Empty(await FollowAsync(port: null));
+        await AcceptAsync("serve", "real");
+        Assert.Equal(["real"], await FollowAsync(port: null));
     }
 
     [Fact]
@@ -256,40 +307,37 @@ public sealed class NodeRecordTests : IDisposable
     }
 
     [Fact]
-    public async Task A_damaged_record_still_guards_its_port_and_the_node_repairs_it()
+    public async Task A_node_repairs_its_damaged_record()
     {
-        await AcceptAsync("init", "real");
+        await RecordAsync("", "real");
         string text = Recorded.Node!.Text;
         Assert.All(Enumerable.Range(0, text.Length), length => Assert.Null(NodeRecord.Parse(text[..length])));
         await File.WriteAllBytesAsync(Recorded.FullName, new byte[text.Length]);
 
-        Assert.Contains("damaged", await RefuseAsync("serve", "other"));
-        await AcceptAsync($"serve {OwnPorts}", "other");
         await AcceptAsync("serve", "real");
         Assert.Equal(text, Recorded.Node!.Text);
     }
 
     [Fact]
-    public async Task Another_users_record_is_not_followed_and_stops_only_a_new_cluster()
+    public async Task Another_users_record_is_neither_followed_nor_quoted()
     {
-        Succeed(await CliRun.OfAsync($"init --data-dir {PathOf("real")}"));
-        await AcceptAsync("init", "planted");
+        await RecordAsync("", "planted");
         _machine = _machine with { TrustedUsers = [] };
 
-        Assert.Empty(Followed(port: null));
-        Assert.DoesNotContain("planted", await RefuseAsync("serve", "other"));
-        await AcceptAsync("serve", "real");
+        Assert.Empty(await FollowAsync(port: null));
+        Assert.DoesNotContain("planted", (await CliRun.OnAsync(_machine, "serve")).Errors);
+        Assert.DoesNotContain("planted", (await CliRun.OnAsync(_machine, $"serve --data-dir {PathOf("other")}")).Errors);
     }
 
     [Fact]
     public async Task Machines_that_share_a_home_have_their_own_records()
     {
-        await AcceptAsync("init", "a");
+        await RecordAsync("", "a");
         _machine = _machine with { MachineId = "b" };
 
-        await AcceptAsync("init", "b");
+        await RecordAsync("", "b");
 
-        Assert.Equal(["b"], Followed(port: null));
+        Assert.Equal(["b"], await FollowAsync(port: null));
         Assert.Equal(2, Directory.GetFiles(PathOf("state")).Length);
     }
 
@@ -301,8 +349,10 @@ public sealed class NodeRecordTests : IDisposable
     {
         await File.WriteAllTextAsync(PathOf("file"), "");
         _machine = _machine with { Home = home is null ? null : PathOf(home) };
+        int[] ports = FreePorts.Take(2);
 
-        CliRun run = await CliRun.OnAsync(_machine, $"init --data-dir {PathOf("real")}");
+        CliRun run = await CliRun.OnAsync(_machine, $"init --listen 127.0.0.1:{ports[0]} --cluster-listen 127.0.0.1:{ports[1]} "
+            + $"--data-dir {PathOf("real")}");
 
         Succeed(run);
         Assert.Contains("could not be recorded", run.Errors);
@@ -311,7 +361,7 @@ public sealed class NodeRecordTests : IDisposable
     [Fact]
     public async Task The_health_check_uses_the_port_of_the_last_start()
     {
-        await AcceptAsync($"init {OwnPorts}", "real");
+        await RecordAsync(OwnPorts, "real");
         var served = new HostPort("127.0.0.1", FreePorts.Take(1)[0]);
         NodeCredentials.Find(PathOf("real"))!.WriteLocalAddress(served);
 
@@ -323,13 +373,114 @@ public sealed class NodeRecordTests : IDisposable
         $"{XxHash32.HashToUInt32("0123456789abcdef00112233445566ff"u8):x8}",
         StateFolders.HashMachineId("0123456789abcdef00112233445566ff"));
 
+    private static string Check(NodeOptions options, string command, bool isNamed)
+    {
+        string said = "";
+        var verb = Enum.Parse<NodeVerb>(command, ignoreCase: true);
+        try
+        {
+            new RecordCheck(options, verb) { NamesDirectory = isNamed, NamesPorts = true }.Apply(notice => said += notice);
+            return said;
+        }
+        catch (CliException refusal)
+        {
+            return Refused + refusal.Message;
+        }
+    }
+
     private string PathOf(string name) => Path.Combine(_root, name);
 
-    private string[] Followed(int? port, bool hasOtherDefault = false)
+    /// <summary>Only "named", "recorded" and the service's directories are given in a flag.</summary>
+    private async Task<NodeOptions> ArrangeDirectoryAsync(string kind)
+    {
+        string path = PathOf(kind == "recorded" ? "real" : "other");
+        switch (kind)
+        {
+            case "data":
+                await OfflineData.RestoreAsync(Backup, path);
+                break;
+            case "enrolled":
+                Succeed(await CliRun.OfAsync($"init --data-dir {path}"));
+                break;
+            case "copy":
+                ClusterUnderTest.CopyDirectory(PathOf("real"), path);
+                break;
+            case "worker":
+                await File.WriteAllTextAsync($"{Directory.CreateDirectory(path).FullName}/known-voters", "10.0.0.1:5001\n");
+                break;
+        }
+
+        return new NodeOptions
+        {
+            DataDirectory = path,
+            Peers = kind == "peers" ? [new HostPort("10.0.0.1", 5001)] : [],
+            StateFolders = _machine with
+            {
+                ServiceData = kind == "service" ? path : null,
+                SystemData = kind == "unpackaged" ? path : null,
+                IsInService = kind == "drop-in",
+            },
+        };
+    }
+
+    /// <summary>Changes the recorded node. A "leftover" has had ports of its own, and "planted" is another user's record.
+    /// </summary>
+    private async Task ArrangeRecordAsync(string kind)
+    {
+        RecordFile file = Recorded;
+        if (kind is "emptied" or "deleted" or "unmounted" or "leftover" or "restored" or "replaced")
+        {
+            Directory.Delete(PathOf("real"), recursive: true);
+        }
+
+        switch (kind)
+        {
+            case "none":
+                File.Delete(file.FullName);
+                break;
+            case "emptied":
+                Directory.CreateDirectory(PathOf("real"));
+                break;
+            case "unmounted":
+                await File.WriteAllTextAsync(file.FullName, (file.Node! with { Mount = PathOf("disk") }).Text);
+                break;
+            case "restored":
+                await OfflineData.RestoreAsync(Backup, PathOf("real"));
+                break;
+            case "replaced":
+                Succeed(await CliRun.OfAsync($"init --data-dir {PathOf("real")}"));
+                break;
+            case "damaged" or "planted-damaged":
+                await File.WriteAllTextAsync(file.FullName, "");
+                break;
+        }
+
+        if (kind.StartsWith("planted"))
+        {
+            _machine = _machine with { TrustedUsers = [] };
+        }
+    }
+
+    private async Task<string[]> FollowAsync(int? port, bool hasOtherDefault = false)
     {
         StateFolders folders = _machine with { DefaultData = hasOtherDefault ? _root : null };
+
+        // The lookup must not probe whatever this machine runs on the recorded ports.
+        foreach (string nodes in Directory.GetFiles(_root, SavedLogin.NodesFile, SearchOption.AllDirectories))
+        {
+            await File.WriteAllTextAsync(nodes, $"127.0.0.1:{FreePorts.Take(1)[0]}\n");
+        }
+
         var lookup = new LoginLookup(_ => null, folders, TimeProvider.System, port is null ? null : $"127.0.0.1:{port}");
-        return lookup.FindOfNode() is { } login ? [Directory.GetParent(login.Root)!.Name] : [];
+        return await lookup.FindOfNodeAsync() is { } login ? [Directory.GetParent(login.Root)!.Name] : [];
+    }
+
+    /// <summary>Founds a node and starts it, since <c>init</c> alone records none whose ports are in use on this machine.
+    /// </summary>
+    private async Task RecordAsync(string flags, string directory)
+    {
+        await AcceptAsync($"init {flags}", directory);
+        await AcceptAsync("serve", directory);
     }
 
     private async Task AcceptAsync(string command, string directory)

@@ -1,6 +1,7 @@
 using System.IO.Hashing;
 using System.Text.RegularExpressions;
 using DotNext.IO.Log;
+using JobNode.Client.Platform;
 using JobNode.Jobs;
 using JobNode.Platform;
 using JobNode.Runtime;
@@ -168,6 +169,25 @@ internal sealed partial class DataDirectory : IDisposable
     public static bool Exists(string path) =>
         new[] { "node-id", PendingArchive, NextSnapshots }.Any(name => Path.Exists(Path.Combine(path, name)))
         && !LegacyDirectory.HasLegacyId(path);
+
+    /// <summary>Whether one directory is a copy of the other. This needs no lock.</summary>
+    public static bool HaveSameId(string first, string second) =>
+        UserFiles.ReadPublic(Path.Combine(first, "node-id")) is { Length: > 0 } id
+        && id == UserFiles.ReadPublic(Path.Combine(second, "node-id"));
+
+    /// <summary>Whether a node runs in the directory, on this machine or on one that shares its file system.</summary>
+    public static bool IsInUse(string path)
+    {
+        try
+        {
+            File.OpenHandle(Path.Combine(path, "lock"), share: FileShare.ReadWrite).Dispose();
+            return false;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return FileSystem.Current.IsLocked(error);
+        }
+    }
 
     /// <summary>Whether the directory has a log, a restored snapshot or voters to look for. This needs no lock.</summary>
     public static bool KnowsCluster(string path) => HasContent(path, "known-voters") || HasState(path);

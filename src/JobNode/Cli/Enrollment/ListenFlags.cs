@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Net.Sockets;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Client.Platform;
@@ -45,20 +46,24 @@ internal sealed class ListenFlags(Verb verb)
             : "jobnode serve";
     }
 
-    /// <summary>Runs <c>init</c> or <c>join</c> unless this machine's record objects, and then records the node.</summary>
+    /// <summary>Runs <c>init</c> or <c>join</c> unless this machine's record refuses, and then records the node.</summary>
     public Task EnrollAsync(ParseResult parsed, NodeVerb command, Func<Task> enroll) =>
         DataVerbs.AsOwnerAsync(DataDirectory(parsed), async () =>
         {
             OpenSsl.Require();
             NodeOptions options = ToOptions(parsed, Read(parsed));
-            var check = new RecordCheck(options, command) { NamesPorts = parsed.GetValue(_listen) is not null };
-            if (check.RequireFree() is { } notice)
+            bool hasRival = RecordCheck.Of(parsed, options, command).Apply(parsed.WriteNotice);
+            await enroll();
+            IOException? problem = FindPortProblem(options);
+            if (problem is not null)
             {
-                parsed.WriteNotice(notice);
+                parsed.WriteNotice($"this node cannot start yet. {problem.Message.TrimEnd('.')}.");
             }
 
-            await enroll();
-            if (RecordWriter.Save(options) is { } warning)
+            // This may be a trial beside a real node. If its node ever starts, that records it.
+            bool isInUse = problem?.InnerException is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse };
+            bool mayBeTrial = command == NodeVerb.Init && (hasRival || isInUse);
+            if (!mayBeTrial && RecordWriter.Save(options) is { } warning)
             {
                 parsed.WriteNotice(warning);
             }
@@ -103,6 +108,20 @@ internal sealed class ListenFlags(Verb verb)
 
         wanted.Write(credentials);
         return " The new addresses are recorded, and apply from the node's next start.";
+    }
+
+    /// <summary>A repeated command may find its own node on the ports.</summary>
+    private static IOException? FindPortProblem(NodeOptions options)
+    {
+        try
+        {
+            Ports.RequireUsable(options);
+            return null;
+        }
+        catch (IOException problem)
+        {
+            return Storage.DataDirectory.IsInUse(options.DataDirectory) ? null : problem;
+        }
     }
 
     /// <summary>An emptied node must not move to the default ports, or from one interface to all.</summary>

@@ -8,6 +8,28 @@ namespace JobNode.Cli.Enrollment;
 /// <summary>Says where a recorded node is, and how to get it running.</summary>
 internal static class RecordAdvice
 {
+    /// <summary>Says where a recorded node's data is, and whether the directory that takes its place is a copy of it.</summary>
+    public static string Compare(RecordFile file, NodeRecord wanted)
+    {
+        if (file is not { IsTrusted: true, Node: { } node })
+        {
+            return $"this machine has a node on port {file.Port}, whose record {file.FullName} is damaged or another user's.";
+        }
+
+        Presence presence = node.Locate();
+        string place = presence is Presence.Present or Presence.Hidden
+            ? $"this machine's node on port {file.Port} has its data in {node.Directory}."
+            : $"this machine had a node on port {file.Port}, whose data is no longer in {node.Directory}.";
+        if (node.Cluster == wanted.Cluster && presence != Presence.Present)
+        {
+            return $"{place} {wanted.Directory} belongs to the same cluster, and takes its place.";
+        }
+
+        return presence == Presence.Present && DataDirectory.HaveSameId(node.Directory, wanted.Directory)
+            ? $"{place} {wanted.Directory} is a copy of it: keep the one that has run last, and never start both."
+            : $"{place} The node in {wanted.Directory} is another one, and no copy of it.";
+    }
+
     public static string Describe(RecordFile file, StateFolders folders)
     {
         if (!file.IsTrusted)
@@ -29,8 +51,8 @@ internal static class RecordAdvice
             Presence.Present => $"{subject} has its data in {node.Directory}. Start it with {commands.Start}.",
             Presence.Hidden when commands.IsService => $"{subject} is the service. Start it with {commands.Start}.",
             Presence.Hidden => $"{subject} has its data in {node.Directory}. Start it as its owner, with {commands.Start}.",
-            Presence.Replaced => $"{subject} belongs to another cluster than the data that is now in {node.Directory}. Put its "
-                + $"own data back, and run {commands.Start}.",
+            Presence.Replaced => $"{subject} was in {node.Directory}, which now has the data of another cluster. Start that "
+                + $"with {commands.Start}, or put the node's own data back first.",
             _ => $"{subject} {DescribeLoss(file, node, commands, folders)}",
         };
     }

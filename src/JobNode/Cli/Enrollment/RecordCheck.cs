@@ -1,95 +1,169 @@
+using System.CommandLine;
+using JobNode.Cli.Output;
+using JobNode.Client.Http;
+using JobNode.Client.Platform;
 using JobNode.Client.Security.Enrollment;
 using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
+using JobNode.Storage.Legacy;
 
 namespace JobNode.Cli.Enrollment;
 
-/// <summary>Keeps a command from taking the ports or the directory of a recorded node with other data, or with none.</summary>
+/// <summary>The machine's record refuses only to found a cluster by accident. Otherwise it informs.</summary>
 internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
 {
     private readonly NodeRecord _wanted = RecordWriter.Describe(options);
 
+    /// <summary>What is in the command's directory.</summary>
+    private enum Contents
+    {
+        Credentials,
+
+        /// <summary>A log or a restored backup, but no credentials.</summary>
+        Data,
+
+        /// <summary>Nothing, but the user has named the directory, or the node knows whom to join.</summary>
+        Intended,
+
+        /// <summary>Nothing, and the command may only have been typed in the wrong place.</summary>
+        Unnamed,
+    }
+
+    /// <summary>Where a node with the command's directory or ports is recorded. The first kind that exists decides.</summary>
+    private enum Recorded
+    {
+        Here,
+        Elsewhere,
+
+        /// <summary>See <see cref="RecordWriter.IsLeftover"/>.</summary>
+        Leftover,
+    }
+
+    private enum Outcome
+    {
+        Start,
+        Inform,
+        Refuse,
+    }
+
+    public bool NamesDirectory { get; init; }
+
     /// <summary>False if the command has only inherited its ports from the record.</summary>
-    public bool NamesPorts { get; init; } = true;
+    public bool NamesPorts { get; init; }
+
+    private bool IsService => verb == NodeVerb.Serve && options.StateFolders.BelongsToService(_wanted.Directory);
+
+    public static RecordCheck Of(ParseResult parsed, NodeOptions options, NodeVerb verb)
+    {
+        string? directory = parsed.GetValue<string?>("--data-dir");
+        bool isFromImage = directory == LoginLookup.ImageData && parsed.Variables.Find("JOBNODE_DATA_DIR") == directory;
+        return new RecordCheck(options, verb)
+        {
+            NamesDirectory = directory is not null && !isFromImage,
+            NamesPorts = parsed.GetValue<HostPort?>("--listen") is not null,
+        };
+    }
 
     /// <summary>Call this before anything is created in the data directory.</summary>
-    /// <returns>A notice if a new cluster takes the place of a deleted node.</returns>
-    /// <exception cref="CliException">The place is taken. That is no usage error: a service must try again, since its disk may
+    /// <returns>Whether another node has these ports on record.</returns>
+    /// <exception cref="CliException">The record refuses. That is no usage error: a service must try again, since its disk may
     /// only be mounted late.</exception>
-    public string? RequireFree()
+    public bool Apply(Action<string> inform)
     {
-        RecordFile[] rivals = [.. RecordFile.List(options.StateFolders).Where(IsRival).OrderByDescending(file => file.IsTrusted)];
-        bool isRecorded = rivals.Any(file => file.IsTrusted && file.Node?.SharesDirectory(_wanted) == true);
-        RecordFile[] objecting = Array.FindAll(rivals, file => (file.IsTrusted || !isRecorded) && !Allows(file));
-        if (objecting is not [var first, ..])
+        // Another user's record comes last, since anybody may have planted it.
+        RecordFile[] rivals =
+            [.. RecordFile.List(options.StateFolders).Where(IsRival).OrderBy(file => (!file.IsTrusted, Classify(file)))];
+        if (rivals is not [var first, ..])
         {
-            return verb == NodeVerb.Init && Array.Find(rivals, IsDiscarded)?.Node is { } deleted
-                ? $"the earlier node on port {deleted.Listen.Port} was deleted with {deleted.Directory}. This is a new cluster."
-                : null;
+            return false;
         }
 
-        string records = HumanFormat.List([.. objecting.Select(file => Shell.Quote(file.FullName))]);
-        string second = isRecorded ? "" : " A second node needs its own --data-dir, --listen and --cluster-listen.";
-        string message =
-            $"{RecordAdvice.Describe(first, options.StateFolders)}{SuggestJoin(first)} To forget that node and start afresh in "
-            + $"{_wanted.Directory}, stop it, and delete {records}.{second}";
-        throw new CliException(message) { IsComplete = true };
+        Outcome outcome = Decide(first);
+        if (outcome == Outcome.Refuse)
+        {
+            string message = DescribeRefusal(first, rivals.Where(file => Decide(file) == Outcome.Refuse));
+            throw new CliException(message) { IsComplete = true };
+        }
+
+        if (outcome == Outcome.Inform)
+        {
+            // A node without credentials never replaces the record, so each of its starts would say this.
+            bool wouldRepeat = verb == NodeVerb.Serve && !_wanted.IsEnrolled && first.IsTrusted;
+            string remedy = wouldRepeat ? $" To forget that node, delete {Shell.Quote(first.FullName)}." : "";
+            inform(RecordAdvice.Compare(first, _wanted) + remedy);
+        }
+
+        return Classify(first) == Recorded.Elsewhere;
     }
 
-    /// <summary>An open node at the default address would get this machine's jobs, whichever interface the other has.</summary>
-    private bool IsRival(RecordFile file) => file.Excludes(_wanted)
-        || (verb == NodeVerb.Serve && !_wanted.IsEnrolled && file.Port == HostPort.DefaultApiPort
-            && _wanted.Listen == new HostPort("127.0.0.1", file.Port));
-
-    private bool Allows(RecordFile file)
+    private Outcome Decide(RecordFile file) => (verb, ReadContents(), Classify(file)) switch
     {
-        if (!file.IsTrusted)
-        {
-            // Anybody may have planted it. So it only prevents a new cluster, as anybody can by holding the port.
-            return file.Node is null || verb == NodeVerb.Join || _wanted.IsEnrolled || options.Peers.Count > 0
-                || DataDirectory.HasState(_wanted.Directory);
-        }
-
-        if (file.Node is not { } node)
-        {
-            return _wanted.IsEnrolled || verb == NodeVerb.Join;
-        }
-
-        if (node.SharesDirectory(_wanted))
-        {
-            return AllowsInPlace(node) || (verb == NodeVerb.Init && IsDiscarded(file));
-        }
-
-        return AllowsElsewhere(node) || IsDiscarded(file);
-    }
-
-    private bool IsDiscarded(RecordFile file) =>
-        NamesPorts && file.Node?.Cluster != _wanted.Cluster && RecordWriter.IsLeftover(file, options.StateFolders);
-
-    /// <summary>An invitation says which cluster is meant. Data without credentials is a restored backup, or awaits a new CA.
-    /// </summary>
-    private bool AllowsInPlace(NodeRecord node) => verb switch
-    {
-        NodeVerb.Join => true,
-        NodeVerb.Init when !_wanted.IsEnrolled => DataDirectory.HasState(_wanted.Directory),
-        _ => node.Cluster == _wanted.Cluster,
+        (_, Contents.Credentials, Recorded.Here) => Outcome.Start,
+        (NodeVerb.Join, _, Recorded.Here) => Outcome.Start,
+        (NodeVerb.Join, _, _) => Outcome.Inform,
+        (NodeVerb.Init, Contents.Data, Recorded.Here) => Outcome.Start,
+        (_, _, Recorded.Here) => Outcome.Refuse,
+        (_, Contents.Unnamed, Recorded.Elsewhere) => Outcome.Refuse,
+        (NodeVerb.Serve, _, Recorded.Leftover) => Outcome.Start,
+        _ => Outcome.Inform,
     };
 
-    private bool AllowsElsewhere(NodeRecord node)
+    private Contents ReadContents()
     {
-        Presence presence = node.Locate();
-        bool hasMoved = node.Cluster == _wanted.Cluster && presence != Presence.Present;
-        bool isGone = presence == Presence.Lost && !Directory.Exists(node.Directory);
-        return hasMoved || (verb == NodeVerb.Join && isGone);
+        string path = _wanted.Directory;
+        if (_wanted.IsEnrolled)
+        {
+            return Contents.Credentials;
+        }
+
+        if (DataDirectory.HasState(path))
+        {
+            return Contents.Data;
+        }
+
+        bool isNamed = NamesDirectory && !IsService;
+        bool knowsCluster = options.Peers.Count > 0 || DataDirectory.KnowsCluster(path) || LegacyDirectory.Is(path);
+        return isNamed || (verb == NodeVerb.Serve && knowsCluster) ? Contents.Intended : Contents.Unnamed;
     }
 
-    private string SuggestJoin(RecordFile file) =>
-        verb == NodeVerb.Join && file.Node is { } node && node.Locate() != Presence.Lost
-            ? $" To join it again, run {new NodeCommands(options.StateFolders, node.Directory).Quote("join INVITATION")}."
-            : "";
+    private Recorded Classify(RecordFile file)
+    {
+        bool isLeftover = RecordWriter.IsLeftover(file, options.StateFolders);
+        if (file is not { IsTrusted: true, Node: { } node } || !node.SharesDirectory(_wanted))
+        {
+            return isLeftover ? Recorded.Leftover : Recorded.Elsewhere;
+        }
+
+        if (_wanted.IsEnrolled)
+        {
+            return node.Cluster == _wanted.Cluster ? Recorded.Here : Recorded.Elsewhere;
+        }
+
+        // A script that starts over names its ports again. Any other command would only inherit them from the record.
+        bool startsOver = isLeftover && verb == NodeVerb.Init && NamesPorts;
+        return startsOver ? Recorded.Leftover : Recorded.Here;
+    }
+
+    private bool IsRival(RecordFile file)
+    {
+        // An open node at the default address would get this machine's jobs, whichever interface the other has.
+        bool takesDefault = verb == NodeVerb.Serve && !_wanted.IsEnrolled && file.Port == HostPort.DefaultApiPort
+            && _wanted.Listen == new HostPort("127.0.0.1", file.Port);
+        return (file.IsTrusted || file.Node is not null) && (file.Excludes(_wanted) || takesDefault);
+    }
+
+    private string DescribeRefusal(RecordFile first, IEnumerable<RecordFile> objecting)
+    {
+        string records = HumanFormat.List([.. objecting.Select(file => Shell.Quote(file.FullName))]);
+        string naming = Classify(first) == Recorded.Here || IsService
+            ? ""
+            : " To found another cluster, name its directory with --data-dir.";
+        return $"{RecordAdvice.Describe(first, options.StateFolders)}{naming} To forget that node and start afresh in "
+            + $"{_wanted.Directory}, stop it, and delete {records}.";
+    }
 }
 
 internal enum NodeVerb

@@ -29,7 +29,7 @@ internal static class RecordWriter
         NodeCredentials? credentials = NodeCredentials.Find(options.DataDirectory);
         return new NodeRecord(
             FullPaths.Of(options.DataDirectory),
-            credentials is null ? "" : NodeRecord.ReadCluster(options.DataDirectory),
+            credentials is null ? "" : SavedLogin.OfNode(options.DataDirectory).ReadCluster(),
             credentials?.ReadIdentity().IsComputeOnly ?? false,
             options.Listen,
             options.ClusterListen,
@@ -37,7 +37,7 @@ internal static class RecordWriter
             NodeRecord.MountOf(options.DataDirectory));
     }
 
-    /// <summary>Records an enrolled node, in place of those that it excludes.</summary>
+    /// <summary>Records an enrolled node, in place of those that it excludes, unless they may be running.</summary>
     /// <returns>A warning if that has failed. The node works without a record.</returns>
     public static string? Save(NodeOptions options)
     {
@@ -48,7 +48,7 @@ internal static class RecordWriter
             return null;
         }
 
-        RecordFile[] earlier = Array.FindAll(RecordFile.List(folders), file => file.IsTrusted && file.Excludes(node));
+        RecordFile[] earlier = Array.FindAll(RecordFile.List(folders), file => IsReplacedBy(node, file));
         string reason = "this user has no home outside the data directory";
         foreach (string folder in folders.ToWrite(node.Directory))
         {
@@ -74,6 +74,18 @@ internal static class RecordWriter
 
         return $"{node.Directory} could not be recorded as this machine's node ({reason}). If it is emptied, 'jobnode serve' "
             + "will start a new, open cluster. Set XDG_STATE_HOME to a writable directory outside it.";
+    }
+
+    /// <summary>Cloned machines that share a home run nodes on the same ports, and see each other's records.</summary>
+    private static bool IsReplacedBy(NodeRecord node, RecordFile file)
+    {
+        if (!file.IsTrusted || !file.Excludes(node))
+        {
+            return false;
+        }
+
+        return file.Node is not { } other || other.SharesDirectory(node)
+            || (UserFiles.MayRead(FullPaths.NearestExisting(other.Directory)) && !DataDirectory.IsInUse(other.Directory));
     }
 
     private static bool IsCreatedAgain(NodeRecord node, DateTime recordedAt) =>
