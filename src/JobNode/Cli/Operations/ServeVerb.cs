@@ -1,4 +1,5 @@
 using JobNode.Cli.Enrollment;
+using JobNode.Cli.Output;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Operations;
@@ -30,7 +31,7 @@ internal static class ServeVerb
             }
 
             NodeOptions options = flags.Read(parsed);
-            new RecordCheck(options, NodeVerb.Serve).RequireFree();
+            RecordCheck.Of(parsed, options, NodeVerb.Serve).Apply(parsed.WriteNotice);
             flags.RequireUsablePeers(parsed);
             Validate(options);
             return serve(options, cancellation);
