@@ -39,6 +39,28 @@ public sealed class AdviceTests
     }
 
     [Fact]
+    public async Task Data_that_was_set_aside_without_its_credentials_is_served_after_the_advised_init()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1);
+        string file = Path.Combine(cluster.Home, "input");
+        await File.WriteAllTextAsync(file, "x");
+        await cluster.SucceedAsync($"enqueue {file} --iterations 3");
+        await cluster.Nodes.StopAsync(0);
+        Succeed(await cluster.RunOnAsync(0, "recover --yes"));
+        string aside = Assert.Single(Directory.GetDirectories(cluster.DataOf(0), "set-aside-*"));
+        string copy = Path.Combine(cluster.Home, "copy");
+        Directory.Move(aside, copy);
+        cluster.Nodes.Wipe(0);
+        ClusterUnderTest.CopyDirectory(copy, cluster.DataOf(0));
+
+        Assert.EndsWith($"jobnode init --data-dir {cluster.DataOf(0)}", Succeed(await cluster.RunOnAsync(0, "recover --yes")));
+        await cluster.InitAsync();
+        await cluster.ServeAsync(0);
+
+        Assert.Contains("input", Succeed(await cluster.RunOnAsync(0, "jobs")));
+    }
+
+    [Fact]
     public async Task A_client_that_does_not_know_the_CA_is_told_to_log_in()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1);

@@ -3,6 +3,7 @@ using System.IO.Compression;
 using System.IO.Pipelines;
 using DotNext.IO.Log;
 using JobNode.Client.Http;
+using JobNode.Client.Platform;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Platform;
@@ -42,7 +43,7 @@ internal static class OfflineData
     }
 
     /// <summary>Creates the data directory of a new single-node cluster from a backup, or a directory's latest.</summary>
-    public static async Task<string> RestoreAsync(string backupFile, string directory)
+    public static async Task<string> RestoreAsync(string backupFile, string directory, StateFolders? folders = null)
     {
         if (Directory.Exists(directory) && !Directory.EnumerateFileSystemEntries(directory).All(HoldsNoData))
         {
@@ -82,17 +83,18 @@ internal static class OfflineData
         DurableFile.CreateDirectory(data.Snapshots);
         WriteSnapshot(data.Snapshots, tables);
         MarkVersion(data, tables);
-        if (!tables.Config.Current.Authority.IsEmpty && NodeCredentials.Find(directory) is null)
+        string restored = (choice.Length > 0 ? choice + "\n" : "") + access
+            + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}.";
+        var commands = new NodeCommands(folders ?? StateFolders.None, directory);
+        if (LacksCredentials(tables, directory))
         {
-            return (choice.Length > 0 ? choice + "\n" : "") + access
-                + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. A backup has no signing key, so found "
-                + $"its cluster anew with: jobnode init --data-dir {Shell.Quote(directory)}";
+            return $"{restored} A backup has no signing key, so found its cluster anew with: {commands.Line("init")}";
         }
 
-        return (choice.Length > 0 ? choice + "\n" : "") + access
-            + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. Its node bootstraps a new cluster, which "
-            + "nodes with empty data directories can join. Start it with its usual flags: "
-            + $"jobnode serve --data-dir {Shell.Quote(directory)}";
+        string start = commands.IsService
+            ? $"Start it with: {NodeCommands.StartService}"
+            : $"Start it with its usual flags: jobnode serve --data-dir {Shell.Quote(directory)}";
+        return $"{restored} Its node bootstraps a new cluster, which nodes with empty data directories can join. {start}";
     }
 
     /// <summary>
@@ -105,7 +107,8 @@ internal static class OfflineData
         using DataDirectory data = Open(directory);
         (JobTables tables, _, string? corruption) = await ReadAsync(data, salvage: true, token);
         string jobs = Describe(tables) + (corruption is null ? "" : $", which may not be all, because {corruption}");
-        string access = tables.Config.Current.Tokens.Equals(KnownConfig.Load(data).Tokens)
+        bool needsInit = LacksCredentials(tables, directory);
+        string access = needsInit || tables.Config.Current.Tokens.Equals(KnownConfig.Load(data).Tokens)
             ? ""
             : " Its log has other tokens than this node last knew, and without any, the cluster may be open: check "
                 + "'jobnode tokens list' once it runs.";
@@ -120,11 +123,17 @@ internal static class OfflineData
             $"'jobnode recover' made a new cluster of its {jobs}", snapshots => WriteSnapshot(snapshots, tables));
         data.KnownVoters = [];
         MarkVersion(data, tables);
+        string recovered = $"{directory} is now a cluster of one, with {jobs}.";
+        if (needsInit)
+        {
+            return $"{recovered} The old log is in {archive}. This directory lacks its cluster's credentials, so give it a new "
+                + $"CA, which drops all stored tokens: {new NodeCommands(StateFolders.None, directory).Line("init")}";
+        }
+
         string others = NodeCredentials.Find(directory) is null
             ? "the others with empty data directories"
             : "add the others with 'jobnode join' and empty data directories";
-        return $"{directory} is now a cluster of one, with {jobs}. Start this node as usual, and {others}. The old log is in "
-            + $"{archive}.{access}";
+        return $"{recovered} Start this node as usual, and {others}. The old log is in {archive}.{access}";
     }
 
     /// <summary>Counts the jobs of a directory that the caller has locked, including the history that it retains.</summary>
@@ -132,16 +141,22 @@ internal static class OfflineData
     public static async Task<int> CountJobsAsync(DataDirectory data, CancellationToken token) =>
         (await ReadAsync(data, salvage: false, token)).Tables.Jobs.Count;
 
+    /// <summary>Whether the data is from <c>jobnode init</c>, so that its node would run without TLS, and ask for a token.
+    /// </summary>
+    private static bool LacksCredentials(JobTables tables, string directory) =>
+        !tables.Config.Current.Authority.IsEmpty && NodeCredentials.Find(directory) is null;
+
     /// <summary>Returns a line that says who can use a cluster with the config of a backup.</summary>
     private static string DescribeAccess(ClusterConfig config, string directory)
     {
-        const string Renew = "Log in again, and give programs new ones with 'jobnode tokens add'.";
+        const string Add = "'jobnode tokens add NAME --scopes SCOPE,SCOPE'";
+        const string Renew = $"Log in again, and give programs new ones with {Add}.";
         NodeCredentials? credentials = NodeCredentials.Find(directory);
         if (!config.RequiresTokens)
         {
             return credentials is null
                 ? "This backup has no stored tokens, so the cluster will be open to anyone who can connect, unless its nodes "
-                    + "have --api-token-file. 'jobnode init' or 'jobnode tokens add' closes it.\n"
+                    + $"have --api-token-file. 'jobnode init' or {Add} closes it.\n"
                 : $"This backup is from before 'jobnode init', so all stored tokens and invitations are dropped. {Renew}\n";
         }
 

@@ -39,8 +39,8 @@ internal static class DataVerbs
         var verb = new Verb(
             "restore",
             "Create a single-node cluster from a backup.",
-            "jobnode restore jobs.backup --data-dir /var/lib/jobnode &&",
-            "    jobnode serve --data-dir /var/lib/jobnode");
+            "jobnode restore jobs.backup --data-dir restored &&",
+            "    jobnode serve --data-dir restored");
         Argument<string> file = verb.Define(new Argument<string>("FILE")
         {
             Description = "A backup from any version of jobnode, or a directory to use its newest; - is standard input.",
@@ -48,7 +48,9 @@ internal static class DataVerbs
         Option<string?> dataDir = verb.Define(Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required());
         verb.DefineJson();
         return verb.WithAction((parsed, _) => RunOfflineAsync(
-            parsed, parsed.GetRequiredValue(dataDir)!, dir => OfflineData.RestoreAsync(parsed.GetPath(file), dir)));
+            parsed,
+            parsed.GetRequiredValue(dataDir)!,
+            dir => OfflineData.RestoreAsync(parsed.GetPath(file), dir, parsed.StateFolders)));
     }
 
     public static Verb CreateRecover()
