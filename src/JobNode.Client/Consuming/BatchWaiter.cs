@@ -92,7 +92,7 @@ internal sealed class BatchWaiter(RetryingConnection cluster, string name)
     /// <summary>Says what the list has besides its last run, and what it has dropped.</summary>
     private void DescribeContent(ResultPage last)
     {
-        const string Remedy = "For a list of one run, send the files with 'jobnode enqueue --replace'.";
+        const string Remedy = "For a list of one run, send the files with 'jobnode enqueue' and --replace.";
         if (last.LastRun is not null)
         {
             cluster.Connection.Warn($"batch {name} has {last.LastRun}. {Remedy}");

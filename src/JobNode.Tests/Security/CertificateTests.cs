@@ -136,7 +136,7 @@ public sealed class CertificateTests : IDisposable
         AssertRejected(files with { Key = _cluster.Make("b").Key }, "is not the key of the certificate in");
         AssertRejected(files with { Key = _cluster.PathOf("nowhere.pem") }, "nowhere.pem");
         AssertRejected(
-            _cluster.Make("old", endsInDays: -3), "certificate has expired. Create a new one with 'jobnode certs node'.");
+            _cluster.Make("old", endsInDays: -3), "certificate has expired. Create a new one with 'jobnode certs node NAME'.");
         AssertRejected(_cluster.Make("early", startsInDays: 2), "is not valid before ", ". Correct that clock, or ");
         AssertRejected(_cluster.Make("old", endsInDays: -3) with { Ca = null }, "it expired on");
     }

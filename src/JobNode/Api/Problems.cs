@@ -167,7 +167,7 @@ internal static class Problems
 
     public static Problem BodyTooLarge(long maxBytes) => new("body-too-large", 413, "Body too large",
         $"The body exceeds this node's limit of {maxBytes} bytes: send a smaller one, or raise the limit with --max-body or "
-        + "'jobnode config set max-body'.");
+        + "'jobnode config set max-body SIZE'.");
 
     public static Problem UrlTooLong(int bytes) => new("url-too-long", 414, "URL too long",
         $"The URL has {bytes} bytes, and the limit is {RequestLimits.MaxUrlBytes}: send a job's data in the body, and spread "

@@ -28,7 +28,7 @@ internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
         new("a proof", 16 << 20, "Give --proof-file the text from /jobs/ID/proof, and FILE the data that was sent");
 
     public static FileLimit SavedProof { get; } =
-        Proof with { Advice = "Restore it, or save it again with 'jobnode results --proofs'" };
+        Proof with { Advice = "Restore it, or save it again with 'jobnode results' and --proofs" };
 
     public static FileLimit DigestList { get; } =
         new("a list of digests", 16 << 20, "Specify a text file with one hex digest per line, or verify a list in parts");

@@ -29,7 +29,7 @@ internal sealed record Remedies(
         StartEmpty: "start it with the other voters in --peers",
         StartAfresh: "restart it with a new --data-dir",
         UseCertificates: "Start all nodes with --cluster-ca, --cluster-cert and --cluster-key.",
-        ReplaceCertificate: "Create a new one with 'jobnode certs node'.",
+        ReplaceCertificate: "Create a new one with 'jobnode certs node NAME'.",
         RenewCertificate: $"Renew it, for example with 'jobnode certs node NAME --replace'; no restart is needed. {Deployments}",
         ReplaceCa: $"Replace it, and then the certificates of all nodes, as docs/security.md describes. {Deployments}");
 

@@ -96,7 +96,7 @@ internal static class BackupDirectory
         if (names.Length == 0)
         {
             throw new IOException(
-                $"{directory} is a directory, and holds no backup from 'jobnode backup --keep'. Specify a backup file.");
+                $"{directory} is a directory, and holds no backup from 'jobnode backup DIR --keep N'. Specify a backup file.");
         }
 
         BackupSummary[] backups = Summarize(directory, names);

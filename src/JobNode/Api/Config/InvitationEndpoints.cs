@@ -37,7 +37,7 @@ internal static class InvitationEndpoints
     public static NodeCredentials RequireCredentials(NodeOptions options) =>
         NodeCredentials.Of(options) ?? throw new ProblemException(Problems.ConfigRefused(
             "Only a cluster that began with 'jobnode init' has invitations. Here, give a new node the flags and files of the "
-            + "others, and a client a token from 'jobnode tokens add'."));
+            + "others, and a client a token from 'jobnode tokens add NAME --scopes SCOPE,SCOPE'."));
 
     private static async Task<IResult> ListAsync(HttpContext http, LeaderConfig config)
     {

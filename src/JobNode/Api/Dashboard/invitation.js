@@ -58,7 +58,9 @@ export const parseInvitation = text => {
 
 /** Says why the invitation's secret must not go to this node; null if it may. @param {Invitation} invitation */
 export const findMisuse = async ({ isForClient, fingerprint, addresses }) => {
-  if (!isForClient) return "This invitation is for a node. Ask the operator for one from 'jobnode invite client'.";
+  if (!isForClient) {
+    return "This invitation is for a node. Ask the operator for one from 'jobnode invite client NAME --scopes SCOPE,SCOPE'.";
+  }
   if (!isSecureContext) return "An invitation needs HTTPS. Open this page with https://, and paste it there.";
   const ca = bytesOf(atob((await request("GET", "ca.pem")).replace(/-----.*-----/g, "")));
   if (hexOf(new Uint8Array(await crypto.subtle.digest("SHA-256", ca))) === fingerprint) return null;

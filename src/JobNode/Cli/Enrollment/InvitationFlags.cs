@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
+using JobNode.Client.Http;
 using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Security.Enrollment;
@@ -62,7 +63,7 @@ internal sealed class InvitationFlags(Verb verb)
             _ when hasPrefix || all.Length == 0 =>
                 "the invitation is mistyped or incomplete. Copy it again: it is one word that begins with 'jobnode-'.",
             _ when isForClient =>
-                "this invitation is for nodes: use it with 'jobnode join', or get one with 'jobnode invite client'.",
+                $"this invitation is for nodes: use it with 'jobnode join', or get one with {SavedLogin.InviteCommand}.",
             _ => "this invitation is for a client: use it with 'jobnode login', or get one with 'jobnode invite node'.",
         };
         throw new CliException(ExitCode.Usage, problem);

@@ -67,7 +67,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         {
             throw new CliException(
                 $"{_path} already belongs to this cluster, as a node that {(isComputeOnly ? "never votes" : "may vote")}, and "
-                + "the invitation is for the other kind. To change that, run 'jobnode members remove' for it, and join again.");
+                + "the invitation is for the other kind. To change that, run 'jobnode members remove ID', and join again.");
         }
     }
 

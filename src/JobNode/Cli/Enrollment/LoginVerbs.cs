@@ -201,7 +201,8 @@ internal static class LoginVerbs
         catch (Exception error) when (error is JobNodeException or IOException)
         {
             parsed.WriteNotice(
-                $"{subject} could not be withdrawn, so it works until an operator runs 'jobnode tokens remove': {error.Message}");
+                $"{subject} could not be withdrawn, so it works until an operator runs 'jobnode tokens remove ID': "
+                + error.Message);
         }
     }
 }

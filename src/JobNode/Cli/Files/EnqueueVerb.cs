@@ -100,7 +100,7 @@ internal sealed class EnqueueVerb(
             bool pulls = parsed.GetValue(pull);
             if (pulls && !waits && !parsed.IsFromVariable(pull))
             {
-                throw new CliException(ExitCode.Usage, "--pull needs --wait. Later, use: jobnode results --pull");
+                throw new CliException(ExitCode.Usage, "--pull needs --wait. Later, use: jobnode results --batch NAME --pull");
             }
 
             JobOptions options = readOptions(parsed);
@@ -109,7 +109,7 @@ internal sealed class EnqueueVerb(
                 if (!waits)
                 {
                     throw new CliException(
-                        ExitCode.Usage, "--proofs needs --wait. Or use --proof, and later: jobnode results --proofs DIR");
+                        ExitCode.Usage, "--proofs needs --wait. Or use --proof, and later: jobnode results --batch NAME --proofs DIR");
                 }
 
                 options = options with { HasProof = true };
