@@ -82,7 +82,7 @@ public sealed partial class DocumentTests
         Assert.All(
             Pages.Values.SelectMany(text => Spans().Matches(text)).Select(match => match.Groups["code"].Value)
                 .Where(code => code.StartsWith("--", StringComparison.Ordinal)),
-            flag => Assert.Contains(flag.Split(' ')[0], flags));
+            flag => Assert.Contains(flag.Split(' ', '=')[0], flags));
     }
 
     [Fact]

@@ -49,7 +49,8 @@ internal static class ClusterEndpoints
 
     private static void MapHealthChecks(IEndpointRouteBuilder routes)
     {
-        RouteGroupBuilder checks = routes.MapGroup("").Allow(Audience.Public).ServeOnOverflow();
+        // The tag names their class in generated clients.
+        RouteGroupBuilder checks = routes.MapGroup("").Allow(Audience.Public).ServeOnOverflow().WithTags("jobnode");
         checks.MapGet("/livez", CheckAlive)
             .WithName("CheckAlive")
             .WithSummary("Check that the process is alive")
