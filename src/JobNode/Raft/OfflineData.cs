@@ -107,8 +107,7 @@ internal static class OfflineData
         using DataDirectory data = Open(directory);
         (JobTables tables, _, string? corruption) = await ReadAsync(data, salvage: true, token);
         string jobs = Describe(tables) + (corruption is null ? "" : $", which may not be all, because {corruption}");
-        bool needsInit = LacksCredentials(tables, directory);
-        string access = needsInit || tables.Config.Current.Tokens.Equals(KnownConfig.Load(data).Tokens)
+        string access = tables.Config.Current.Tokens.Equals(KnownConfig.Load(data).Tokens)
             ? ""
             : " Its log has other tokens than this node last knew, and without any, the cluster may be open: check "
                 + "'jobnode tokens list' once it runs.";
@@ -124,7 +123,7 @@ internal static class OfflineData
         data.KnownVoters = [];
         MarkVersion(data, tables);
         string recovered = $"{directory} is now a cluster of one, with {jobs}.";
-        if (needsInit)
+        if (LacksCredentials(tables, directory))
         {
             return $"{recovered} The old log is in {archive}. This directory lacks its cluster's credentials, so give it a new "
                 + $"CA, which drops all stored tokens: {new NodeCommands(StateFolders.None, directory).Line("init")}";
