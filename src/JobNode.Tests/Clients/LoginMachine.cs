@@ -183,7 +183,7 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
 
         // With so short a retry timeout, a library takes a failover for an outage.
         string[] lines =
-            [.. run.Output.Split('\n').Where(line => !line.EndsWith("Retrying.") && !line.Contains("answers again"))];
+            [.. run.Output.Split('\n').Where(line => !line.Contains("Retrying.") && !line.Contains("answers again"))];
         return Array.Find(lines, line => line.StartsWith("error:", StringComparison.Ordinal)) ?? string.Join('\n', lines);
     }
 

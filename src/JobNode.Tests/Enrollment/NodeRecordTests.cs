@@ -79,11 +79,11 @@ public sealed class NodeRecordTests : IDisposable
                 NodeOptions options = await ArrangeDirectoryAsync(directory) with { Listen = new HostPort("127.0.0.1", port) };
                 await ArrangeRecordAsync(record);
                 options = options with { StateFolders = options.StateFolders with { TrustedUsers = _machine.TrustedUsers } };
-                foreach (string command in commands.Split(' '))
+                foreach (NodeVerb command in commands.Split(' ').Select(name => Enum.Parse<NodeVerb>(name, ignoreCase: true)))
                 {
                     string said = Check(options, command, isNamed: directory is "named" or "recorded" || IsService(directory));
 
-                    bool isExpected = said.StartsWith(Refused) == says.StartsWith(Refused)
+                    bool isExpected = said.Contains(Refused) == says.Contains(Refused)
                         && (says.Length == 0 ? said.Length == 0 : said.Contains(says.Replace(Refused, "")));
                     Assert.True(isExpected, $"{command}, {directory}, {record}: {said}");
                 }
@@ -373,10 +373,9 @@ public sealed class NodeRecordTests : IDisposable
         $"{XxHash32.HashToUInt32("0123456789abcdef00112233445566ff"u8):x8}",
         StateFolders.HashMachineId("0123456789abcdef00112233445566ff"));
 
-    private static string Check(NodeOptions options, string command, bool isNamed)
+    private static string Check(NodeOptions options, NodeVerb verb, bool isNamed)
     {
         string said = "";
-        var verb = Enum.Parse<NodeVerb>(command, ignoreCase: true);
         try
         {
             new RecordCheck(options, verb) { NamesDirectory = isNamed, NamesPorts = true }.Apply(notice => said += notice);
@@ -455,7 +454,7 @@ public sealed class NodeRecordTests : IDisposable
                 break;
         }
 
-        if (kind.StartsWith("planted"))
+        if (kind is "planted" or "planted-damaged")
         {
             _machine = _machine with { TrustedUsers = [] };
         }

@@ -52,7 +52,8 @@ internal sealed class ListenFlags(Verb verb)
         {
             OpenSsl.Require();
             NodeOptions options = ToOptions(parsed, Read(parsed));
-            bool hasRival = RecordCheck.Of(parsed, options, command).Apply(parsed.WriteNotice);
+            bool namesPorts = parsed.GetValue(_listen) is not null;
+            bool hasRival = RecordCheck.Of(parsed, options, command, namesPorts).Apply(parsed.WriteNotice);
             await enroll();
             IOException? problem = FindPortProblem(options);
             if (problem is not null)

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
-using JobNode.Client.Platform;
 using JobNode.Client.Security.Enrollment;
 using JobNode.Client.Settings;
 using JobNode.Platform;
@@ -56,15 +55,12 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
 
     private bool IsService => verb == NodeVerb.Serve && options.StateFolders.BelongsToService(_wanted.Directory);
 
-    public static RecordCheck Of(ParseResult parsed, NodeOptions options, NodeVerb verb)
+    public static RecordCheck Of(ParseResult parsed, NodeOptions options, NodeVerb verb, bool namesPorts = false)
     {
-        string? directory = parsed.GetValue<string?>("--data-dir");
+        IEnumerable<Option<string?>> flags = parsed.CommandResult.Command.Options.OfType<Option<string?>>();
+        string? directory = parsed.GetValue(flags.First(flag => flag.Name == "--data-dir"));
         bool isFromImage = directory == LoginLookup.ImageData && parsed.Variables.Find("JOBNODE_DATA_DIR") == directory;
-        return new RecordCheck(options, verb)
-        {
-            NamesDirectory = directory is not null && !isFromImage,
-            NamesPorts = parsed.GetValue<HostPort?>("--listen") is not null,
-        };
+        return new RecordCheck(options, verb) { NamesDirectory = directory is not null && !isFromImage, NamesPorts = namesPorts };
     }
 
     /// <summary>Call this before anything is created in the data directory.</summary>

@@ -109,7 +109,8 @@ internal sealed class EnqueueVerb(
                 if (!waits)
                 {
                     throw new CliException(
-                        ExitCode.Usage, "--proofs needs --wait. Or use --proof, and later: jobnode results --batch NAME --proofs DIR");
+                        ExitCode.Usage,
+                        "--proofs needs --wait. Or use --proof, and later: jobnode results --batch NAME --proofs DIR");
                 }
 
                 options = options with { HasProof = true };
