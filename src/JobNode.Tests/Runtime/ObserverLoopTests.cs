@@ -8,7 +8,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace JobNode.Tests.Runtime;
 
-public sealed class ObserverLoopTests
+public sealed class ObserverLoopTests : IDisposable
 {
     /// <summary>These only observe or advise, so they run in the <see cref="ObserverLoop"/>.</summary>
     private static readonly string[] Observers =
@@ -33,6 +33,8 @@ public sealed class ObserverLoopTests
     private readonly ObserverLoop _loop;
 
     public ObserverLoopTests() => _loop = new ObserverLoop(_clock, _log.For<ObserverLoop>());
+
+    public void Dispose() => _log.Dispose();
 
     [Fact]
     public void Every_background_service_is_either_essential_or_an_observer()

@@ -13,7 +13,7 @@ public sealed class LocalAddressTests
     {
         var clock = new ManualClock();
         string? host = null;
-        var cache = new AddressCache(() => [host ?? throw new ArgumentException("It has vanished.")], clock);
+        var cache = new AddressCache(() => [host ?? throw new InvalidOperationException("It has vanished.")], clock);
         Assert.Empty(cache.Get(AddressCache.MaxAge));
         Assert.Equal("It has vanished", cache.Failure);
 

@@ -14,7 +14,6 @@ using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Security;
-using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;

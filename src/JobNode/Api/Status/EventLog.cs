@@ -1,4 +1,3 @@
-using JobNode.Client.Api;
 using JobNode.Health;
 using JobNode.Protocol;
 using JobNode.Raft;

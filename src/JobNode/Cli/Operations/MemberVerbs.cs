@@ -8,7 +8,6 @@ using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Settings;
-using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli.Operations;
