@@ -35,6 +35,8 @@ public sealed partial class AdvisedCommandTests
     [InlineData("\"Run 'jobnode invite client NAME --scopes SCOPE'.\"", true)]
     [InlineData("\"It is from 'jobnode restore'.\"", true)]
     [InlineData("$\"To save them, run: jobnode results{batch.AsFlags} --proofs DIR\"", true)]
+    [InlineData("\"Run 'jobnode init && jobnode serve' on one machine.\"", true)]
+    [InlineData("\"Run 'jobnode init && jobnode serves' on one machine.\"", false)]
     [InlineData("\"Run 'jobnode invite client'.\"", false)]
     [InlineData("\"Run 'jobnode invite \"\n    + \"client NAME'.\"", false)]
     [InlineData("\"Run 'sudo jobnode drains'.\"", false)]
@@ -94,7 +96,7 @@ public sealed partial class AdvisedCommandTests
 
     /// <summary>In quotes, or after a colon or another command, up to the end of the string or a shell's operator.</summary>
     [GeneratedRegex(
-        """['“](sudo )?jobnode (?<line>[^'”\n]+)|(: |&& |\| )(sudo )?jobnode (?<line>[a-z][^"`\n&|<>#]*)""",
+        """['“](sudo )?jobnode (?<line>[^'”\n&]+)|(: |&& |\| )(sudo )?jobnode (?<line>[a-z][^"'`\n&|<>#]*)""",
         RegexOptions.ExplicitCapture)]
     private static partial Regex Commands();
 

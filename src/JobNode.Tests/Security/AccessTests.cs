@@ -12,6 +12,7 @@ namespace JobNode.Tests.Security;
 
 /// <summary>Calls every endpoint of the running router as every kind of caller, and compares with the <see cref="AccessTable"/>.
 /// </summary>
+[Collection(Api.OneNode.Metrics)]
 public sealed partial class AccessTests(AccessCluster cluster) : IClassFixture<AccessCluster>
 {
     private static readonly string[] Callers = [.. AccessTable.Clients, .. AccessTable.Nodes];

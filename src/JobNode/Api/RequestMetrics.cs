@@ -7,6 +7,8 @@ namespace JobNode.Api;
 
 internal static class RequestMetrics
 {
+    public const string CounterName = "jobnode.http_requests";
+
     private static readonly ConcurrentDictionary<(string Route, string Method, int Code), StrongBox<long>> Requests = new();
 
     private static readonly Histogram<double> Duration =
@@ -24,7 +26,7 @@ internal static class RequestMetrics
     public static void AddTo(Meter meter)
     {
         meter.CreateObservableCounter(
-            "jobnode.http_requests",
+            CounterName,
             () => Requests.Select(requests => new Measurement<long>(
                 requests.Value.Value,
                 new("route", requests.Key.Route),

@@ -77,7 +77,7 @@ internal sealed class ComputeOnlyClaims(
             throw new RpcException(new Status(
                 StatusCode.PermissionDenied,
                 "This node has a compute-only certificate, but the ID of a voter. If it used to be that voter, run "
-                + "'jobnode members remove' with its ID on another machine."));
+                + "'jobnode members remove ID' on another machine."));
         }
     }
 

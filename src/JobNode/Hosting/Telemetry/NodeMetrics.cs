@@ -92,11 +92,7 @@ internal sealed class NodeMetrics : IDisposable
                 .AddEnvironmentVariableDetector())
             .WithMetrics(metrics => metrics
                 .AddMeter(Name, "DotNext.*", "Microsoft.AspNetCore.Hosting", "System.Runtime")
-
-                // The library preallocates memory for this many label combinations per metric. The default is 2,000.
-                .AddView(instrument => instrument.Meter.Name.StartsWith("DotNext.Buffers.", StringComparison.Ordinal)
-                    ? MetricStreamConfiguration.Drop
-                    : new MetricStreamConfiguration { CardinalityLimit = 200 })
+                .AddView(ConfigureStream)
                 .AddPrometheusExporter());
         if (variables.Exports(OtlpVariables.Metrics))
         {
@@ -128,6 +124,19 @@ internal sealed class NodeMetrics : IDisposable
             http.RequestServices.GetRequiredService<NodeMetrics>();
             return scrape(http);
         };
+    }
+
+    /// <summary>The library preallocates memory for as many label combinations as the limit allows. Its default is 2,000.
+    /// </summary>
+    private static MetricStreamConfiguration ConfigureStream(Instrument instrument)
+    {
+        if (instrument.Meter.Name.StartsWith("DotNext.Buffers.", StringComparison.Ordinal))
+        {
+            return MetricStreamConfiguration.Drop;
+        }
+
+        // Each of some 60 routes can answer with a dozen status codes.
+        return new MetricStreamConfiguration { CardinalityLimit = instrument.Name == RequestMetrics.CounterName ? 1_000 : 200 };
     }
 
     private static Measurement<int> Condition(string name, bool isActive) => new(isActive ? 1 : 0, Tag("condition", name));
