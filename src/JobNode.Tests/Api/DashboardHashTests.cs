@@ -29,9 +29,9 @@ public sealed class DashboardHashTests
         await open.Page.GetByRole(AriaRole.Combobox, new() { Name = "Function" }).SelectOptionAsync(title);
         await open.Field("Record a proof for faster verification").CheckAsync();
         await open.Button("Send").ClickAsync();
-        await Expect(open.Work("abc")).ToContainTextAsync(title);
+        await Expect(open.Work("Text typed at")).ToContainTextAsync(title);
 
-        await open.Work("abc").GetByRole(AriaRole.Link).First.ClickAsync();
+        await open.Work("Text typed at").GetByRole(AriaRole.Link).First.ClickAsync();
         ILocator facts = open.Page.Locator("#job-facts");
         await Expect(facts).ToContainTextAsync(Convert.ToHexStringLower(TestChain.Iterate(hash, "abc"u8.ToArray(), 1000)));
         await Expect(facts).ToContainTextAsync(title);

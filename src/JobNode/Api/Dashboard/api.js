@@ -63,7 +63,8 @@ export const request = async (method, path, extra) => (await exchange(method, pa
 
 /**
  * The response of GET /caller. `name` is empty until known.
- * @type {{ name: string, may: string[], ownJobsOnly: boolean, mayChangeOthers: boolean, token: string | null }}
+ * @type {{ name: string, may: string[], ownJobsOnly: boolean, mayChangeOthers: boolean, needsCa: boolean,
+ *   token: string | null }}
  */
 export const caller = { name: "", may: [], ownJobsOnly: false, mayChangeOthers: false, needsCa: false, token: "" };
 
