@@ -28,6 +28,8 @@ public sealed class ForwardedTargetTests
             ("/batches/a\\b", "a\\b"),
             ("/batches/a%2fb/", "a/b"),
             ("/batches/a/.", "a"),
+            ("/batches/a%2Fb/.", "a/b"),
+            ("/batches/a/A/..", "a"),
             ("/batches/a/b/%2E%2E", "a"),
             ("/config#/../batches/a", "a"),
             ("/../batches/a", "a"),

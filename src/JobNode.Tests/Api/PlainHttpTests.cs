@@ -34,7 +34,7 @@ public sealed class PlainHttpTests
             new(HttpMethod.Get, "/") { Content = new StringContent("data"), Headers = { { "Accept", "text/html" } } },
             new(HttpMethod.Get, "/backup") { Headers = { { "Accept", "*/*" } } },
             new(HttpMethod.Get, "/backup") { Headers = { { "Accept", "text/html;q=0, text/*" } } },
-            new(HttpMethod.Get, "/readyz"),
+            FromBrowser(HttpMethod.Get, "/readyz"),
             new(HttpMethod.Put, "/enqueue?iterations=1") { Content = new StringContent("data") },
         ];
         foreach (HttpRequestMessage request in refused)

@@ -25,6 +25,9 @@ internal static class PlainHttp
         }
     }
 
+    /// <summary>Some health checkers ask for HTML as a browser does, and would take a redirect for "ready".</summary>
+    public static RouteHandlerBuilder NeverRedirect(this RouteHandlerBuilder endpoint) => endpoint.WithMetadata(new NoRedirect());
+
     private static Task AnswerAsync(HttpContext http, bool isEnrolled)
     {
         HttpRequest request = http.Request;
@@ -67,6 +70,9 @@ internal static class PlainHttp
 
         // A proxy that ends TLS would bring the redirect back here.
         bool isProxied = Array.Exists(_proxyHeaders, request.Headers.ContainsKey);
-        return isRead && !hasBody && isBrowser && !isProxied;
+        bool isProbe = request.HttpContext.GetEndpoint()?.Metadata.GetMetadata<NoRedirect>() is not null;
+        return isRead && !hasBody && isBrowser && !isProxied && !isProbe;
     }
+
+    private sealed class NoRedirect;
 }

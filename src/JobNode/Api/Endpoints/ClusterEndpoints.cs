@@ -55,11 +55,11 @@ internal static class ClusterEndpoints
             .WithName("CheckAlive")
             .WithSummary("Check that the process is alive")
             .Produces<string>(contentType: "text/plain");
-        checks.MapGet("/readyz", CheckReady)
+        checks.MapGet("/readyz", CheckReady).NeverRedirect()
             .WithName("CheckReady")
             .WithSummary("Check that this node can serve requests")
             .Produces<string>(contentType: "text/plain");
-        checks.MapGet("/readyz/voter", CheckVoter)
+        checks.MapGet("/readyz/voter", CheckVoter).NeverRedirect()
             .WithName("CheckVoter")
             .WithSummary("Check that this node votes and has caught up, or is not needed as a voter")
             .Produces<string>(contentType: "text/plain");

@@ -169,15 +169,15 @@ internal static class Query
     /// </summary>
     public static string LastPathSegment(HttpContext http)
     {
-        string routed = LastOf(http.Request.Path.Value!);
+        string routed = http.Request.Path.Value!.TrimEnd('/').Split('/')[^1];
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-        string decoded = Uri.UnescapeDataString(LastOf(target.Split('?')[0]));
 
         // The raw target may end in something that routing has dropped, such as a dot segment.
-        bool isRouted = decoded.Replace("/", "%2F", StringComparison.Ordinal).Equals(routed, StringComparison.OrdinalIgnoreCase);
-        return isRouted ? decoded : routed;
+        return target.Split('?')[0].Split('/').Select(Uri.UnescapeDataString).LastOrDefault(IsRouted, routed);
 
-        static string LastOf(string path) => path.TrimEnd('/').Split('/')[^1];
+        bool IsRouted(string segment) => WithSlashes(segment) == WithSlashes(routed);
+
+        static string WithSlashes(string segment) => segment.Replace("%2F", "/", StringComparison.OrdinalIgnoreCase);
     }
 
     public static JobId ParseJobId(string text)
