@@ -37,7 +37,7 @@ internal static class RecordWriter
             NodeRecord.MountOf(options.DataDirectory));
     }
 
-    /// <summary>Records an enrolled node, in place of those that it excludes, unless they may be running.</summary>
+    /// <summary>Records an enrolled node, in place of the records that it has outdated.</summary>
     /// <returns>A warning if that has failed. The node works without a record.</returns>
     public static string? Save(NodeOptions options)
     {
@@ -76,7 +76,10 @@ internal static class RecordWriter
             + "will start a new, open cluster. Set XDG_STATE_HOME to a writable directory outside it.";
     }
 
-    /// <summary>Cloned machines that share a home run nodes on the same ports, and see each other's records.</summary>
+    /// <summary>
+    /// Of the other nodes on the same ports, only one that has moved here or was deleted is forgotten. Any other may be the real
+    /// node beside a trial, whose record still guards its directory, or that of a cloned machine that shares this home.
+    /// </summary>
     private static bool IsReplacedBy(NodeRecord node, RecordFile file)
     {
         if (!file.IsTrusted || !file.Excludes(node))
@@ -84,8 +87,14 @@ internal static class RecordWriter
             return false;
         }
 
-        return file.Node is not { } other || other.SharesDirectory(node)
-            || (UserFiles.MayRead(FullPaths.NearestExisting(other.Directory)) && !DataDirectory.IsInUse(other.Directory));
+        if (file.Node is not { } other || other.SharesDirectory(node) || other.IsDeleted)
+        {
+            return true;
+        }
+
+        return other.Cluster == node.Cluster
+            && UserFiles.MayRead(FullPaths.NearestExisting(other.Directory))
+            && !DataDirectory.IsInUse(other.Directory);
     }
 
     private static bool IsCreatedAgain(NodeRecord node, DateTime recordedAt) =>
