@@ -790,8 +790,6 @@ class Login {
    * @type {string[] | undefined}
    */
   #via;
-  /** @type {string[]} */
-  #local = [];
 
   /** @param {string} folder an absolute path @param {boolean} isOfUser */
   constructor(folder, isOfUser) {
@@ -799,26 +797,19 @@ class Login {
     this.isOfUser = isOfUser;
   }
 
-  /** @param {string} folder @param {boolean} isOfUser @param {NodeRecord[]} records @returns {Promise<Login>} */
-  static async read(folder, isOfUser, records) {
+  /** @param {string} folder @param {boolean} isOfUser @returns {Promise<Login>} */
+  static async read(folder, isOfUser) {
     const login = new Login((await load("path")).resolve(folder), isOfUser);
     login.nodes = (await readText(`${folder}/nodes`)).match(/\S+/g) ?? [];
     if (login.nodes.length === 0 || !areHttps(login.nodes)) {
       throw new TypeError(`${folder} has no list of HTTPS addresses. Run 'jobnode login' again, or 'jobnode logout'.`);
     }
     login.ca = await readCa(`${folder}/ca.pem`);
-    const { existsSync } = await load("fs"), cluster = await readCluster(folder);
+    const { existsSync } = await load("fs");
     if (existsSync(`${folder}/via`) || existsSync(`${folder}/client`)) {
       login.#via = (await readIfPresent(`${folder}/via`)).match(/\S+/g) ?? [];
     }
-    login.#local = records.filter(record => isOfUser && record.cluster === cluster && record.kind === "node")
-      .map(record => record.listen.replace(/^(\*|0\.0\.0\.0|\[::\]):/, "127.0.0.1:"));
     return login;
-  }
-
-  /** This machine's own nodes come last. They are still in reach when it has lost or changed its network. @returns {string[]} */
-  get addresses() {
-    return [...this.nodes, ...this.#local];
   }
 
   /** A sentence for errors, since the user may have forgotten where the address came from. @returns {string} */
@@ -887,8 +878,7 @@ class Login {
 /**
  * What this machine remembers about an enrolled node. The texts are empty if the file is damaged. `isPresent` says that this user
  * can read the node's credentials in `directory`.
- * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean, cluster?: string,
- *   kind?: string }} NodeRecord
+ * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean }} NodeRecord
  */
 
 /** Finds the login for the addresses that the user has named, if any. All clients follow the same rules. */
@@ -899,14 +889,16 @@ class LoginLookup {
   withholdsToken = false;
   #names;
   #hasCa;
+  #isToken;
   #data = variable("JOBNODE_DATA_DIR");
   #ofUser;
   #working = "jobnode-data/credentials";
   /** @type {NodeRecord[]} */
   #records = [];
 
-  /** @param {string[]} names @param {boolean} hasCa */
-  constructor(names, hasCa) {
+  /** @param {string[]} names @param {boolean} hasCa @param {(text: string) => boolean} isToken */
+  constructor(names, hasCa, isToken) {
+    this.#isToken = isToken;
     this.#names = names;
     this.#hasCa = hasCa;
     const home = variable("XDG_CONFIG_HOME") || variable("APPDATA") || (variable("HOME") && `${variable("HOME")}/.config`);
@@ -917,7 +909,7 @@ class LoginLookup {
   async find() {
     const [{ existsSync }, { resolve }] = await Promise.all([load("fs"), load("path")]);
     const named = this.#data && await realPathOf(this.#data);
-    const all = await readRecords(), meant = all.filter(record => !named || record.directory === named);
+    const meant = (await readRecords()).filter(record => !named || record.directory === named);
     const latest = [...new Map(meant.map(record => [record.directory, record])).values()].reverse();
     // The nodes that scripts have deleted must not hide the machine's own.
     this.#records = latest.filter(each => latest.length === 1 || each.port === endpointOf(DEFAULT_NODE).port || !each.isDeleted);
@@ -925,7 +917,7 @@ class LoginLookup {
       if (!existsSync(`${folder}/nodes`)) continue;
       let reason = await this.#findObjection(folder);
       if (!reason) {
-        const login = await Login.read(folder, this.#ofUser.includes(folder), all);
+        const login = await Login.read(folder, this.#ofUser.includes(folder));
         if (await login.isFor(this.#names)) {
           await this.#warnOfOtherNode(login);
           return login;
@@ -985,7 +977,7 @@ class LoginLookup {
     }
     if (recorded.length === 0) return undefined;
     // A record may be stale, so the node that answers decides.
-    const login = await Login.read(folder, false, []), isOwn = await login.isNodeAt(login.nodes[0]);
+    const login = await Login.read(folder, false), isOwn = await login.isNodeAt(login.nodes[0]);
     if (isOwn === undefined && !recorded.includes(await realPathOf(folder))) {
       return "this machine has recorded another node at its address";
     }
@@ -999,7 +991,7 @@ class LoginLookup {
   async #requireNoRecord() {
     const chosen = await this.#chooseRecords(), isOnDefault = chosen[0]?.port === endpointOf(DEFAULT_NODE).port;
     this.withholdsToken = isOnDefault && !this.#data && await isLive("http", DEFAULT_NODE);
-    if (this.withholdsToken) return;
+    if (this.withholdsToken) return chosen[0].isPresent ? this.#warnOfStoppedNode(chosen[0]) : undefined;
     const directories = this.#records.map(record => record.directory).filter(Boolean).join(" and ");
     const reason = ` ${this.hint}`.trimEnd();
     if (directories) {
@@ -1010,6 +1002,15 @@ class LoginLookup {
         + `'jobnode status' says what to do.${reason}`;
       if (this.#data || isOnDefault) throw new Error(this.hint);
     }
+  }
+
+  /** @param {NodeRecord} record @returns {Promise<void>} */
+  async #warnOfStoppedNode({ directory }) {
+    const notice = `this machine's node in ${directory} is not running, and another answers at ${DEFAULT_NODE}, without TLS.`;
+    if (this.#isToken((await readIfPresent(`${directory}/credentials/token`)).trim())) {
+      throw new Error(`${notice} It does not get that node's token.`);
+    }
+    warn(`${notice} That one is used.`);
   }
 
   /** @param {Login} login @returns {Promise<void>} */
@@ -1061,11 +1062,10 @@ async function readRecord(path, port) {
   const [, head = "", directory = ""] = /^(.*?)\ndata-dir (.*)\n$/s.exec(await readIfPresent(path)) ?? [];
   const isDamaged = !(await load("path")).isAbsolute(directory) || directory.includes("\0");
   if (isDamaged) return { port, listen: "", directory: "", isPresent: false };
-  const { listen, cluster, kind, machine, mount = "" } = Object.fromEntries(head.split("\n").map(line => line.split(/ (.*)/)));
+  const { listen, cluster, machine, mount = "" } = Object.fromEntries(head.split("\n").map(line => line.split(/ (.*)/)));
   if (!path.startsWith(`${MACHINE_RECORDS}/`) && machine !== await readMachineId()) return undefined;
-  const record = { port, listen, cluster, kind, directory: await realPathOf(directory) };
   const isPresent = await readCluster(`${directory}/credentials`) === cluster;
-  return { ...record, isPresent, isDeleted: await isDeleted(directory, mount) };
+  return { port, listen, directory: await realPathOf(directory), isPresent, isDeleted: await isDeleted(directory, mount) };
 }
 
 /**
@@ -1388,6 +1388,11 @@ class Http {
   get credentials() {
     const trust = { ca: this.#ca, named: this.#named, checksName: !this.login };
     return { headers: this.#token && !this.withholdsToken ? [["Authorization", `Bearer ${this.#token}`]] : [], ...trust };
+  }
+
+  /** @param {string} text @returns {boolean} */
+  isToken(text) {
+    return text !== "" && text === this.#token;
   }
 
   /** Reads the token and the CA, before the first request. */
@@ -1733,10 +1738,10 @@ class Connection {
 
   /** @returns {Promise<void>} */
   async #findLogin() {
-    const lookup = new LoginLookup(this.#names, this.#hasCa), { http } = this.#nodes;
+    const { http } = this.#nodes, lookup = new LoginLookup(this.#names, this.#hasCa, text => http.isToken(text));
     const login = http.login ?? await lookup.find();
     if (login && !http.login) {
-      const given = this.#listGiven(login.addresses, "https:");
+      const given = this.#listGiven(login.nodes, "https:");
       this.#nodes = new Nodes(given, await http.withLogin(login, this.#names.length > 0 || !login.isOfUser ? given : []));
     }
     this.#hint = login ? "" : lookup.hint;
@@ -1749,7 +1754,7 @@ class Connection {
     const { login } = nodes.http;
     if (!login?.isOfUser) return;
     await login.follow(reporter, status);
-    nodes.given = this.#listGiven(login.addresses, "https:");
+    nodes.given = this.#listGiven(login.nodes, "https:");
   }
 
   /** What a worker thread needs to send requests of its own. */

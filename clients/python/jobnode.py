@@ -476,14 +476,6 @@ class _Login:
         # has only saved the address that it has used, as the first.
         is_known = (folder / "via").exists() or (folder / "client").exists()
         self._via = _read_if_present(folder / "via").split() if is_known else None
-        cluster = _read_cluster(folder)
-        own = [record for record in _read_records() if is_of_user and record.cluster == cluster and record.kind == "node"]
-        self._local = [re.sub(r"^(\*|0\.0\.0\.0|\[::\]):", "127.0.0.1:", record.listen) for record in own]
-
-    @property
-    def addresses(self) -> list[str]:
-        """This machine's own nodes come last. They are still in reach when it has lost or changed its network."""
-        return list(dict.fromkeys(self.nodes + self._local))
 
     @property
     def origin(self) -> str:
@@ -547,7 +539,6 @@ class _Record:
     cluster: str = ""
     directory: str = ""
     mount: str = ""
-    kind: str = ""
 
     @property
     def folder(self) -> Path:
@@ -570,7 +561,8 @@ class _Record:
 class _LoginLookup:
     """Finds the login for the addresses that the user has named, if any. All clients follow the same rules."""
 
-    def __init__(self, names: list[str], has_ca: bool) -> None:
+    def __init__(self, names: list[str], has_ca: bool, is_token: Callable[[str], bool]) -> None:
+        self._is_token = is_token
         self._names = names
         self._has_ca = has_ca
         self._data = _variable("JOBNODE_DATA_DIR")
@@ -653,6 +645,8 @@ class _LoginLookup:
         """If a recorded node is meant but has no login, only a node without TLS can still be used in its place."""
         chosen, default_port = self._choose_records(), _port_of(_DEFAULT_NODE)
         if chosen and chosen[0].port == default_port and not self._data and _is_live(_DEFAULT_NODE, over_tls=False):
+            if chosen[0].is_present:
+                self._warn_of_stopped_node(chosen[0])
             self.withholds_token = True
             return
         reason = f" {self.hint}".rstrip()
@@ -664,6 +658,12 @@ class _LoginLookup:
                 f"'jobnode status' says what to do.{reason}")
             if self._data or record.port == default_port:
                 raise OSError(self.hint)
+
+    def _warn_of_stopped_node(self, record: _Record) -> None:
+        notice = f"this machine's node in {record.directory} is not running, and another answers at {_DEFAULT_NODE}, without TLS."
+        if self._is_token(_read_if_present(record.folder / "token").strip()):
+            raise OSError(f"{notice} It does not get that node's token.")
+        _warn(f"{notice} That one is used.")
 
     def _warn_of_other_node(self, login: _Login) -> None:
         if self._names or self._data or login.nodes == [_DEFAULT_NODE] or not _is_default_open():
@@ -716,8 +716,7 @@ def _read_record(path: str, port: int) -> _Record | None:
         return _Record(port)
     if not path.startswith(f"{_MACHINE_RECORDS}/") and fields.get("machine") != _machine_id():
         return None
-    listen, cluster, mount, kind = (fields.get(name, "") for name in ("listen", "cluster", "mount", "kind"))
-    return _Record(port, listen, cluster, directory[:-1], mount, kind)
+    return _Record(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1], fields.get("mount", ""))
 
 
 def _read_cluster(folder: Path) -> str:
@@ -813,6 +812,9 @@ class _Http:
         # Keep the content rather than the path: a pickled client may run on another machine.
         self._ca = _read_ca(ca_file) if ca_file else None
         _opener(self._ca, True, True)
+
+    def is_token(self, text: str) -> bool:
+        return bool(text) and text == self._token
 
     def with_login(self, login: _Login, named: list[str]) -> _Http:
         """Returns a copy, so that no request that is under way without TLS gets the login's token."""
@@ -1137,12 +1139,13 @@ class _Connection:
         return f" {login.origin if login else self._hint}".rstrip()
 
     def _find_login(self) -> None:
-        lookup, http = _LoginLookup(self._names, self._has_ca), self._nodes.http
+        http = self._nodes.http
+        lookup = _LoginLookup(self._names, self._has_ca, http.is_token)
         login = http.login or lookup.find()
         self._hint = "" if login else lookup.hint
         http.withholds_token = lookup.withholds_token
         if login and not http.login:
-            given = [_url(name, "https") for name in self._names or login.addresses]
+            given = [_url(name, "https") for name in self._names or login.nodes]
             self._nodes = _Nodes(given, http.with_login(login, given if self._names or not login.is_of_user else []))
 
     def _learn(self, nodes: _Nodes, reporter: str, status: dict[str, Any]) -> None:
@@ -1151,7 +1154,7 @@ class _Connection:
         login = nodes.http.login
         if login and login.is_of_user:
             login.follow(reporter, status)
-            nodes.given = [_url(name, "https") for name in self._names or login.addresses]
+            nodes.given = [_url(name, "https") for name in self._names or login.nodes]
 
     def _choose_failure(self, failures: dict[str, Exception]) -> Exception:
         """Returns the most telling of the addresses' failures, and of equal ones the first."""

@@ -210,7 +210,7 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
 
     private async Task<ConnectionSettings> UseAsync(SavedLogin login, ConnectionSettings settings)
     {
-        ConnectionSettings used = login.ApplyTo(settings, _named, folders);
+        ConnectionSettings used = login.ApplyTo(settings, _named);
         var probe = new NodeProbe(_default, time);
         bool mayMeanDefault = _named is null && _data is null && used.Nodes.Any(node => node != _default) && IsDefaultOpen();
         if (mayMeanDefault && await probe.IsNodeAsync().ConfigureAwait(false)
@@ -231,6 +231,18 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
             if (_data is not null || !IsDefaultOpen() || !await probe.IsPlainNodeAsync().ConfigureAwait(false))
             {
                 throw new JobNodeException(JobNodeException.Unreachable, WithReason(DescribeLoss(meant)));
+            }
+
+            if (LoginsOf([meant]).FirstOrDefault() is { } stopped)
+            {
+                string notice = $"this machine's node in {meant.Node!.Directory} is not running, and another answers at "
+                    + $"{_default.Authority}, without TLS.";
+                if (settings.Token is not null && settings.Token == stopped.ReadToken())
+                {
+                    throw new JobNodeException(JobNodeException.Unreachable, $"{notice} It does not get that node's token.");
+                }
+
+                settings.Warn($"{notice} That one is used.");
             }
 
             // The user's token may be for the recorded node, so this one gets it only if it asks for one.

@@ -96,11 +96,10 @@ internal sealed record SavedLogin(string Root, bool IsOfUser)
     /// <summary>Supplies the CA, and the token unless the settings have one.</summary>
     /// <param name="settings">What the user has set.</param>
     /// <param name="named">The addresses that the user has named, or null.</param>
-    /// <param name="folders">Where the nodes of this machine are.</param>
     /// <exception cref="IOException">A file is unusable.</exception>
-    public ConnectionSettings ApplyTo(ConnectionSettings settings, Uri[]? named, StateFolders folders)
+    public ConnectionSettings ApplyTo(ConnectionSettings settings, Uri[]? named)
     {
-        SavedNodes? saved = IsOfUser ? new SavedNodes(this, folders) : null;
+        SavedNodes? saved = IsOfUser ? new SavedNodes(this) : null;
         return settings with
         {
             Nodes = named ?? saved?.Current ?? NodeAddress.OverHttps(ReadNodes()),

@@ -1,25 +1,22 @@
 using System.Text;
 using JobNode.Client.Api;
 using JobNode.Client.Platform;
-using JobNode.Client.Security.Enrollment;
 
 namespace JobNode.Client.Http;
 
 /// <summary>The addresses of a user's login, which follow the voters as machines move or are replaced.</summary>
-internal sealed class SavedNodes(SavedLogin login, StateFolders folders)
+internal sealed class SavedNodes(SavedLogin login)
 {
     /// <summary>Each is tried in turn when a request fails, so the list stays short.</summary>
     private const int MaxNodes = 8;
 
     private readonly string _ca = File.ReadAllText(login.CaPath);
-    private readonly string[] _local = ListLocal(login.ReadCluster(), folders);
     private volatile string[] _nodes = login.ReadNodes();
 
     /// <summary>Null for a login from before 0.28, which has only saved the address that it has used, as the first.</summary>
     private volatile string[]? _via = ReadVia(login);
 
-    /// <summary>This machine's own nodes come last. They are still in reach when it has lost or changed its network.</summary>
-    public Uri[] Current => NodeAddress.OverHttps([.. _nodes.Union(_local)]);
+    public Uri[] Current => NodeAddress.OverHttps(_nodes);
 
     public static string Format(IEnumerable<string> nodes) =>
         string.Concat(nodes.Distinct().Take(MaxNodes).Select(node => $"{node}\n"));
@@ -57,14 +54,6 @@ internal sealed class SavedNodes(SavedLogin login, StateFolders folders)
             Save(SavedLogin.NodesFile, text);
         }
     }
-
-    private static string[] ListLocal(string cluster, StateFolders folders) =>
-    [
-        .. RecordFile.List(folders).Where(file => file is { IsTrusted: true, Node.IsComputeOnly: false })
-            .Where(file => file.Node!.Cluster == cluster)
-            .Select(file => file.Node!.Listen)
-            .Select(listen => $"{(listen.IsWildcard ? listen with { Host = "127.0.0.1" } : listen)}"),
-    ];
 
     private static string[]? ReadVia(SavedLogin login)
     {

@@ -205,7 +205,7 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         _variables["XDG_CONFIG_HOME"] = PathOf("config");
         _variables["XDG_STATE_HOME"] = PathOf("state");
         _variables["JOBNODE_NODE"] = string.Join(',', AddressesOf("node"));
-        _variables["JOBNODE_TOKEN"] = _words.ContainsKey("token") ? "variable" : "";
+        _variables["JOBNODE_TOKEN"] = Read("token").FirstOrDefault("").Replace("token", "variable");
         _variables["JOBNODE_CA"] = _words.ContainsKey("ca") ? PathOf("ca.pem") : "";
         _variables["JOBNODE_DATA_DIR"] = _words.ContainsKey("data") ? PathOf("data") : "";
     }

@@ -42,8 +42,9 @@ public sealed class LoginScenarios
         // A record is stale, or another machine's with the same ID.
         { "record=open emptied default=open token", "open:", "" },
         { "record=open emptied default=open token guarded=open", "open: open:variable", "" },
-        { "record=a@open default=open", "open:", "" },
-        { "record=a@open default=open token", "open:", "" },
+        { "record=a@open default=open", "open:", "is not running, and another answers" },
+        { "record=a@open default=open token", "open:", "is not running, and another answers" },
+        { "record=a@open default=open token=stale guarded=open", "", "It does not get that node's token" },
         { "record=a@open node=open", "open:", "" },
         { "record=b@a default=a", "", Unused + "another node answers at its address" },
         { "record=b@a node=a", "", Unused + "another node answers at its address" },
@@ -54,13 +55,8 @@ public sealed class LoginScenarios
         { "record=a@dead", "", "This is the node whose data" },
         { "cwd=b@dead record=a@dead", "", "data of a" },
 
-        // A login whose addresses are gone, on a machine with a node of its cluster.
-        { "login=dead record=a saved=a", "a:login", "" },
-        { "login=dead record=a voters=b saved=b,dead", "a:login", "" },
-        { "login=b record=a", "b:login", "" },
-        { "login=dead record=worker", "", "If all its addresses have changed" },
-        { "login=dead record=a@foreign", "", "certificate" },
-        { "login=dead record=a planted=state", "", "If all its addresses have changed" },
+        // A node with the login's CA may be a restored copy of its cluster.
+        { "login=dead record=a saved=dead", "", "If all its addresses have changed" },
 
         // An address that the user names.
         { "login=a node=b", "b:login", "" },

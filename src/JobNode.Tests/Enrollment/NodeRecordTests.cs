@@ -114,7 +114,7 @@ public sealed class NodeRecordTests : IDisposable
     }
 
     [Fact]
-    public async Task A_trial_of_init_leaves_the_record_to_the_real_node_until_it_starts()
+    public async Task A_trial_of_init_leaves_the_real_node_its_record_even_if_it_starts()
     {
         await RecordAsync(OwnPorts, "real");
 
@@ -122,7 +122,29 @@ public sealed class NodeRecordTests : IDisposable
         Assert.Equal(PathOf("real"), Recorded.Node!.Directory);
 
         await AcceptAsync("serve", "trial");
-        Assert.Equal(PathOf("trial"), Recorded.Node!.Directory);
+        Assert.Equal([PathOf("real"), PathOf("trial")], RecordFile.List(_machine).Select(file => file.Node!.Directory).Order());
+
+        Directory.Delete(PathOf("trial"), recursive: true);
+        await AcceptAsync("serve", "real");
+        Assert.Equal(PathOf("real"), Recorded.Node!.Directory);
+    }
+
+    [Theory]
+    [InlineData("10.0.0.7:6000", true, "127.0.0.1:6000")]
+    [InlineData("10.0.0.1:6000", true, "")]
+    [InlineData("10.0.0.7:5000", true, "")]
+    [InlineData("10.0.0.7:6000", false, "")]
+    public async Task A_login_saves_the_loopback_address_only_of_an_inviting_voter_on_this_machine(
+        string voter, bool hasSameCa, string saved)
+    {
+        await RecordAsync(OwnPorts, "real");
+        NodeRecord node = Recorded.Node! with { Listen = new HostPort("0.0.0.0", 6000) };
+        await File.WriteAllTextAsync(Recorded.FullName, node.Text);
+        byte[] fingerprint = hasSameCa ? Convert.FromHexString(node.Cluster) : new byte[32];
+        var invitation = new Invitation(
+            JobNode.Protocol.InvitationKind.Client, Google.Protobuf.ByteString.CopyFrom(fingerprint), "", [voter]);
+
+        Assert.Equal(saved, string.Concat(LoginVerbs.ListOnLoopback(invitation, ["10.0.0.7"], _machine)));
     }
 
     [Fact]

@@ -5,10 +5,13 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Http;
+using JobNode.Client.Platform;
+using JobNode.Client.Security.Enrollment;
 using JobNode.Platform;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Cli.Enrollment;
 
@@ -64,7 +67,9 @@ internal static class LoginVerbs
             string ca = inviter.Ca.ExportCertificatePem();
             string id = Secrets.IdOf(invitation.Secret);
             string[] via = flags.ReadVia(parsed);
-            string[] used = [inviter.Address, .. via.Length == 0 && earlier?.Ca == ca ? earlier.Via : via];
+            string[] given = via.Length == 0 && earlier?.Ca == ca ? earlier.Via : via;
+            string[] local = ListOnLoopback(invitation, LocalAddress.List(), parsed.StateFolders);
+            string[] used = [inviter.Address, .. given.Union(local)];
             bool isRemoved = earlier?.Ca == ca && !await IsAcceptedAsync(inviter, earlier.Token, cancellation);
             LoginFiles? working = earlier?.Ca == ca && !isRemoved ? earlier : null;
             if (working?.Invitation == id)
@@ -103,6 +108,22 @@ internal static class LoginVerbs
                 return $"{Describe(kept, login, inviter.Address)}\nYou were already logged in, and keep your token.";
             }
         }
+    }
+
+    /// <summary>
+    /// Returns the loopback addresses of the inviting voters that run on this machine. Those still work when a laptop has lost or
+    /// changed its network. The CA alone would not identify them, since a restored copy of the cluster has the same one.
+    /// </summary>
+    internal static string[] ListOnLoopback(Invitation invitation, string[] ownHosts, StateFolders folders)
+    {
+        string cluster = Convert.ToHexStringLower(invitation.Fingerprint.Span);
+        return
+        [
+            .. RecordFile.List(folders).Where(file => file.IsTrusted).Select(file => file.Node).OfType<NodeRecord>()
+                .Where(node => node.Cluster == cluster && node.Listen.IsWildcard)
+                .Where(node => ownHosts.Any(host => invitation.Addresses.Contains($"{node.Listen with { Host = host }}")))
+                .Select(node => $"{node.Listen with { Host = "127.0.0.1" }}"),
+        ];
     }
 
     private static LoginFiles? ReadEarlier(ParseResult parsed, SavedLogin login)

@@ -94,7 +94,7 @@ internal sealed class ConnectionFlags(Verb verb)
 
     /// <summary>Connects with a saved login alone, whatever the flags and variables say.</summary>
     public static ApiClient Connect(ParseResult parsed, SavedLogin login) =>
-        new(new Connection(login.ApplyTo(SettingsOf(parsed, [], ca: null), null, parsed.StateFolders) with { Origin = null }));
+        new(new Connection(login.ApplyTo(SettingsOf(parsed, [], ca: null), named: null) with { Origin = null }));
 
     public static LoginLookup LookupOf(ParseResult parsed, string? addresses) =>
         new(parsed.Variables.Find, parsed.StateFolders, parsed.Time, addresses)
