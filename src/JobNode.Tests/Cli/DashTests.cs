@@ -87,4 +87,10 @@ public sealed class DashTests
         Assert.Empty(arguments.Result.Errors);
         Assert.Equal(value, arguments.Result.GetValue<string>(flag));
     }
+
+    [Theory]
+    [InlineData("photos", "--batch photos")]
+    [InlineData("-h", "--batch=-h")]
+    public void Advice_attaches_a_value_that_begins_with_a_dash(string batch, string advised) =>
+        Assert.Equal(advised, JobNode.Platform.Shell.Flag("--batch", batch));
 }

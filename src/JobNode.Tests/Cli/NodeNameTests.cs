@@ -91,6 +91,18 @@ public sealed class NodeNameTests
     }
 
     [Theory]
+    [InlineData("11")]
+    [InlineData("10.0.0.1")]
+    public async Task A_node_knows_itself_although_no_leader_has_reported_its_ID(string name)
+    {
+        await using FakeNode node = await StartClusterAsync();
+        node.Status = TestStatus.StatusOf(Machine(1)) with { Nodes = [Machine(1) with { Id = "" }, Machine(2) with { Id = "" }] };
+
+        Assert.Equal(0, (await node.RunAsync($"drain {name}")).Code);
+        Assert.Equal(["POST /drain "], node.Changes);
+    }
+
+    [Theory]
     [InlineData("transfer --to 10.0.0.3", "POST /transfer?to=10.0.0.3:5001 ")]
     [InlineData("members remove 10.0.0.3:5001", "DELETE /members/10.0.0.3:5001 ")]
     public async Task A_voter_that_has_never_reported_is_named_by_its_address(string line, string request)

@@ -54,6 +54,7 @@ public sealed partial class AdvisedCommandTests
     private static IEnumerable<string> CommandsIn(string source)
     {
         string text = Concatenations().Replace(Comments().Replace(source, ""), "");
+        text = FlagCalls().Replace(text, $"${{flag}} {Hole}");
         string[] ofNode =
             [.. NodeCommands().Matches(text).Select(match => $"{match.Groups["line"].Value.Replace("{", Hole)} --data-dir DIR")];
         while (Interpolations().IsMatch(text))
@@ -90,6 +91,9 @@ public sealed partial class AdvisedCommandTests
 
     [GeneratedRegex("""["`]\s*\n\s*(\+ )?[$f]?["`]""", RegexOptions.ExplicitCapture)]
     private static partial Regex Concatenations();
+
+    [GeneratedRegex("""\{Shell\.Flag\("(?<flag>[a-z-]+)", \w+\)\}""", RegexOptions.ExplicitCapture)]
+    private static partial Regex FlagCalls();
 
     [GeneratedRegex(@"\$?\{(?! )[^{}\n]*\}")]
     private static partial Regex Interpolations();

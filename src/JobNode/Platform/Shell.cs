@@ -35,6 +35,9 @@ internal static partial class Shell
     /// <summary>Quotes a word of a command that the user may copy, if necessary. What is not printable is escaped.</summary>
     public static string Quote(string word) => OperatingSystem.IsWindows() ? QuoteForWindows(word) : QuoteForPosix(word);
 
+    /// <summary>Writes a flag with its value. One that could be taken for another flag is attached.</summary>
+    public static string Flag(string name, string value) => $"{name}{(value.StartsWith('-') ? '=' : ' ')}{Quote(value)}";
+
     /// <summary>Prepares a user's command. It gets its input from variables, and ignores Ctrl-C so that it can finish.</summary>
     /// <exception cref="PlatformNotSupportedException">There is no POSIX shell.</exception>
     public static ProcessStartInfo Prepare(string command)

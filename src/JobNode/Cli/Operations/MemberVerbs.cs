@@ -124,20 +124,24 @@ internal static class MemberVerbs
     /// <summary>An address leads to different nodes from different machines, above all one on loopback.</summary>
     private static void RequireSelf(ClusterStatus status, string text, ApiClient api)
     {
-        // Without a leader, the members may lack the responding node.
-        if (text.Trim() == status.Node.Id)
+        // Without a leader, the members may lack the responding node, or its ID.
+        NodeStatus self = status.Node;
+        bool namesSelf = MemberLookup.IsPrefix(text.Trim(), self.Id) || text.Trim() == self.Address;
+        if (namesSelf && Array.TrueForAll(MemberLookup.FindAll(status.Nodes, text), IsSelf))
         {
             return;
         }
 
         MemberStatus meant = MemberLookup.Find(status.Nodes, text);
-        if (meant.Id != status.Node.Id)
+        if (!IsSelf(meant))
         {
             string flag = meant.ApiAddress is null ? "" : $", with --node {meant.ApiAddress}";
             throw new CliException(
                 $"nothing was stopped, because {api.Node} leads to the node {status.Node.Id} ({status.NameOfSelf()}). To stop "
                 + $"{Verdict.NameOf(meant)}, run this on its machine{flag}.");
         }
+
+        bool IsSelf(MemberStatus node) => node.Id == self.Id || (node.Id.Length == 0 && node.Address == self.Address);
     }
 
     private static bool HasLocalApi(MemberStatus node) =>

@@ -71,9 +71,8 @@ internal sealed class RemotePeers(NodeOptions options, bool isListenGiven, bool 
         }
 
         string listen = _ports is [var port] ? $"{EveryInterface}:{port}" : $"{EveryInterface}:PORT with this node's port";
-        string api = options.Listen.IsLoopback
-            ? $", and --listen {options.Listen with { Host = EveryInterface }} for clients on other machines"
-            : "";
+        int apiPort = _ports.Contains(options.Listen.Port) ? HostPort.DefaultApiPort : options.Listen.Port;
+        string api = options.Listen.IsLoopback ? $", and --listen {EveryInterface}:{apiPort} for clients on other machines" : "";
         string problem = $"--peers lists other machines, but they cannot reach --cluster-listen {options.ClusterListen}. Use "
             + $"--cluster-listen {listen}{api}.";
         if (options.Insecure || options.IsEnrolled)

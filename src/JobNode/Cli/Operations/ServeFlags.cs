@@ -157,12 +157,7 @@ internal sealed class ServeFlags(Verb verb)
             .Select(flag => Format(flag.Option.Name, [.. flag.Tokens.Select(token => token.Value)]));
         return string.Join(' ', flags.Prepend("jobnode serve"));
 
-        static string Format(string name, string[] values) => values switch
-        {
-            [] => name,
-            [['-', ..] value] => $"{name}={Shell.Quote(value)}",
-            _ => $"{name} {Shell.Quote(string.Join(',', values))}",
-        };
+        static string Format(string name, string[] values) => values is [] ? name : Shell.Flag(name, string.Join(',', values));
     }
 
     private NodeOptions ReadOptions(ParseResult parsed)

@@ -83,7 +83,7 @@ internal static class Batches
         if (senders?.Any(sender => sender.Stopped) == true)
         {
             yield return "To finish the batch, send the same files again, with --exclude for any that cannot be read. To "
-                + $"accept it as it is, run: jobnode batches --close {Shell.Quote(batch)}{selection.Connection}";
+                + $"accept it as it is, run: jobnode batches {Shell.Flag("--close", batch)}{selection.Connection}";
         }
     }
 

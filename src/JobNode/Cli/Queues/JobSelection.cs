@@ -44,12 +44,12 @@ internal sealed record JobSelection
     /// <summary>The flags that select the same cluster, batch and clients in a suggested command, with a leading space.</summary>
     public string AsFlags => BatchFlag + ClientFlag + Connection;
 
-    private string BatchFlag => Batch is null ? "" : $" --batch {Shell.Quote(Batch)}";
+    private string BatchFlag => Batch is null ? "" : $" {Shell.Flag("--batch", Batch)}";
 
     private string ClientFlag => this switch
     {
         { IsDefaultScope: true } => "",
-        { Client: { } name } => $" --client {Shell.Quote(name)}",
+        { Client: { } name } => $" {Shell.Flag("--client", name)}",
         { IsAllClients: true } => " --all-clients",
         _ => "",
     };

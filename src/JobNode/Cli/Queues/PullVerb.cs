@@ -339,6 +339,6 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
     }
 
     private string RetryHint(string key) =>
-        $"To get the results of this pull again, run: jobnode pull --idempotency-key {Shell.Quote(key)}"
+        $"To get the results of this pull again, run: jobnode pull {Shell.Flag("--idempotency-key", key)}"
         + _scope.Selection.AsFlags;
 }
