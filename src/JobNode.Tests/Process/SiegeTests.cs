@@ -20,6 +20,10 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     private const int MaxLogLines = 100;
     private const int MaxMemoryMb = 1024;
 
+    /// <summary>The well-behaved client pulls nothing, so its jobs, with a quarter more before the siege, must fit its quota.
+    /// </summary>
+    private const int MaxJobsDuringSiege = 32_000;
+
     private static readonly TimeSpan Length =
         TimeSpan.FromSeconds(int.Parse(Environment.GetEnvironmentVariable("SIEGE_SECONDS") ?? "10"));
 
@@ -97,6 +101,8 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         var all = Stopwatch.StartNew();
         for (int turn = 0; all.Elapsed < length; turn++)
         {
+            TimeSpan due = Length * turn / MaxJobsDuringSiege;
+            RealTime.Sleep((int)Math.Max(0, (due - all.Elapsed).TotalMilliseconds));
             string body = $"{turn} {length}";
             var watch = Stopwatch.StartNew();
             HttpResponseMessage response = Send(http, HttpMethod.Put, $"{cluster.Api(turn % 3)}/enqueue?iterations=2", body);
