@@ -33,7 +33,7 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
                 new GreetRequest { VoterName = NameOf(named), Address = AddressOf(Worker), UptimeMs = long.MaxValue });
 
             Assert.Equal((NameOf(Follower), ""), (reply.VoterName, reply.Duplicate));
-            Assert.False(Nodes.Get<AddressClaims>(Follower).IsUnderTest(new Uri(NameOf(named)).Authority, AddressOf(Worker)));
+            Assert.False(Nodes.Get<MoveVerifier>(Follower).IsUnderTest(new Uri(NameOf(named)).Authority, AddressOf(Worker)));
         }
 
         Assert.Null(Nodes.Get<NodeLifetime>(Follower).FatalError);

@@ -25,7 +25,7 @@ public sealed class AdvertisedAddressTests
     {
         var node = new Member { Id = "own", Address = "a:5001", ComputeOnly = role == "compute-only" };
         GreetReply? reply = answers is null ? null : new() { Node = answers, Address = answers == "twin" ? "a:5001" : "b:5001" };
-        string? problem = AddressCheck.FindProblem(node, isVoter: role == "voter", reply);
+        string? problem = ReachabilityCheck.FindProblem(node, isVoter: role == "voter", reply);
         Assert.Equal(part.Length == 0, problem is null);
         Assert.Contains(part, problem ?? "");
     }
@@ -67,7 +67,7 @@ public sealed class AdvertisedAddressTests
 
         await cluster.StartAsync(3);
 
-        IOException refusal = await Assert.ThrowsAsync<IOException>(cluster.Get<OwnAddressCheck>(3).RequireUnusedAsync);
+        IOException refusal = await Assert.ThrowsAsync<IOException>(cluster.Get<AdvertiseConflict>(3).RequireUnusedAsync);
         Assert.Contains("which advertises the same address. Set --advertise", refusal.Message);
         await cluster.SkipUntilAsync(
             () => Task.FromResult(cluster.Get<NodeLifetime>(3).FatalError == refusal.Message), () => "the node exits");
@@ -80,7 +80,7 @@ public sealed class AdvertisedAddressTests
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Advertise = closed });
         await cluster.StartAsync();
 
-        await cluster.Get<OwnAddressCheck>(0).RequireUnusedAsync();
+        await cluster.Get<AdvertiseConflict>(0).RequireUnusedAsync();
 
         await cluster.UntilHealthyAsync();
     }
@@ -108,7 +108,7 @@ public sealed class AdvertisedAddressTests
         await using ClusterUnderTest cluster = await StartVotersAsync();
         int leader = await cluster.WaitForLeaderAsync();
         (int caller, int hidden) = ((leader + 1) % 3, (leader + 2) % 3);
-        var claims = cluster.Get<AddressClaims>(caller);
+        var moves = cluster.Get<MoveVerifier>(caller);
         KnownVoter voter = cluster.Get<AddressBook>(leader).KnownVoters
             .Single(known => known.Address == $"{cluster.OptionsOf(hidden).ClusterListen}");
 
@@ -121,10 +121,10 @@ public sealed class AdvertisedAddressTests
         Task UntilNamedAsync(bool isNamed) => cluster.SkipUntilAsync(
             () =>
             {
-                claims.Verify(voter.Name, voter.Address);
-                return Task.FromResult($"{claims.Warning}".Contains($"{voter.Address} is running") == isNamed);
+                moves.Verify(voter.Name, voter.Address);
+                return Task.FromResult($"{moves.Warning}".Contains($"{voter.Address} is running") == isNamed);
             },
-            () => $"the warning changes from '{claims.Warning}'");
+            () => $"the warning changes from '{moves.Warning}'");
     }
 
     /// <summary>Starts three voters, and leaves a fourth node to the test.</summary>

@@ -13,8 +13,8 @@ public sealed class ObserverLoopTests : IDisposable
     /// <summary>These only observe or advise, so they run in the <see cref="ObserverLoop"/>.</summary>
     private static readonly string[] Observers =
     [
-        "AddressCheck", "AddressClaims", "AddressWatch", "CertificateRenewal", "DataWatch", "EventHistorySync", "EventLog",
-        "NodeHealth", "NodeSearch", "OwnAddressCheck", "RequestThreads", "RivalClusters",
+        "AdvertiseConflict", "CertificateRenewal", "DataWatch", "EventHistorySync", "EventLog", "InterfaceWatch", "MoveVerifier",
+        "NodeHealth", "NodeSearch", "ReachabilityCheck", "RequestThreads", "RivalClusters",
     ];
 
     /// <summary>Without these, a node cannot work, or its readiness would be untrue. So their failure restarts it.</summary>

@@ -20,7 +20,7 @@ internal sealed class LeaderDiscovery(
     ClusterNetwork network,
     Greeter greeter,
     AddressBook addresses,
-    AddressClaims claims,
+    MoveVerifier moves,
     AddressLearner learner,
     DataDirectory directory,
     OwnAddresses self,
@@ -343,7 +343,7 @@ internal sealed class LeaderDiscovery(
         }
         else
         {
-            claims.Add(name, reply.Address);
+            moves.Add(name, reply.Address);
         }
     }
 

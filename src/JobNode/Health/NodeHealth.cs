@@ -28,8 +28,8 @@ internal sealed partial class NodeHealth(
     PeerAuthFailures authFailures,
     VoterSet voters,
     CredentialStatus credentials,
-    OwnAddressCheck address,
-    AddressClaims claims,
+    AdvertiseConflict address,
+    MoveVerifier moves,
     ConfigSync config,
     CertificateRenewal renewal,
     EffectiveSettings settings,
@@ -253,7 +253,7 @@ internal sealed partial class NodeHealth(
 
     private IEnumerable<string> FindWarnings()
     {
-        if ((address.Warning ?? claims.Warning) is { } misdirection)
+        if ((address.Warning ?? moves.Warning) is { } misdirection)
         {
             yield return misdirection;
         }

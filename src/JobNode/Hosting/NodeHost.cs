@@ -85,7 +85,7 @@ internal static partial class NodeHost
             run.Lifetime.Failure = failure;
             if (isFirstRun)
             {
-                await app.Services.GetRequiredService<OwnAddressCheck>().RequireUnusedAsync();
+                await app.Services.GetRequiredService<AdvertiseConflict>().RequireUnusedAsync();
                 await new OldPeers(app.Services).RequireNoneAsync();
                 if (RecordWriter.Save(options) is { } warning)
                 {

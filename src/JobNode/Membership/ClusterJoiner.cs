@@ -24,7 +24,7 @@ internal sealed partial class ClusterJoiner(
     ReplicatedJobs jobs,
     LeaderDiscovery discovery,
     AddressBook addresses,
-    AddressClaims claims,
+    MoveVerifier moves,
     Bootstrap bootstrap,
     QuorumWatch quorum,
     RivalClusters rivals,
@@ -108,7 +108,7 @@ internal sealed partial class ClusterJoiner(
         if (duplicate is null)
         {
             // Its address may have changed.
-            claims.Add(name, request.Address);
+            moves.Add(name, request.Address);
         }
 
         bool isAlone = voters.IsSoleVoter;
@@ -215,7 +215,7 @@ internal sealed partial class ClusterJoiner(
     private async Task<string?> FindDuplicateAsync(string name, string address)
     {
         string? known = addresses.Find(name);
-        if (known is null || known == address || claims.IsUnderTest(name, address))
+        if (known is null || known == address || moves.IsUnderTest(name, address))
         {
             return null;
         }

@@ -30,7 +30,7 @@ internal sealed partial class ClusterMonitor(
     LeaderClient leader,
     LeaderDiscovery discovery,
     AddressBook addresses,
-    AddressClaims claims,
+    MoveVerifier moves,
     PeerAuthFailures authFailures,
     OwnAddresses self,
     NodeLifetime lifetime,
@@ -79,7 +79,7 @@ internal sealed partial class ClusterMonitor(
     /// </summary>
     public ImmutableDictionary<string, FailedPromotion> FailedPromotions { get; set; } = [];
 
-    /// <summary>On the leader: why an address does not lead back to its node. <see cref="AddressCheck"/> sets them.</summary>
+    /// <summary>On the leader: why an address does not lead back to its node (<see cref="ReachabilityCheck"/>).</summary>
     public ImmutableDictionary<(string Id, string Address), string> AddressProblems { get; set; } = [];
 
     public void ReportOn(IWorkload workload) => _workload = workload;
@@ -145,10 +145,10 @@ internal sealed partial class ClusterMonitor(
         Member[] reported = [.. report.Members.Where(member => member.IsVoter)];
         foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
         {
-            claims.Add(VoterName.Of(voter), voter.Address);
+            moves.Add(VoterName.Of(voter), voter.Address);
             if (self.IsLearned && voters.IsVoter && voter.Address != self.Cluster)
             {
-                claims.Verify(VoterName.Of(voter), voter.Address);
+                moves.Verify(VoterName.Of(voter), voter.Address);
             }
         }
 
@@ -210,7 +210,7 @@ internal sealed partial class ClusterMonitor(
 
     public async Task RunAsync(CancellationToken leading)
     {
-        using var tracker = new LivenessTracker(raft, log, voters, discovery, addresses, claims, time);
+        using var tracker = new LivenessTracker(raft, log, voters, discovery, addresses, moves, time);
         using var timer = new PeriodicTimer(ReportInterval, time);
         var settingsCheck = new SettingsCheck(ReportInterval);
         tracker.ExpectVoters(Report);

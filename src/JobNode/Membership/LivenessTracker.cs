@@ -16,7 +16,7 @@ internal sealed class LivenessTracker(
     VoterSet voters,
     LeaderDiscovery discovery,
     AddressBook addresses,
-    AddressClaims claims,
+    MoveVerifier moves,
     TimeProvider time) : IDisposable
 {
     /// <summary>A voter lags only if it lacks entries that are this many reports old. Newer ones may be in flight.</summary>
@@ -69,7 +69,7 @@ internal sealed class LivenessTracker(
             }
 
             // The voter counts as disconnected until it opens a session of its own.
-            var placeholder = new NodeSession(expected, claims, time);
+            var placeholder = new NodeSession(expected, moves, time);
             _sessions[name] = placeholder;
             placeholder.Dispose();
             _progress[name] = new VoterProgress(TimeSpan.FromSeconds(member.StallSeconds));
@@ -88,7 +88,7 @@ internal sealed class LivenessTracker(
             return null;
         }
 
-        var session = new NodeSession(member, claims, time);
+        var session = new NodeSession(member, moves, time);
         session.OnHeartbeat(member);
         Find(session.Name)?.Dispose();
         _sessions[session.Name] = session;

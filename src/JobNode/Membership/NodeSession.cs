@@ -6,7 +6,7 @@ using JobNode.Transport;
 namespace JobNode.Membership;
 
 /// <summary>A node's stream to this leader, or its last one. Heartbeats come in; reports and jobs go out.</summary>
-internal sealed class NodeSession(Member member, AddressClaims claims, TimeProvider time) : IDisposable
+internal sealed class NodeSession(Member member, MoveVerifier moves, TimeProvider time) : IDisposable
 {
     private readonly Channel<FromLeader> _outbox = Channel.CreateUnbounded<FromLeader>();
     private long _heartbeatAt = time.GetTimestamp();
@@ -36,7 +36,7 @@ internal sealed class NodeSession(Member member, AddressClaims claims, TimeProvi
             Member = description;
 
             // Every heartbeat repeats this, because the address may have been attributed to another node meanwhile.
-            claims.Add(Name, description.Address);
+            moves.Add(Name, description.Address);
         }
     }
 

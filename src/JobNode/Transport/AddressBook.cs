@@ -113,7 +113,7 @@ internal sealed class AddressBook
     }
 
     /// <summary>Records an address on a node's word, unless a voter would lose its own by that.</summary>
-    /// <returns>False if it must be tested first (<see cref="AddressClaims"/>).</returns>
+    /// <returns>False if it must be tested first (<see cref="MoveVerifier"/>).</returns>
     public bool TryLearnUntested(string name, string address)
     {
         if (name != _self && Find(name) != address)

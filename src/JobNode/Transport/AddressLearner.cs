@@ -14,7 +14,7 @@ internal sealed class AddressLearner
 {
     private readonly OwnAddresses _self;
     private readonly AddressBook _addresses;
-    private readonly AddressProbe _probe;
+    private readonly Greeter _greeter;
     private readonly ClusterIdentity _identity;
     private readonly DataDirectory _directory;
     private readonly NodeOptions _options;
@@ -26,14 +26,14 @@ internal sealed class AddressLearner
     public AddressLearner(
         OwnAddresses self,
         AddressBook addresses,
-        AddressProbe probe,
+        Greeter greeter,
         ClusterIdentity identity,
         DataDirectory directory,
         NodeOptions options)
     {
         _self = self;
         _addresses = addresses;
-        _probe = probe;
+        _greeter = greeter;
         _identity = identity;
         _directory = directory;
         _options = options;
@@ -95,7 +95,7 @@ internal sealed class AddressLearner
     public async Task<bool> TryDialAsync(string address, CancellationToken token)
     {
         IPAddress? source = null;
-        if (await _probe.GreetAsync(address, local => source = local, token) is not { } reply
+        if (await _greeter.ProbeAsync(address, local => source = local, token) is not { } reply
             || _identity.IsForeign(reply)
             || (reply.Node == _directory.NodeId && reply.Address == _self.Cluster))
         {

@@ -1,6 +1,9 @@
+using System.Net;
 using Grpc.Core;
 using Grpc.Net.Client;
+using JobNode.Client.Runtime;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Security;
 
 namespace JobNode.Transport;
@@ -9,8 +12,12 @@ namespace JobNode.Transport;
 /// <remarks>A gRPC reply does not show which certificate it came from. So the greeting first tries a channel that refuses
 /// compute-only nodes, as all do by default, and the reply on the second channel gets the <see cref="ComputeOnlyClaims"/>.
 /// </remarks>
-internal sealed class Greeter(ClusterNetwork network, ComputeOnlyClaims claims)
+internal sealed class Greeter(
+    ClusterNetwork network, ComputeOnlyClaims claims, OwnAddresses self, [FailureClock] TimeProvider failureClock)
 {
+    /// <summary>This allows for a new connection with its handshakes.</summary>
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
+
     /// <param name="client">A client for the node, which refuses compute-only nodes.</param>
     /// <param name="node">The same node's URI.</param>
     /// <param name="request">The greeting.</param>
@@ -26,6 +33,36 @@ internal sealed class Greeter(ClusterNetwork network, ComputeOnlyClaims claims)
         {
             using GrpcChannel channel = network.OpenChannel(node, acceptsComputeOnly: true);
             return claims.Limit(await new Nodes.NodesClient(channel).GreetAsync(request, cancellationToken: token));
+        }
+    }
+
+    /// <summary>
+    /// Finds out which node an address leads to. The greeting names no caller, so that the other node learns no address from it.
+    /// It has a connection of its own, so that the leader does not keep one open to every worker.
+    /// </summary>
+    /// <returns>Null if no node of this cluster's credentials answers.</returns>
+    public Task<GreetReply?> ProbeAsync(string address, CancellationToken token) => ProbeAsync(address, onConnected: null, token);
+
+    /// <summary>Also reports the local address of the connection.</summary>
+    /// <inheritdoc cref="ProbeAsync(string, CancellationToken)"/>
+    public async Task<GreetReply?> ProbeAsync(string address, Action<IPAddress>? onConnected, CancellationToken token)
+    {
+        if (!Uri.TryCreate($"{self.Scheme}://{address}/", UriKind.Absolute, out Uri? node))
+        {
+            return null;
+        }
+
+        var request = new GreetRequest { IsCallback = true };
+        using var timeout = new TimeoutTokenSource(ProbeTimeout, failureClock, token);
+        using GrpcChannel channel = network.OpenChannel(node, onConnected: onConnected);
+        try
+        {
+            return await GreetAsync(new Nodes.NodesClient(channel), node, request, timeout.Token);
+        }
+        catch (Exception error) when (ClusterNetwork.IsTransportError(error))
+        {
+            token.ThrowIfCancellationRequested();
+            return null;
         }
     }
 }

@@ -24,9 +24,8 @@ internal static class TransportRegistration
             .AddSingleton(CreateNetwork)
             .AddSingleton<ComputeOnlyClaims>()
             .AddSingleton<Greeter>()
-            .AddSingleton<AddressProbe>()
             .AddSingleton<AddressLearner>()
-            .AddHostedSingleton<AddressClaims>()
+            .AddHostedSingleton<MoveVerifier>()
             .AddSingleton<PeerDialer>()
             .AddSingleton<IConnectionListenerFactory, PeerListener>();
     }

@@ -15,7 +15,7 @@ internal sealed class MeasuredConditions(
     VoterSet voters,
     LeaderDiscovery discovery,
     ClusterJoiner joiner,
-    AddressWatch address,
+    InterfaceWatch address,
     RivalClusters rivals,
     ClusterMonitor monitor,
     RunnerService runner,

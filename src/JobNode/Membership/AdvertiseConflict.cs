@@ -7,15 +7,15 @@ using JobNode.Transport;
 namespace JobNode.Membership;
 
 /// <summary>
-/// Checks this node's <c>--advertise</c> while no leader does (<see cref="AddressCheck"/>). The node exits if the address belongs
-/// to another one, because the cluster would take it for that node's replacement.
+/// Decides whether this node's <c>--advertise</c> belongs to another node. If so, this node exits, because the cluster would take
+/// it for that node's replacement. Once there is a leader, its <see cref="ReachabilityCheck"/> takes over.
 /// </summary>
 /// <remarks>
 /// Silence proves nothing, since a NAT need not lead back from the inside. Neither is a node with another address a reason to
 /// exit: a name may still resolve to where this node used to run.
 /// </remarks>
-internal sealed class OwnAddressCheck(
-    AddressProbe probe,
+internal sealed class AdvertiseConflict(
+    Greeter greeter,
     ClusterMonitor monitor,
     DataDirectory directory,
     OwnAddresses self,
@@ -35,15 +35,23 @@ internal sealed class OwnAddressCheck(
     /// <summary>Otherwise, the node has bound the address itself.</summary>
     private bool IsNeeded => options.Advertise is not null && self.Cluster != self.Listening;
 
+    /// <summary>Describes an address at which another node answers, with the remedy.</summary>
+    public static string Describe(string address, GreetReply other)
+    {
+        string node = other.Address == address ? "which advertises the same address" : $"which advertises {other.Address}";
+        return $"The advertised address {address} leads to another node, {other.Node}, {node}. Set --advertise to this node's "
+            + "own address.";
+    }
+
     /// <summary>Call this before the node listens. Whatever answers then is another node, even if it has this one's data.
     /// </summary>
     /// <exception cref="IOException">The address belongs to another node.</exception>
     public async Task RequireUnusedAsync()
     {
-        GreetReply? other = IsNeeded ? await probe.GreetAsync(self.Cluster, CancellationToken.None) : null;
+        GreetReply? other = IsNeeded ? await greeter.ProbeAsync(self.Cluster, CancellationToken.None) : null;
         if (other?.Address == self.Cluster)
         {
-            throw new IOException(AddressProbe.DescribeMisdirection(self.Cluster, other));
+            throw new IOException(Describe(self.Cluster, other));
         }
     }
 
@@ -52,14 +60,14 @@ internal sealed class OwnAddressCheck(
 
     private async Task CheckAsync(CancellationToken token)
     {
-        GreetReply? reply = HasLeader ? null : await probe.GreetAsync(self.Cluster, token);
+        GreetReply? reply = HasLeader ? null : await greeter.ProbeAsync(self.Cluster, token);
         if (reply is null || reply.Node == directory.NodeId)
         {
             _problem = null;
             return;
         }
 
-        string problem = AddressProbe.DescribeMisdirection(self.Cluster, reply);
+        string problem = Describe(self.Cluster, reply);
         _problem = problem;
         if (reply.Address == self.Cluster)
         {

@@ -7,9 +7,9 @@ using JobNode.Transport;
 
 namespace JobNode.Membership;
 
-/// <summary>Follows the machine's interfaces for the <see cref="AddressLearner"/>, and announces and records a new address.
+/// <summary>Polls the machine's interfaces for the <see cref="AddressLearner"/>, and announces and records a new address.
 /// </summary>
-internal sealed class AddressWatch(
+internal sealed class InterfaceWatch(
     AddressLearner learner,
     LeaderDiscovery discovery,
     OwnAddresses self,

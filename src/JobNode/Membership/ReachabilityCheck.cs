@@ -11,7 +11,7 @@ namespace JobNode.Membership;
 /// Checks on the leader that each node's advertised address leads back to it. Raft's messages show that for a voter that stores
 /// entries. Nothing else would show it for a spare, until it is needed.
 /// </summary>
-internal sealed class AddressCheck(ClusterMonitor monitor, VoterSet voters, AddressProbe probe, ObserverLoop loop)
+internal sealed class ReachabilityCheck(ClusterMonitor monitor, VoterSet voters, Greeter greeter, ObserverLoop loop)
     : ILeaderService
 {
     /// <summary>A large cluster takes longer to check, instead of loading its leader.</summary>
@@ -41,7 +41,7 @@ internal sealed class AddressCheck(ClusterMonitor monitor, VoterSet voters, Addr
                 .ToDictionary(target => target.Key);
             Target[] due =
                 [.. targets.Values.Where(target => target.Due <= round).OrderBy(target => target.Due).Take(ProbesPerRound)];
-            GreetReply?[] replies = await Task.WhenAll(due.Select(target => probe.GreetAsync(target.Node.Address, token)));
+            GreetReply?[] replies = await Task.WhenAll(due.Select(target => greeter.ProbeAsync(target.Node.Address, token)));
             foreach ((Target target, GreetReply? reply) in due.Zip(replies))
             {
                 target.Problem = FindProblem(target.Node, voters.Contains(VoterName.Of(target.Node)), reply);
@@ -61,7 +61,7 @@ internal sealed class AddressCheck(ClusterMonitor monitor, VoterSet voters, Addr
         {
             // An address behind a NAT, such as a virtual machine's, may also exist in the leader's networks.
             bool mayBePrivate = node.ComputeOnly && reply.Address != node.Address;
-            return reply.Node == node.Id || mayBePrivate ? null : AddressProbe.DescribeMisdirection(node.Address, reply);
+            return reply.Node == node.Id || mayBePrivate ? null : AdvertiseConflict.Describe(node.Address, reply);
         }
 
         // The LivenessTracker reports a voter that is out of reach. A node that never votes may be behind a NAT.

@@ -6,10 +6,10 @@ using JobNode.Storage;
 namespace JobNode.Transport;
 
 /// <summary>
-/// Takes what nodes say about addresses into the <see cref="AddressBook"/>. A claim that would cost a voter its address is tested
-/// first, and counts only if the node answers there.
+/// Decides whether a node has moved to the address that it claims, and updates the <see cref="AddressBook"/>. A wrong claim would
+/// cut a voter off, so a voter's address changes only once the voter has answered at the new one.
 /// </summary>
-internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, ObserverLoop loop, TimeProvider time)
+internal sealed class MoveVerifier(AddressBook addresses, Greeter greeter, ObserverLoop loop, TimeProvider time)
     : BackgroundService
 {
     /// <summary>Claims are repeated with every heartbeat, so one that finds no room is only delayed.</summary>
@@ -58,7 +58,7 @@ internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, O
     }
 
     /// <param name="name">See <see cref="VoterName"/>.</param>
-    /// <param name="address">Where that node is said to be; empty in the greeting of an <see cref="AddressProbe"/>.</param>
+    /// <param name="address">Where that node is said to be; empty in a greeting that is only a probe.</param>
     public void Add(string name, string address)
     {
         if (address.Length > 0 && !addresses.TryLearnUntested(name, address))
@@ -111,7 +111,7 @@ internal sealed class AddressClaims(AddressBook addresses, AddressProbe probe, O
     {
         while (IsRepeated(claim))
         {
-            GreetReply? reply = await probe.GreetAsync(claim.Address, token);
+            GreetReply? reply = await greeter.ProbeAsync(claim.Address, token);
             if (reply?.Address == claim.Address && VoterName.Of(reply.VoterName, reply.Address) == claim.Name)
             {
                 addresses.Learn(claim.Name, claim.Address);
