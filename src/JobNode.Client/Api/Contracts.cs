@@ -261,7 +261,7 @@ internal sealed record NodeStatus(
     bool Stalled = false,
     string? Condition = null,
     string? Reason = null,
-    bool? Enrolled = null);
+    bool? Enrolled = null) : IHasRole;
 
 /// <summary>Jobs by state. Running ones are not counted as pending.</summary>
 /// <param name="Pending">Jobs waiting to run.</param>
@@ -352,7 +352,7 @@ internal sealed record MemberStatus(
     bool Stalled = false,
     string? CannotVote = null,
     IReadOnlyList<string>? SetAside = null,
-    string? Name = null);
+    string? Name = null) : IHasRole;
 
 /// <summary>The response to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>

@@ -23,7 +23,7 @@ internal sealed class SavedNodes(SavedLogin login)
 
     /// <summary>An address is null if the leader does not know it yet.</summary>
     public static string?[] VotersOf(IEnumerable<MemberStatus> nodes) =>
-        [.. nodes.Where(node => node.Role != "worker").Select(node => node.ApiAddress)];
+        [.. nodes.Where(node => node.IsVoter).Select(node => node.ApiAddress)];
 
     /// <summary>Saves the current voters in place of the earlier ones. The address that has just answered comes first.</summary>
     public void Follow(Uri reporter, StatusResponse status)

@@ -152,11 +152,11 @@ internal static class ClusterEndpoints
     /// <summary>Returns a voter that is down, if the others therefore have no majority without this node.</summary>
     private static MemberStatus? FindMissingVoter(ClusterStatus status, bool isLeaving)
     {
-        MemberStatus[] others = [.. status.Nodes.Where(node => node.Role != "worker" && node.Address != status.Node.Address)];
+        MemberStatus[] others = [.. status.Nodes.Where(node => node.IsVoter && node.Address != status.Node.Address)];
         MemberStatus[] down = [.. others.Where(node => !node.Alive || node.Stalled)];
         int voters = isLeaving ? others.Length : others.Length + 1;
         bool keepsMajority = RaftSettings.ToleranceOf(voters, live: others.Length - down.Length) >= 0;
-        if (status.Node.Role == "worker" || keepsMajority)
+        if (!status.Node.IsVoter || keepsMajority)
         {
             return null;
         }
@@ -193,12 +193,12 @@ internal static class ClusterEndpoints
             return Problems.MemberUnknown(to);
         }
 
-        if (target is { Role: "leader" })
+        if (target is { IsLeader: true })
         {
             return Ok($"{Verdict.NameOf(target)} is already the leader.");
         }
 
-        MemberStatus[] voters = [.. nodes.Where(node => node.Role == "voter")];
+        MemberStatus[] voters = [.. nodes.Where(node => node.IsVoter && !node.IsLeader)];
         MemberStatus[] candidates = target is null ? voters : [target];
         if (FindTransferBlocker(candidates) is { } reason)
         {
@@ -249,7 +249,7 @@ internal static class ClusterEndpoints
 
     private static string? FindReasonNotToLead(MemberStatus node) => node switch
     {
-        { Role: "worker" } => "is not a voter",
+        { IsVoter: false } => "is not a voter",
         { Alive: false } => "is unreachable",
         { Draining: true } => "is shutting down",
         { Failure: not null } => "just restarted after a failure",

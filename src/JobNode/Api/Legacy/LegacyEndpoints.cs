@@ -25,7 +25,7 @@ internal static partial class LegacyEndpoints
     private static async Task<JsonResponse> ListMembersAsync(HttpContext http, StatusView view)
     {
         IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
-        return new JsonResponse(new MemberList(nodes.FirstOrDefault(node => node.Role == "leader")?.Address, nodes));
+        return new JsonResponse(new MemberList(nodes.FirstOrDefault(node => node.IsLeader)?.Address, nodes));
     }
 
     private static JsonResponse Promote(string id, ILogger<StatusView> logger)

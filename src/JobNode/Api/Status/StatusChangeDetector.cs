@@ -39,7 +39,7 @@ internal sealed class StatusChangeDetector
             }
         }
 
-        if (status.Nodes.FirstOrDefault(node => node.Role == "leader") is { ApiAddress: not null } leader
+        if (status.Nodes.FirstOrDefault(node => node.IsLeader) is { ApiAddress: not null } leader
             && leader.Address != _leader)
         {
             _leader = leader.Address;
@@ -173,11 +173,9 @@ internal sealed class StatusChangeDetector
                 };
             }
 
-            bool isVoter = current.Role != "worker";
-            bool wasVoter = previous.Role != "worker";
-            if (isVoter != wasVoter)
+            if (current.IsVoter != previous.IsVoter)
             {
-                yield return (EventKind.Voter, isVoter ? $"{name} is now a voter" : $"{name} is no longer a voter");
+                yield return (EventKind.Voter, current.IsVoter ? $"{name} is now a voter" : $"{name} is no longer a voter");
             }
         }
     }

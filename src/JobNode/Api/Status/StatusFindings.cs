@@ -22,7 +22,7 @@ internal static class StatusFindings
         }
 
         findings.AddRange(status.Nodes.SelectMany(DescribeNode));
-        if (DescribeDivergence([.. status.Nodes.Where(node => node.Role != "worker")], status.Node.Enrolled) is { } divergence)
+        if (DescribeDivergence([.. status.Nodes.Where(node => node.IsVoter)], status.Node.Enrolled) is { } divergence)
         {
             findings.Add(divergence);
         }
@@ -67,7 +67,7 @@ internal static class StatusFindings
     private static IEnumerable<string> DescribeNode(MemberStatus node)
     {
         string name = Verdict.NameOf(node);
-        if (node is { Alive: false, Draining: true, Refusal: null, Role: not "worker" })
+        if (node is { Alive: false, Draining: true, Refusal: null, IsVoter: true })
         {
             yield return $"{name} was shut down. Restart it when the maintenance is finished.";
         }
@@ -114,7 +114,7 @@ internal static class StatusFindings
         }
 
         // Repair one voter at a time to preserve quorum.
-        MemberStatus next = diverged.First(voter => hasMajority || voter.Role != "leader");
+        MemberStatus next = diverged.First(voter => hasMajority || !voter.IsLeader);
         string choice = hasMajority ? "" : " Clients have seen the leader's responses, so keep its data.";
         string start = isEnrolled switch
         {
@@ -129,7 +129,7 @@ internal static class StatusFindings
     /// <summary>Says if the cluster has too few voters, and which workers cannot take a voter's place.</summary>
     private static IEnumerable<string> DescribeMissingVoters(IReadOnlyList<MemberStatus> nodes, int maxNames)
     {
-        int voters = nodes.Count(node => node.Role != "worker");
+        int voters = nodes.Count(node => node.IsVoter);
         int wanted = RaftSettings.VotersFor(nodes.Count(node => node is { Alive: true, ComputeOnly: false, Draining: false }));
         MemberStatus[] blocked = [.. nodes.Where(node => node is { Alive: true, CannotVote: not null })];
         if (voters < wanted)
@@ -150,7 +150,7 @@ internal static class StatusFindings
         }
     }
 
-    private static bool MayNeedReplacing(MemberStatus node) => node is { Draining: false, Role: not "worker" }
+    private static bool MayNeedReplacing(MemberStatus node) => node is { Draining: false, IsVoter: true }
         and ({ Alive: false } or { Stalled: true } or { Failure: not null } or { EntriesBehind: > 0 });
 
     /// <summary>Nodes that report the same warning share a finding.</summary>

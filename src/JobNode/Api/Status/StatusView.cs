@@ -131,7 +131,7 @@ internal sealed class StatusView(
             me.Id,
             me.Address,
             me.ApiAddress,
-            RoleOf(discovery.IsSelf, me.IsVoter),
+            Roles.Of(discovery.IsSelf, me.IsVoter),
             condition.Traits.State,
             me.Version,
             kernel.Baseline.Name,
@@ -169,7 +169,7 @@ internal sealed class StatusView(
         [
             .. reported.Concat(unreported).Select(member => View(member, voting, cluster.QueueBytes) with
             {
-                Role = RoleOf(isLeader: leader is not null && FindAddress(member) == leader, member.IsVoter),
+                Role = Roles.Of(isLeader: leader is not null && FindAddress(member) == leader, member.IsVoter),
                 Alive = FindAddress(member) is { } address && !discovery.IsUnreachable(address),
             }),
         ];
@@ -258,23 +258,13 @@ internal sealed class StatusView(
 
     private static string HostOf(string address) => new Uri($"http://{address}/").Host.Trim('[', ']');
 
-    private static string RoleOf(bool isLeader, bool isVoter)
-    {
-        if (isLeader)
-        {
-            return "leader";
-        }
-
-        return isVoter ? "voter" : "worker";
-    }
-
     private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
 
     private static MemberStatus View(Member member, Member[] voting, long queueBytes) => new(
         member.Id,
         member.Address,
         NullIfEmpty(member.ApiAddress),
-        RoleOf(member.IsLeader, member.IsVoter),
+        Roles.Of(member.IsLeader, member.IsVoter),
         !member.IsUnreachable,
         member.Draining,
         member.ComputeOnly,

@@ -171,7 +171,7 @@ internal sealed record Verdict(
 
         public static VoterCounts Of(ClusterStatus status)
         {
-            MemberStatus[] voters = [.. status.Nodes.Where(node => node.Role is "leader" or "voter")];
+            MemberStatus[] voters = [.. status.Nodes.Where(node => node.IsVoter)];
             return new(voters.Length, voters.Count(voter => voter.Alive), voters.Count(IsHealthy));
 
             bool IsHealthy(MemberStatus voter)

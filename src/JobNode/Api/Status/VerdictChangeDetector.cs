@@ -1,3 +1,5 @@
+using JobNode.Client.Api;
+
 namespace JobNode.Api.Status;
 
 /// <summary>Derives an event from each change of the <see cref="Verdict"/>, given status samples taken once a second.</summary>
@@ -22,7 +24,7 @@ internal sealed class VerdictChangeDetector
     public ClusterEvent? Detect(ClusterStatus status, DateTimeOffset now)
     {
         // A worker sees only the voters, and a node in one of these states has a verdict only about itself.
-        if (status.Node is { Role: "worker" } or { State: "starting" or "draining" or "halted" })
+        if (status.Node is { IsVoter: false } or { State: "starting" or "draining" or "halted" })
         {
             return null;
         }

@@ -97,7 +97,6 @@ internal static class MemberVerbs
             NodeStatus node = status.Node;
             await api.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
             await WaitUntilStoppedAsync(api, cancellation);
-            bool isVoter = node.Role != "worker";
             MemberStatus[] peers = [.. status.Nodes.Where(other => other.Id != node.Id)];
             bool hasPeers = peers.Length > 0;
             string outcome = $"{status.NameOfSelf()} has stopped.";
@@ -107,12 +106,12 @@ internal static class MemberVerbs
                 outcome += $" To be sure that it has left, and to revoke it, run 'jobnode members remove {node.Id}' on another "
                     + "machine.";
             }
-            else if (isLeaving && isVoter && hasPeers && Array.TrueForAll(peers, HasLocalApi))
+            else if (isLeaving && node.IsVoter && hasPeers && Array.TrueForAll(peers, HasLocalApi))
             {
                 outcome += " The other nodes answer only on their own machines. To be sure that it has left, run 'jobnode "
                     + "members' on one of them.";
             }
-            else if (isLeaving && isVoter && hasPeers)
+            else if (isLeaving && node.IsVoter && hasPeers)
             {
                 await ConfirmLeftAsync(api, node, status.NameOfSelf(), cancellation);
             }
@@ -268,7 +267,7 @@ internal static class MemberVerbs
             try
             {
                 IReadOnlyList<MemberStatus> nodes = (await api.GetStatusAsync(cancellation)).Status.Nodes;
-                bool isStillVoter = nodes.Any(other => other.Address == node.Address && other.Role != "worker");
+                bool isStillVoter = nodes.Any(other => other.Address == node.Address && other.IsVoter);
                 if (nodes.Count > 0 && !isStillVoter)
                 {
                     return;

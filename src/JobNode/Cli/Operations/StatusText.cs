@@ -62,7 +62,7 @@ internal static class StatusText
         Verdict verdict = status.Verdict;
         string leader = status.Leader is null
             ? "none"
-            : status.Nodes.FirstOrDefault(node => node.Role == "leader")?.Name ?? status.Leader;
+            : status.Nodes.FirstOrDefault(node => node.IsLeader)?.Name ?? status.Leader;
         List<IRenderable> parts =
         [
             new Message($"{verdict.Headline}. {verdict.Detail}", StyleOf(verdict)),
@@ -156,7 +156,7 @@ internal static class StatusText
     {
         IReadOnlyList<MemberStatus> nodes = status.Nodes.Count <= MaxNodes
             ? status.Nodes
-            : [.. status.Nodes.OrderByDescending(SeverityOf).ThenBy(node => node.Role == "worker")];
+            : [.. status.Nodes.OrderByDescending(SeverityOf).ThenBy(node => !node.IsVoter)];
         var table = new ResponsiveTable("NODE", "ROLE", "STATE", "?>ITERATIONS/S");
         foreach (MemberStatus node in nodes.Take(MaxNodes))
         {
@@ -181,7 +181,7 @@ internal static class StatusText
     /// <summary>Workers that an autoscaler has removed must not crowd out a node that needs attention.</summary>
     private static int SeverityOf(MemberStatus node) => node switch
     {
-        { Draining: true, Role: "worker" } => 1,
+        { Draining: true, IsVoter: false } => 1,
         { Alive: false } or { Quarantine: not null } or { Failure: not null } or { Differs: not null } or { Stalled: true } => 3,
         { Draining: true } or { EntriesBehind: > 0 } or { Warnings.Count: > 0 } => 2,
         _ => 0,

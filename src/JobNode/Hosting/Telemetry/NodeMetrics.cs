@@ -199,20 +199,20 @@ internal sealed class NodeMetrics : IDisposable
     private void AddNodes(StatusView view)
     {
         Gauge("has_leader", "Whether this node knows a leader (1 or 0)", () => view.Describe().Leader is null ? 0 : 1);
-        Gauge("is_leader", "Whether this node is the leader (1 or 0)", () => view.Describe().Node.Role == "leader" ? 1 : 0);
+        Gauge("is_leader", "Whether this node is the leader (1 or 0)", () => view.Describe().Node.IsLeader ? 1 : 0);
         Gauge("leader_saturated", "Whether lanes are idle because the leader is the limit (1 or 0)", () =>
             view.IsLeaderSaturated ? 1 : 0);
         Gauges("nodes", "Number of nodes by role and liveness, as seen by the leader", () =>
         {
-            MemberStatus[] voters = [.. view.Describe().Nodes.Where(node => node.Role != "worker")];
+            MemberStatus[] voters = [.. view.Describe().Nodes.Where(node => node.IsVoter)];
             int alive = voters.Count(node => node.Alive);
             Totals totals = view.Totals ?? new Totals();
             return ((Measurement<int>[])
             [
-                new(alive, Tag("role", "voter"), Tag("alive", "true")),
-                new(voters.Length - alive, Tag("role", "voter"), Tag("alive", "false")),
-                new((int)totals.Workers, Tag("role", "worker"), Tag("alive", "true")),
-                new((int)totals.UnreachableWorkers, Tag("role", "worker"), Tag("alive", "false")),
+                new(alive, Tag("role", Roles.Voter), Tag("alive", "true")),
+                new(voters.Length - alive, Tag("role", Roles.Voter), Tag("alive", "false")),
+                new((int)totals.Workers, Tag("role", Roles.Worker), Tag("alive", "true")),
+                new((int)totals.UnreachableWorkers, Tag("role", Roles.Worker), Tag("alive", "false")),
             ])
             .Where(group => group.Value > 0);
         });

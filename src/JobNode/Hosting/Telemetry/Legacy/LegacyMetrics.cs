@@ -38,7 +38,7 @@ internal static class LegacyMetrics
             meter.CreateObservableGauge($"jobnode.{name}", () =>
             {
                 ClusterStatus status = view.Describe();
-                return status.Node.Role == "leader" ? read([.. status.Nodes.Where(node => node.Role != "worker")]) : [];
+                return status.Node.IsLeader ? read([.. status.Nodes.Where(node => node.IsVoter)]) : [];
             });
     }
 }
