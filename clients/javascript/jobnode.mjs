@@ -3459,6 +3459,13 @@ class Pull {
  */
 
 /**
+ * What a consumer needs of its `Cluster`.
+ * @typedef {object} Queue
+ * @property {(top: number, options: object) => Promise<Result[]>} pull
+ * @property {(ids: string[]) => Promise<string[]>} ack
+ */
+
+/**
  * What a consumer asks while it gets no results.
  * @typedef {object} IdleChecks
  * @property {(limit: Deadline) => Promise<string | undefined>} findStall
@@ -3514,7 +3521,7 @@ class Consumer {
   #onAbort = () => this.stop();
 
   /**
-   * @param {Cluster} cluster @param {Connection} connection @param {{ batch: string, client?: string }} source
+   * @param {Queue} cluster @param {Connection} connection @param {{ batch: string, client?: string }} source
    * @param {IdleChecks} checks
    * @param {ConsumerSettings} settings
    */

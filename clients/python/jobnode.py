@@ -66,7 +66,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
 from concurrent import futures
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO, Any, TypeVar, Union
+from typing import IO, Any, Protocol, TypeVar, Union
 
 __all__ = ["Batch", "Change", "Cluster", "Data", "EnqueueError", "IncompleteBatch", "Job", "Refused", "Result", "Sender"]
 
@@ -445,8 +445,8 @@ class _Shared:
         # Waits for jobs leave some long polls to pulls.
         self.waits = threading.Semaphore(250)
         self.stops = _Stops()
-        # A discovery's result is False if its own caller gave up.
-        self.discoveries: dict[_Connection, futures.Future[bool]] = {}
+        # By connection. A discovery's result is False if its own caller gave up.
+        self.discoveries: dict[object, futures.Future[bool]] = {}
 
 
 _shared = _Shared()
@@ -2291,6 +2291,24 @@ class _Pull:
 _current_pull: contextvars.ContextVar[_Pull | None] = contextvars.ContextVar("jobnode pull", default=None)
 
 
+class _Queue(Protocol):
+    """What a consumer needs of its `Cluster`."""
+
+    _connection: _Connection
+
+    def pull(self, top: int, *, lease: float, wait: float, key: str, batch: str = ..., client: str = ...) -> list[Result]:
+        ...
+
+    def ack(self, ids: list[str]) -> list[str]:
+        ...
+
+    def _batch(self, name: str, scope: _Scope, limit: _Deadline) -> Batch:
+        ...
+
+    def _list_batches(self, filters: dict[str, str], scope: _Scope, limit: _Deadline) -> list[Batch]:
+        ...
+
+
 class _Consumer:
     """Leases results for `process` and `results`, which take each with `next`, and report its end with `finish`.
 
@@ -2299,7 +2317,7 @@ class _Consumer:
     """
 
     def __init__(
-        self, cluster: Cluster, source: dict[str, str], count: float, lease: float, retry_delay: float = 1,
+        self, cluster: _Queue, source: dict[str, str], count: float, lease: float, retry_delay: float = 1,
         stop: threading.Event | None = None, outlasts_outages: bool = False,
     ) -> None:
         self._cluster = cluster
