@@ -11,11 +11,10 @@ using JobNode.Client.Settings;
 using JobNode.Forwarding;
 using JobNode.Harness;
 using JobNode.Hashing.Kernels;
-using JobNode.Health;
 using JobNode.Hosting;
-using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
+using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Storage;
@@ -30,7 +29,8 @@ namespace JobNode.Tests.Cluster;
 
 /// <summary>
 /// Runs real nodes inside the test process. Each has a <see cref="SimulatedDisk"/>, so a power failure loses unsynced writes.
-/// The cluster is <see cref="Calm"/> until the test calls <see cref="UseRealTimeouts"/>.
+/// They restart and exit by themselves, as in production. The cluster is <see cref="Calm"/> until the test calls
+/// <see cref="UseRealTimeouts"/>.
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
@@ -39,7 +39,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly NodeOptions[] _options;
-    private readonly Node?[] _nodes;
+    private readonly NodeUnderTest?[] _nodes;
     private readonly Calm _calm;
     private readonly int _seed;
     private int _powerFailures;
@@ -70,7 +70,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
                 return adapt?.Invoke(options, i) ?? options;
             }),
         ];
-        _nodes = new Node?[nodes];
+        _nodes = new NodeUnderTest?[nodes];
     }
 
     public FaultyNetwork Network { get; }
@@ -82,7 +82,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public HttpClient Http { get; } = new();
 
-    /// <summary>The exceptions of nodes that stopped unexpectedly.</summary>
+    /// <summary>The exceptions of services that have failed unexpectedly.</summary>
     public ConcurrentQueue<Exception?> Failures { get; } = new();
 
     /// <summary>Called with a node before each of its syncs. May block, or fail the sync by throwing.</summary>
@@ -106,12 +106,12 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     public T Get<T>(int node)
-        where T : notnull => NodeAt(node).App.Services.GetRequiredService<T>();
+        where T : notnull => NodeAt(node).Services.GetRequiredService<T>();
 
     /// <summary>The disk of a running node. Stopping the node releases a hung disk.</summary>
     public SimulatedDisk DiskOf(int node) => NodeAt(node).Disk;
 
-    /// <summary>Runs a query on each running node, except for those that stop meanwhile.</summary>
+    /// <summary>Runs a query on each running node, except for those that have exited or are between two runs.</summary>
     public List<T> Inspect<T>(Func<int, T> query)
     {
         List<T> results = [];
@@ -130,8 +130,15 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         return results;
     }
 
-    /// <summary>Whether a node has stopped by itself, with an entry in <see cref="Failures"/>.</summary>
-    public bool HasFailed(int node) => NodeAt(node).HasFailed;
+    /// <inheritdoc cref="NodeUnderTest.HasGivenUpData"/>
+    public bool HasGivenUpData(int node) => NodeAt(node).HasGivenUpData;
+
+    /// <summary>Fails if a node has exited by itself.</summary>
+    public void AssertNoneHasExited() =>
+        Assert.All(Running, node => Assert.False(NodeAt(node).HasExited, $"node {node} has exited: {NodeAt(node).Error}"));
+
+    /// <summary>Cluster addresses of the voters, according to a node's log.</summary>
+    public string[] VotersOf(int node) => [.. Get<VoterSet>(node).Names.Select(Get<AddressBook>(node).AddressOf).Order()];
 
     public int NodeWithPort(int clusterPort) => Array.FindIndex(_options, options => options.ClusterListen.Port == clusterPort);
 
@@ -147,7 +154,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         string[] expected = [.. nodes.Select(node => _options[node].ClusterListen.ToString()).Order()];
         await UntilAsync(
-            () => nodes.All(node => Get<ClusterJoiner>(node).VoterAddresses.SequenceEqual(expected)),
+            () => nodes.All(node => VotersOf(node).SequenceEqual(expected)),
             () => $"the voters are {string.Join(", ", expected)}\n{Describe()}");
     }
 
@@ -159,20 +166,46 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public async Task StartAsync(int node)
     {
-        Log.Note($"starts node {node} at {_options[node].Listen}, cluster port {PortOf(node)}");
-        var directory = new DataDirectory(_options[node].DataDirectory);
-        var disk = new SimulatedDisk(directory.Root) { OnSync = sync => OnSync?.Invoke(node, sync) };
-        Node started = _nodes[node] = new Node(CreateApp(node, directory), directory, disk);
-        await started.App.StartAsync();
+        NodeUnderTest started = await LaunchAsync(node);
+        Assert.True(started.Error is null, $"node {node} has exited: {started.Error}");
     }
+
+    /// <summary>Starts a node that must refuse to run, at once or later.</summary>
+    /// <returns>Its error message.</returns>
+    public async Task<string> RunUntilExitAsync(int node)
+    {
+        await LaunchAsync(node);
+        return Assert.IsType<string>(await WaitForExitAsync(node));
+    }
+
+    /// <summary>Waits until a node exits by itself. It can then be started again.</summary>
+    /// <returns>Its error message, or null after an orderly shutdown.</returns>
+    public async Task<string?> WaitForExitAsync(int node)
+    {
+        NodeUnderTest exiting = NodeAt(node);
+        await SkipUntilAsync(() => Task.FromResult(exiting.HasExited), () => $"node {node} exits\n{Describe()}");
+        await StopAsync(node);
+        return exiting.Error;
+    }
+
+    /// <summary>Waits until a node has restarted by itself, and serves requests again.</summary>
+    public Task UntilRestartedAsync(int node) => UntilAsync(
+        () =>
+        {
+            AssertNoneHasExited();
+            return NodeAt(node).HasRestarted;
+        },
+        () => $"node {node} restarts\n{Describe()}");
 
     public async Task StopAsync(int node)
     {
         if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
         {
             Log.Note($"stops node {node}");
-            await running.StopAsync();
-            running.Disk.Dispose();
+            using (running)
+            {
+                await running.KillAsync();
+            }
         }
     }
 
@@ -198,12 +231,13 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         await Task.WhenAll(nodes.Select(async node =>
         {
             int incarnation = Interlocked.Increment(ref _incarnations);
-            if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
+            using NodeUnderTest? running = Interlocked.Exchange(ref _nodes[node], null);
+            if (running is not null)
             {
-                await running.StopAsync();
-                using SimulatedDisk disk = running.Disk;
+                await running.KillAsync();
                 _options[node] = _options[node] with { DataDirectory = Path.Combine(_root, $"node{node}-life{incarnation}") };
-                disk.CopySurvivors(_options[node].DataDirectory, _seed == 0 ? null : new Random((_seed * 1_000) + incarnation));
+                running.Disk.CopySurvivors(
+                    _options[node].DataDirectory, _seed == 0 ? null : new Random((_seed * 1_000) + incarnation));
             }
         }));
     }
@@ -323,10 +357,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         var log = Get<RaftLog>(node);
         return $"{_options[node].ClusterListen}: follows {Get<LeaderDiscovery>(node).Current} in term "
             + $"{log.Term}; log {log.LastIndex}, committed {log.CommitIndex}, applied {JobsOf(node).AppliedIndex}; "
-            + $"voters {string.Join(' ', Get<ClusterJoiner>(node).VoterAddresses)}"
+            + $"voters {string.Join(' ', VotersOf(node))}"
             + $"{(Get<VoterSet>(node).IsEmpty ? ", awaits preparation" : "")}; "
-            + $"{string.Join(' ', Get<NodeHealth>(node).Warnings)} {log.Failure} "
-            + NodeInstance.FindFailure(NodeAt(node).App.Services);
+            + $"{string.Join(' ', Get<NodeConditions>(node).Warnings)} {log.Failure} "
+            + NodeInstance.FindFailure(NodeAt(node).Services);
     }
 
     public async ValueTask DisposeAsync()
@@ -336,11 +370,22 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Directory.Delete(_root, recursive: true);
     }
 
-    private WebApplication CreateApp(int node, DataDirectory directory)
+    private async Task<NodeUnderTest> LaunchAsync(int node)
+    {
+        NodeOptions options = _options[node];
+        Log.Note($"starts node {node} at {options.Listen}, cluster port {PortOf(node)}");
+        var directory = new DataDirectory(options.DataDirectory);
+        var disk = new SimulatedDisk(directory.Root) { OnSync = sync => OnSync?.Invoke(node, sync) };
+        NodeUnderTest launched = _nodes[node] = new NodeUnderTest(directory, disk, () => CreateApp(node, options, directory));
+        await launched.StartAsync();
+        return launched;
+    }
+
+    private WebApplication CreateApp(int node, NodeOptions options, DataDirectory directory)
     {
         NetworkHooks hooks = _calm.Wrap(node, Network.HooksFor(PortOf(node)));
         KernelCatalog kernel = node == FaultyNode ? KernelCatalog.Create("scalar", new KernelFault(OneIn: 1)) : Kernel;
-        WebApplication app = NodeApp.Create(_options[node], directory, kernel, Clock, hooks, _calm.FailureClock);
+        WebApplication app = NodeApp.Create(options, directory, kernel, Clock, hooks, _calm.FailureClock);
         app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node, failure =>
         {
             if (_nodes[node] is { Disk.HasPower: true })
@@ -350,44 +395,23 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }));
         app.Lifetime.ApplicationStopping.Register(() =>
         {
-            if (_nodes[node] is not { Disk.HasPower: true } running || running.App != app)
-            {
-                return;
-            }
-
-            // DotNext gives up for good if it asks a voter for a pre-vote just as that voter is removed. NodeHost then restarts
-            // the node, as after any failure, but this is the only one that tests must expect.
-            Exception? failure = NodeInstance.FindFailure(app.Services);
-            if (IsPreVoteToRemovedVoter(failure))
-            {
-                _ = Task.Run(() => RestartAsync(node, running));
-            }
-            else
+            // DotNext gives up for good if it asks a voter for a pre-vote just as that voter is removed. The node restarts, as
+            // after any failure of a service, but this is the only one that tests must expect.
+            if (_nodes[node] is { Disk.HasPower: true } && NodeInstance.FindFailure(app.Services) is { } failure
+                && !IsPreVoteToRemovedVoter(failure))
             {
                 Failures.Enqueue(failure);
-                running.HasFailed = true;
             }
         });
         return app;
     }
 
     /// <summary>The disposed object is the voter's HTTP client or any of its handlers, depending on the timing.</summary>
-    private static bool IsPreVoteToRemovedVoter(Exception? failure) =>
-        failure?.GetBaseException() is ObjectDisposedException { StackTrace: { } stack }
+    private static bool IsPreVoteToRemovedVoter(Exception failure) =>
+        failure.GetBaseException() is ObjectDisposedException { StackTrace: { } stack }
         && stack.Contains("PreVoteAsync", StringComparison.Ordinal);
 
-    /// <summary>Replaces a node's application, unless the test stops the node first. It counts as running throughout.</summary>
-    private async Task RestartAsync(int node, Node failed)
-    {
-        Log.Note($"restarts node {node}, whose raft has stopped");
-        await failed.App.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        Node next = failed with { App = CreateApp(node, failed.Data) };
-        bool isRunning = ReferenceEquals(Interlocked.CompareExchange(ref _nodes[node], next, failed), failed);
-        await (isRunning ? failed : next).App.DisposeAsync();
-        await (isRunning ? next.App.StartAsync() : Task.CompletedTask);
-    }
-
-    private Node NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");
+    private NodeUnderTest NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");
 
     private static Task UntilAsync(Func<bool> condition, Func<string> expectation) =>
         UntilAsync(() => Task.FromResult(condition()), expectation);
@@ -509,20 +533,5 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
 
         File.WriteAllBytes(to, bytes);
-    }
-
-    private sealed record Node(WebApplication App, DataDirectory Data, SimulatedDisk Disk)
-    {
-        public bool HasFailed { get; set; }
-
-        public async Task StopAsync()
-        {
-            Disk.Release();
-
-            // As in NodeHost, a service that does not stop within the timeout is disposed anyway.
-            await App.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await App.DisposeAsync();
-            Data.Dispose();
-        }
     }
 }

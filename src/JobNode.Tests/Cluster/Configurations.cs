@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Tests.Cluster;
@@ -41,6 +42,14 @@ internal static class Configurations
         }
 
         return ids;
+    }
+
+    /// <summary>Waits until a node has restarted, is one of these voters, and has the same jobs as they have.</summary>
+    public static async Task UntilRejoinedAsync(this ClusterUnderTest cluster, int node, params int[] voters)
+    {
+        await cluster.UntilRestartedAsync(node);
+        await cluster.UntilOneConfigurationAsync(voters);
+        await cluster.AssertConvergedAsync();
     }
 
     /// <summary>Stops a node, and waits until a leader counts it as unreachable.</summary>
@@ -92,7 +101,8 @@ internal static class Configurations
 
         // The index is read first, so that a change in between cannot make the configuration look stale.
         (long applied, VoterConfiguration configuration) = (log.AppliedIndex, voters.Configuration);
-        bool isSettled = log.Failure is null && !log.IsChangingVoters && cluster.Get<RaftNode>(node).HasAdoptedVoters;
+        bool isRestarting = log.Failure is not null || cluster.Get<NodeLifetime>(node).Stopping.IsCancellationRequested;
+        bool isSettled = !isRestarting && !log.IsChangingVoters && cluster.Get<RaftNode>(node).HasAdoptedVoters;
         bool isVoter = log.IsOpen && configuration.Names.Contains(voters.Self);
         return new View(node, log.ClusterId, applied, configuration, isVoter, isSettled);
     });

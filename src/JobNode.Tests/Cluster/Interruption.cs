@@ -47,8 +47,6 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
 
     public ClusterLog Log => _cluster.Log;
 
-    private Supervisor Supervisor => field ??= new(_cluster);
-
     public async Task RunAsync()
     {
         foreach (string id in await change.PrepareAsync(_cluster))
@@ -60,16 +58,16 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         _cluster.UseRealTimeouts();
         _cluster.OnSync = OnSync;
         _cluster.Network.OnDelivered = OnDelivered;
-        Task supervising = Supervisor.RunAsync(_end.Token);
+        Task poweringOn = KeepPowerOnAsync();
         Task enqueuing = EnqueueAfterFaultAsync();
-        await change.BeginAsync(_cluster, Supervisor);
+        await change.BeginAsync(_cluster);
         await _cluster.UntilOneConfigurationAsync(change.Voters);
 
         // A fault at one of the last steps may not have taken effect yet.
         (_cluster.OnSync, _cluster.Network.OnDelivered) = (null, null);
         await _end.CancelAsync();
-        await Task.WhenAll(supervising, enqueuing);
-        await Supervisor.RestartFailedAsync();
+        await Task.WhenAll(poweringOn, enqueuing);
+        await RestorePowerAsync();
         await _cluster.UntilOneConfigurationAsync(change.Voters);
 
         _acknowledged.Add(await _cluster.EnqueueAsync(change.Voters[0], body: "last"));
@@ -78,6 +76,7 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         Assert.Empty(_acknowledged.Except(results.Select(job => job.Id)));
 
         // A repair would hide the fault that made it necessary.
+        Assert.DoesNotContain(_cluster.Running, _cluster.HasGivenUpData);
         Assert.DoesNotContain(Log.Lines, line => line.Text.Contains("had missed", StringComparison.Ordinal));
     }
 
@@ -161,6 +160,26 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         // Real time: the step lasts until the cancellations have reached the node.
         RealTime.Sleep(RaftSettings.HeartbeatMs);
         _cluster.Network.Heal();
+    }
+
+    private async Task KeepPowerOnAsync()
+    {
+        while (!_end.IsCancellationRequested)
+        {
+            await RestorePowerAsync();
+            await RealTime.DelayAsync(50, CancellationToken.None);
+        }
+    }
+
+    /// <summary>A node recovers from the other faults by itself.</summary>
+    private async Task RestorePowerAsync()
+    {
+        foreach (int node in _cluster.Running.Where(node => !_cluster.DiskOf(node).HasPower))
+        {
+            await _cluster.CrashAsync(node);
+            _cluster.Network.Heal();
+            await _cluster.StartAsync(node);
+        }
     }
 
     /// <summary>Jobs before the fault would add steps that depend on timing.</summary>

@@ -149,12 +149,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
         ClusterUnderTest.CopyDirectory(cluster.OptionsOf(1).DataDirectory, cluster.OptionsOf(3).DataDirectory);
         await cluster.StartAsync(1);
 
-        await cluster.StartAsync(3);
+        Assert.Contains("the same data", await cluster.RunUntilExitAsync(3), StringComparison.Ordinal);
 
-        await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLifetime>(3).FatalError?.Contains("the same data", StringComparison.Ordinal) == true,
-            "it reports the duplicate");
-        await cluster.StopAsync(3);
         await journey.EndAsync(0, 1, 2);
     }
 
@@ -169,12 +165,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.UntilVotersAsync(0, 2, 3);
         await journey.EnqueueAsync(0);
 
-        await cluster.StartAsync(1);
+        Assert.Contains("the same data", await cluster.RunUntilExitAsync(1), StringComparison.Ordinal);
 
-        await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLifetime>(1).FatalError?.Contains("the same data", StringComparison.Ordinal) == true,
-            "it reports the duplicate");
-        await cluster.StopAsync(1);
         await journey.EndAsync(0, 2, 3);
     }
 

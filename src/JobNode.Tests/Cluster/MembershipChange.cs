@@ -31,8 +31,8 @@ internal abstract class MembershipChange(int nodes, int subject, params int[] vo
     public abstract Task<IEnumerable<string>> PrepareAsync(ClusterUnderTest cluster);
 
     /// <summary>Does what the operator does. By default, that is to start the voters that are not running.</summary>
-    public virtual Task BeginAsync(ClusterUnderTest cluster, Supervisor supervisor) =>
-        Task.WhenAll(voters.Except(cluster.Running).ToArray().Select(supervisor.StartAsync));
+    public virtual Task BeginAsync(ClusterUnderTest cluster) =>
+        Task.WhenAll(voters.Except(cluster.Running).ToArray().Select(cluster.StartAsync));
 
     private static async Task<IEnumerable<string>> StartThreeAsync(ClusterUnderTest cluster)
     {
@@ -82,7 +82,7 @@ internal abstract class MembershipChange(int nodes, int subject, params int[] vo
             return jobs;
         }
 
-        public override Task BeginAsync(ClusterUnderTest cluster, Supervisor supervisor) => ClusterUnderTest.UntilAsync(
+        public override Task BeginAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
             async () =>
             {
                 try

@@ -38,7 +38,7 @@ public sealed class RecoveryTests : IDisposable
 
         await Task.WhenAll(cluster.StartAsync(3), cluster.StartAsync(4));
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Running.Count(node => cluster.Get<ClusterJoiner>(node).VoterAddresses.Count == 5) == 4,
+            () => cluster.Running.Count(node => cluster.VotersOf(node).Length == 5) == 4,
             "two more nodes are promoted");
         await cluster.StopAsync(leader);
         await cluster.EnqueueAsync(3);

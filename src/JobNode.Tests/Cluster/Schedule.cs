@@ -112,6 +112,7 @@ internal sealed class Schedule : IAsyncDisposable
         string[] lost = [.. _accepted.Except(_pulled.Select(job => job.Id))];
         Assert.True(lost.Length == 0, $"{lost.Length} of {_accepted.Count} accepted jobs are lost");
         Assert.Empty(_cluster.Failures);
+        _cluster.AssertNoneHasExited();
     }
 
     public async ValueTask DisposeAsync()
@@ -320,8 +321,8 @@ internal sealed class Schedule : IAsyncDisposable
             _accepted.Add(await _cluster.EnqueueAsync((node + 1) % _cluster.Count, body: $"own {Injected.Count}"));
 
             Assert.Equal([own], (await foreign.PullAsync(0, 4096)).Select(job => job.Id));
-            Assert.False(foreign.Get<NodeLifetime>(0).WillArchiveLog, "the foreign node archived its data");
-            Assert.DoesNotContain(_cluster.Running, other => _cluster.Get<NodeLifetime>(other).WillArchiveLog);
+            Assert.False(foreign.HasGivenUpData(0), "the foreign node archived its data");
+            Assert.DoesNotContain(_cluster.Running, _cluster.HasGivenUpData);
         }
 
         await _cluster.StartAsync(node);

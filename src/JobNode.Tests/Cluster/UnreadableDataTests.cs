@@ -2,13 +2,12 @@ using System.Net;
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Client.Settings;
-using JobNode.Forwarding;
-using JobNode.Health;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
+using JobNode.Security;
 using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Raft;
@@ -38,11 +37,12 @@ public sealed class UnreadableDataTests
         await AssertHaltedAsync(cluster, 0, "is corrupt");
         await cluster.StartAsync(1);
         await UntilSaysAsync(cluster, 1, "is unreachable: it has halted");
-        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+        Assert.False(cluster.HasGivenUpData(0));
 
         await cluster.StartAsync(2);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(0).WillArchiveLog, "it restarts as a new node");
-        Assert.Equal(3, cluster.Get<NodeLifetime>(0).PendingRejoin!.KnownVoters.Count);
+        await cluster.UntilRejoinedAsync(0, voters: [0, 1, 2]);
+        Assert.Equal(1, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
+        Assert.Single(SetAsideData.List(cluster.OptionsOf(0).DataDirectory));
     }
 
     [Fact]
@@ -61,9 +61,9 @@ public sealed class UnreadableDataTests
         await UntilSaysAsync(cluster, 2, "All is well");
         await cluster.EnqueueAsync(2);
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeHealth>(0).Describe().AuthFailures.Values.Any(reason => reason.Contains("another cluster")),
+            () => cluster.Get<PeerAuthFailures>(0).Current.Values.Any(reason => reason.Contains("another cluster")),
             "a damaged voter has met the new cluster");
-        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+        Assert.False(cluster.HasGivenUpData(0));
         Assert.Equal(2, cluster.JobsOf(2).Read(tables => tables.Jobs.Count));
     }
 
@@ -80,12 +80,10 @@ public sealed class UnreadableDataTests
         HostPort[] peers = namesItself ? [new("localhost", cluster.PortOf(0))] : [];
         cluster.Change(0, options => options with { Peers = peers });
 
-        await cluster.StartAsync(0);
+        string error = await cluster.RunUntilExitAsync(0);
 
-        var lifetime = cluster.Get<NodeLifetime>(0);
-        await ClusterUnderTest.UntilAsync(() => lifetime.FatalError is not null, "it exits");
-        Assert.Contains("jobnode recover --data-dir", lifetime.FatalError, StringComparison.Ordinal);
-        Assert.False(lifetime.WillArchiveLog);
+        Assert.Contains("jobnode recover --data-dir", error, StringComparison.Ordinal);
+        Assert.Empty(SetAsideData.List(cluster.OptionsOf(0).DataDirectory));
     }
 
     [Theory]
@@ -121,11 +119,10 @@ public sealed class UnreadableDataTests
         await cluster.EnqueueAsync(0);
         cluster.Clock.Skip(TimeSpan.FromMinutes(1));
 
-        await cluster.StartAsync(1);
+        string error = await cluster.RunUntilExitAsync(1);
 
-        await cluster.Get<LeaderDiscovery>(0).GreetAsync($"{cluster.OptionsOf(1).ClusterListen}", default);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(1).FatalError is not null, "the copy exits");
-        Assert.Null(cluster.Get<NodeLifetime>(0).FatalError);
+        Assert.Contains("A node with the same data is running", error, StringComparison.Ordinal);
+        await cluster.EnqueueAsync(0);
     }
 
     [Fact]
@@ -254,7 +251,8 @@ public sealed class UnreadableDataTests
         await cluster.EnqueueAsync(other);
         await UntilSaysAsync(cluster, other, "was deleted or replaced");
         Directory.Move(directory + "-moved", directory);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(moved).WillRestart, "it restarts");
+        await cluster.UntilRejoinedAsync(moved, voters: [0, 1, 2]);
+        Assert.Empty(SetAsideData.List(directory));
     }
 
     [Theory]

@@ -36,7 +36,7 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
             Assert.False(Nodes.Get<MoveVerifier>(Follower).IsUnderTest(new Uri(NameOf(named)).Authority, AddressOf(Worker)));
         }
 
-        Assert.Null(Nodes.Get<NodeLifetime>(Follower).FatalError);
+        Assert.False(Nodes.Get<NodeLifetime>(Follower).Stopping.IsCancellationRequested);
         Assert.Empty(Nodes.Failures);
     }
 

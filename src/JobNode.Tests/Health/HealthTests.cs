@@ -83,6 +83,7 @@ public sealed class HealthTests
     {
         await using ClusterUnderTest cluster = await StartAsync();
         cluster.Get<NodeLifetime>(1).Restart("the log failed: No space left on device");
+        await cluster.UntilRestartedAsync(1);
         foreach (int node in cluster.Running)
         {
             await WaitForVerdictAsync(

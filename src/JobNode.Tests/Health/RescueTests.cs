@@ -86,17 +86,28 @@ public sealed class RescueTests
 
         string data = cluster.OptionsOf(0).DataDirectory;
         NodeLifetime lifetime = cluster.Get<NodeLifetime>(0);
+        DataWatch watch = cluster.Get<DataWatch>(0);
         if (isStoppedFirst)
         {
-            lifetime.Stop("a test is over");
-            await ClusterUnderTest.UntilAsync(() => cluster.Get<DataWatch>(0).WasIntactAtStop, "it has checked its files");
+            // Callbacks run in reverse order, so this one comes before the shutdown.
+            lifetime.Stopping.Register(() =>
+            {
+                Assert.True(SpinWait.SpinUntil(() => watch.WasIntactAtStop, TimeSpan.FromMinutes(1)));
+                Directory.Move(data, $"{data}-gone");
+            });
+        }
+        else
+        {
+            Directory.Move(data, $"{data}-gone");
         }
 
-        Directory.Move(data, $"{data}-gone");
         lifetime.Stop("a test is over");
-        string outcome = backups == 0 ? "needs no backup" : "has saved";
-        await ClusterUnderTest.UntilAsync(() => $"{lifetime.HaltReason}".Contains(outcome), $"it says that it {outcome}");
-        await cluster.StopAsync(0);
+
+        Assert.Null(await cluster.WaitForExitAsync(0));
+        if (!isStoppedFirst)
+        {
+            Assert.Contains(backups == 0 ? "needs no backup" : "has saved", lifetime.HaltReason);
+        }
 
         Assert.Equal(backups, Directory.GetFiles(Path.GetDirectoryName(data)!, "*.backup").Length);
     }

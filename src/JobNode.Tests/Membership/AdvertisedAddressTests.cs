@@ -2,7 +2,6 @@ using JobNode.Client.Settings;
 using JobNode.Harness;
 using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Runtime;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
@@ -55,22 +54,24 @@ public sealed class AdvertisedAddressTests
         await cluster.StartAsync(3);
 
         await cluster.UntilFindingAsync($"which advertises {cluster.OptionsOf(0).ClusterListen}. Set --advertise");
-        Assert.Null(cluster.Get<NodeLifetime>(3).FatalError);
+        cluster.AssertNoneHasExited();
     }
 
     [Fact]
     public async Task A_node_with_the_address_of_the_leader_is_refused_at_its_start_and_later()
     {
         await using ClusterUnderTest cluster = await StartVotersAsync();
-        HostPort taken = cluster.OptionsOf(await cluster.WaitForLeaderAsync()).ClusterListen;
-        cluster.Change(3, options => options with { Advertise = taken });
+        int leader = await cluster.WaitForLeaderAsync();
+        cluster.Change(3, options => options with { Advertise = cluster.OptionsOf(leader).ClusterListen });
 
+        string refusal = await cluster.RunUntilExitAsync(3);
+
+        Assert.Contains("which advertises the same address. Set --advertise", refusal);
+        Assert.DoesNotContain(cluster.Log.Lines, line => line.Node == 3);
+        cluster.Network.Cut(cluster.PortOf(3));
         await cluster.StartAsync(3);
-
-        IOException refusal = await Assert.ThrowsAsync<IOException>(cluster.Get<AdvertiseConflict>(3).RequireUnusedAsync);
-        Assert.Contains("which advertises the same address. Set --advertise", refusal.Message);
-        await cluster.SkipUntilAsync(
-            () => Task.FromResult(cluster.Get<NodeLifetime>(3).FatalError == refusal.Message), () => "the node exits");
+        cluster.Network.Heal();
+        Assert.Equal(refusal, await cluster.WaitForExitAsync(3));
     }
 
     [Fact]
@@ -78,9 +79,8 @@ public sealed class AdvertisedAddressTests
     {
         var closed = new HostPort("127.0.0.1", FreePorts.Take(1)[0]);
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Advertise = closed });
-        await cluster.StartAsync();
 
-        await cluster.Get<AdvertiseConflict>(0).RequireUnusedAsync();
+        await cluster.StartAsync();
 
         await cluster.UntilHealthyAsync();
     }

@@ -59,12 +59,12 @@ public sealed class ForeignClusterTests
         await OfflineData.RestoreAsync(backup, cluster.OptionsOf(1).DataDirectory);
         await cluster.StartAsync(1);
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLifetime>(1).WillArchiveLog
+            () => cluster.HasGivenUpData(1)
                 || (cluster.Get<NodeConditions>(1).Has(ConditionKind.HoldsOwnJobs)
                     && cluster.Get<ClusterMonitor>(1).Report is not null),
             "it has found the other cluster");
 
-        Assert.False(cluster.Get<NodeLifetime>(1).WillArchiveLog);
+        Assert.False(cluster.HasGivenUpData(1));
         Assert.False(cluster.Get<LeaderDiscovery>(1).MayFollow);
         await AssertRejectedAsync(cluster, from: 1, to: 0);
     }
@@ -89,7 +89,7 @@ public sealed class ForeignClusterTests
             () => "the worker says so");
 
         await AssertRejectedAsync(cluster, from: 1, to: 0);
-        Assert.NotNull(await cluster.Get<ClusterJoiner>(1)
+        Assert.NotNull(await cluster.Get<VoterSeeder>(1)
             .PrepareForPromotionAsync(new() { ClusterId = cluster.Get<RaftLog>(0).ClusterId }));
         Assert.DoesNotContain(cluster.Get<ClusterMonitor>(0).ReadFullReport()?.Members ?? [], member => !member.IsVoter);
     }

@@ -26,7 +26,7 @@ public sealed class JoinTests
         (string clusterId, string name) = (cluster.Get<RaftLog>(0).ClusterId, $"{cluster.Get<DataDirectory>(0).VoterName}");
         await cluster.StopAsync(0);
         await cluster.StartAsync(1);
-        Assert.Null(await cluster.Get<ClusterJoiner>(1)
+        Assert.Null(await cluster.Get<VoterSeeder>(1)
             .PrepareForPromotionAsync(new() { ClusterId = clusterId, Voters = { name } }));
         await cluster.Get<RaftLog>(1).VoteAsync(term, []);
 

@@ -92,7 +92,7 @@ public sealed class MembershipTests
             Voters = { voters.Configuration.Uris.Select(voter => voter.ToString()) },
             Version = voters.Configuration.Version,
         };
-        Assert.Null(await cluster.Get<ClusterJoiner>(worker).PrepareForPromotionAsync(request));
+        Assert.Null(await cluster.Get<VoterSeeder>(worker).PrepareForPromotionAsync(request));
 
         // DotNext only votes for candidates that it knows.
         await ClusterUnderTest.UntilAsync(
@@ -249,7 +249,7 @@ public sealed class MembershipTests
         cluster.Change(1, options => options with { Peers = [cluster.OptionsOf(0).ClusterListen, options.ClusterListen] });
         await cluster.StartAsync(1);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(1).WillArchiveLog, "it restarts as a new node");
+        await cluster.UntilRejoinedAsync(1, voters: [0, 1]);
     }
 
     [Fact]

@@ -6,7 +6,6 @@ using JobNode.Hosting.Legacy;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
@@ -53,13 +52,11 @@ public sealed class OldNodeTests
     {
         await using var cluster = new ClusterUnderTest(2);
         await cluster.StartAsync(0);
-        var lifetime = cluster.Get<NodeLifetime>(0);
 
         cluster.Get<ClusterMonitor>(0).OnReport(
             "10.0.0.9:5001", new Report { Members = { new Member(OldNode()) { IsLeader = true } } });
 
-        Assert.Contains(Advice, lifetime.FatalError);
-        Assert.True(lifetime.Stopping.IsCancellationRequested);
+        Assert.Contains(Advice, await cluster.WaitForExitAsync(0));
     }
 
     [Theory]

@@ -1,8 +1,9 @@
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
-using JobNode.Runtime;
+using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -86,7 +87,10 @@ public sealed class ReplacementTests
         await cluster.EnqueueAsync(leader);
         if (defect == Defect.ClosedPort)
         {
-            await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(broken).WillArchiveLog, "it becomes a worker");
+            await cluster.UntilRestartedAsync(broken);
+            Assert.Single(SetAsideData.List(cluster.OptionsOf(broken).DataDirectory));
+            Assert.False((await cluster.StatusAsync(broken)).Node.IsVoter);
+            await cluster.EnqueueAsync(broken);
         }
     }
 

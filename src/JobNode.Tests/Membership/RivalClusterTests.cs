@@ -1,6 +1,6 @@
 using JobNode.Client.Settings;
-using JobNode.Membership;
 using JobNode.Runtime;
+using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
@@ -20,10 +20,9 @@ public sealed class RivalClusterTests
 
         await cluster.StartAsync(0);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(0).WillArchiveLog, "it restarts as a new node");
-        Rejoin rejoin = cluster.Get<NodeLifetime>(0).PendingRejoin!;
-        Assert.True(rejoin.IsEmpty);
-        Assert.Contains(rejoin.KnownVoters, line => line.EndsWith($":{cluster.PortOf(1)}", StringComparison.Ordinal));
+        await cluster.UntilRejoinedAsync(0, voters: [0, 1, 2]);
+        Assert.Single(await cluster.PullAsync(0, 10));
+        Assert.Empty(SetAsideData.List(cluster.OptionsOf(0).DataDirectory));
     }
 
     [Fact]
@@ -40,7 +39,7 @@ public sealed class RivalClusterTests
         await AssertRefusesAsync(cluster, 0, "It holds 1 job, which that one lacks");
         await UnreadableDataTests.UntilSaysAsync(cluster, 1, "another cluster runs there now. Keep the data of both");
         await cluster.EnqueueAsync(1);
-        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+        Assert.False(cluster.HasGivenUpData(0));
         Assert.Equal([id], (await cluster.PullAsync(0, 10)).Select(job => job.Id));
 
         await Task.WhenAll(cluster.StopAsync(1), cluster.StopAsync(2));
@@ -67,7 +66,7 @@ public sealed class RivalClusterTests
         await AssertRefusesAsync(cluster, 0, "old copy of its data");
         await cluster.StartAsync(2);
         await cluster.EnqueueAsync(1);
-        Assert.DoesNotContain(cluster.Running, node => cluster.Get<NodeLifetime>(node).WillArchiveLog);
+        Assert.DoesNotContain(cluster.Running, cluster.HasGivenUpData);
     }
 
     [Fact]
@@ -93,7 +92,8 @@ public sealed class RivalClusterTests
 
         await cluster.StopAsync(survivor);
         await cluster.SkipUntilAsync(
-            () => Task.FromResult(first.All(node => cluster.Get<RivalClusters>(node).Conflict is null)), () => "it is forgotten");
+            () => Task.FromResult(!first.Any(node => cluster.Get<NodeConditions>(node).Has(ConditionKind.Conflict))),
+            () => "it is forgotten");
         await cluster.EnqueueAsync(first[0]);
     }
 
@@ -130,7 +130,7 @@ public sealed class RivalClusterTests
 
         await UnreadableDataTests.UntilSaysAsync(cluster, 1, "That one has no jobs. To let each");
         await cluster.EnqueueAsync(0);
-        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+        Assert.False(cluster.HasGivenUpData(0));
     }
 
     private static ClusterUnderTest FirstAndJoiners()

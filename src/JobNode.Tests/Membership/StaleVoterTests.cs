@@ -3,7 +3,6 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
-using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage.Legacy;
@@ -63,8 +62,8 @@ public sealed class StaleVoterTests
 
         await cluster.StartAsync(Stale);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(Stale).WillArchiveLog, "it restarts as a new node");
-        Assert.True(cluster.Get<VoterSet>(Stale).IsEmpty);
+        await cluster.UntilRejoinedAsync(Stale, voters: [0, 1, 2]);
+        Assert.Single(SetAsideData.List(cluster.OptionsOf(Stale).DataDirectory));
     }
 
     [Fact]

@@ -75,7 +75,7 @@ public sealed class ConditionTests
             await AssertReadinessAsync(cluster, row);
             await AssertRefusalsAsync(cluster, row);
             await AssertMetricsAsync(cluster, row);
-            GreetReply reply = await cluster.Get<ClusterJoiner>(0).HandleGreetAsync(new() { Address = "127.0.0.1:1" });
+            GreetReply reply = await cluster.Get<GreetingHandler>(0).HandleAsync(new() { Address = "127.0.0.1:1" });
             Assert.Equal((row.Name, row.IsHalted), (reply.Condition, reply.IsHalted));
 
             conditions.Set(kind, reason: null);
@@ -98,6 +98,35 @@ public sealed class ConditionTests
 
         conditions.Set(ConditionKind.NoAddress, reason: null);
         Assert.Equal(["NoQuorum", "DiskLow"], conditions.Warnings);
+    }
+
+    [Fact]
+    public void Warnings_keep_their_order_whichever_service_declares_first_and_a_halt_hides_them()
+    {
+        var conditions = new NodeConditions();
+        string? conflict = null;
+        conditions.AddWarnings(WarningKind.Credentials, () => ["token", "certificate"]);
+        conditions.AddWarning(WarningKind.UnreachableVoter, () => "voter");
+        conditions.AddWarning(WarningKind.AdvertiseConflict, () => conflict);
+        conditions.Set(ConditionKind.DiskLow, "disk");
+        Assert.Equal(["voter", "disk", "token", "certificate"], conditions.Warnings);
+
+        conflict = "conflict";
+        Assert.Equal(["conflict", "disk", "token", "certificate"], conditions.Warnings);
+
+        conditions.Set(ConditionKind.Corrupt, "corrupt");
+        Assert.Equal(["corrupt"], conditions.Warnings);
+    }
+
+    /// <summary>A second owner would have failed the start.</summary>
+    [Fact]
+    public async Task Every_kind_of_warning_has_an_owner_in_a_running_node()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+
+        Assert.All(Enum.GetValues<WarningKind>(), kind =>
+            Assert.Throws<ArgumentException>(() => cluster.Get<NodeConditions>(0).AddWarning(kind, () => null)));
     }
 
     [Theory]

@@ -13,16 +13,16 @@ public sealed class ObserverLoopTests : IDisposable
     /// <summary>These only observe or advise, so they run in the <see cref="ObserverLoop"/>.</summary>
     private static readonly string[] Observers =
     [
-        "AdvertiseConflict", "CertificateRenewal", "DataWatch", "EventHistorySync", "EventLog", "InterfaceWatch", "MoveVerifier",
-        "NodeHealth", "NodeSearch", "ReachabilityCheck", "RequestThreads", "RivalClusters",
+        "AdvertiseConflict", "CertificateRenewal", "DataWatch", "DiskBudget", "EventHistorySync", "EventLog", "InterfaceWatch",
+        "MoveVerifier", "NodeHealth", "NodeSearch", "ReachabilityCheck", "RequestThreads", "RivalClusters",
     ];
 
     /// <summary>Without these, a node cannot work, or its readiness would be untrue. So their failure restarts it.</summary>
     private static readonly string[] Essential =
     [
         "ClockCorrection", "ClusterJoiner", "ClusterMonitor", "CommitProber", "ConfigSync", "LeaderConfig", "LeaderServiceHost",
-        "MeasuredConditions", "RaftStartup", "Rejoiner", "Replicator", "RetentionSweeper", "RunnerService", "SchedulerService",
-        "SenderLeases", "VoterReconciler", "Watchdog",
+        "RaftStartup", "Rejoiner", "Replicator", "RetentionSweeper", "RunnerService", "SchedulerService", "SenderLeases",
+        "VoterReconciler", "Watchdog",
     ];
 
     /// <summary>This only advises too, but it sets its own pace, and has its own log event for a failure.</summary>

@@ -73,9 +73,10 @@ public sealed class NewerDataTests : IDisposable
         await cluster.StopAsync(0);
         SnapshotFile.Write(Path.Combine(cluster.OptionsOf(0).DataDirectory, "snapshots"), 1, 1, NewerSnapshot().Write);
 
-        await Assert.ThrowsAsync<NewerDataException>(() => cluster.StartAsync(0));
+        string error = await cluster.RunUntilExitAsync(0);
 
-        Assert.False(cluster.Get<NodeLifetime>(0).WillArchiveLog);
+        Assert.Contains("jobnode 9.1 or newer", error, StringComparison.Ordinal);
+        Assert.Empty(SetAsideData.List(cluster.OptionsOf(0).DataDirectory));
     }
 
     [Theory]

@@ -79,7 +79,6 @@ internal static class ApiRegistration
             .AddSingleton<LeaderProxy>()
             .AddSingleton<EnrollmentEndpoints>()
             .AddSingleton<MemberRemoval>()
-            .AddHostedSingleton<MeasuredConditions>()
             .AddSingleton<StatusView>()
             .AddSingleton<VoterReadiness>()
             .AddSingleton<EventHistory>()

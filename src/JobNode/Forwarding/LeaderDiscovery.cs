@@ -29,8 +29,10 @@ internal sealed class LeaderDiscovery(
     StallTracker stalls,
     PeerAuthFailures authFailures,
     TimeProvider time,
-    IHostApplicationLifetime host)
+    IHostApplicationLifetime host) : IFaultSource
 {
+    private const string NoLeader = "There is no leader: a majority of the voters must be running. GET /status lists them.";
+
     /// <summary>How long a suspected leader is ignored while peers are probed. Raft keeps reporting a dead leader until the next
     /// election.</summary>
     private static readonly TimeSpan SuspicionPeriod = TimeSpan.FromMilliseconds(200);
@@ -87,6 +89,9 @@ internal sealed class LeaderDiscovery(
 
     /// <summary>Whether this node may still join any cluster that its <c>--peers</c> lead to.</summary>
     private bool IsUnbound => log.IsOpen && identity.Id.Length == 0 && voters.IsEmpty && !_hasReport;
+
+    public void DeclareFaults(NodeConditions conditions) =>
+        conditions.Measure(ConditionKind.NoLeader, () => Current is null ? NoLeader : null);
 
     /// <summary>Whether a node is known to belong to this cluster. False does not imply that it is foreign.</summary>
     public bool IsOwn(GreetReply peer)
@@ -268,6 +273,9 @@ internal sealed class LeaderDiscovery(
     /// <summary>Probes all other voters and peers. Removed nodes are skipped unless no voter is reachable.</summary>
     public IEnumerable<Task<GreetReply?>> GreetOthers(CancellationToken token) =>
         OtherAddresses().Select(address => GreetAsync(address, token));
+
+    public Task<GreetReply?[]> GreetAllAsync(IEnumerable<string> nodes, CancellationToken token) =>
+        Task.WhenAll(nodes.Select(address => GreetAsync(address, token)));
 
     /// <returns>Null if the node does not reply within a second.</returns>
     public Task<GreetReply?> GreetAsync(string address, CancellationToken token) => GreetAsync(address, isCallback: false, token);

@@ -1,10 +1,13 @@
 using JobNode.Membership;
+using JobNode.Platform;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
+using JobNode.Storage.Legacy;
+using JobNode.Transport;
 
 namespace JobNode.Health;
 
@@ -18,9 +21,10 @@ internal sealed class DataWatch(
     ReplicatedJobs jobs,
     LeadershipTransfer transfer,
     Rescue rescue,
+    ClusterIdentity identity,
     NodeOptions options,
     NodeLifetime lifetime,
-    ObserverLoop loop) : BackgroundService
+    ObserverLoop loop) : BackgroundService, IFaultSource
 {
     /// <summary>Every heartbeat repeats the list.</summary>
     private const int MaxSetAside = 10;
@@ -47,6 +51,14 @@ internal sealed class DataWatch(
 
     /// <summary>A backup that exists is kept current, or it would bring back jobs that have gone since.</summary>
     private bool NeedsBackup => HoldsJobs && !_wasIntactAtStop && (rescue.Saved is not null || rescue.HasAnythingToSave);
+
+    public void DeclareFaults(NodeConditions conditions)
+    {
+        string? legacyData = LegacyDirectory.FindWarning(directory.Root);
+        conditions.AddWarning(WarningKind.LegacyData, () => legacyData);
+        conditions.AddWarnings(
+            WarningKind.SetAsideData, () => _setAside.Where(folder => folder.MayBeOnlyCopy(identity.Id)).Select(WarnOfOnlyCopy));
+    }
 
     public override Task StartAsync(CancellationToken cancellationToken)
     {
@@ -76,6 +88,10 @@ internal sealed class DataWatch(
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         loop.RunAsync("check its files", PollInterval, PollAsync, stoppingToken);
+
+    private static string WarnOfOnlyCopy(SetAsideData folder) =>
+        $"An older version set {folder.Path} aside. It may hold the only copy of another cluster's jobs: run "
+        + $"'jobnode recover --data-dir {Shell.Quote(folder.Path)}' to count them, and see docs/recovery.md#data-was-set-aside.";
 
     private async Task PollAsync(CancellationToken token)
     {

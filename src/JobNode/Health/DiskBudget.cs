@@ -1,5 +1,7 @@
+using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
+using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
 
@@ -7,16 +9,39 @@ namespace JobNode.Health;
 
 /// <summary>Measures the disk of the data directory, and says whether it is too full for new jobs.</summary>
 internal sealed class DiskBudget(
-    DataDirectory directory, ReplicatedJobs jobs, SnapshotSchedule snapshots, VoterSet voters, NodeOptions options)
+    DataDirectory directory,
+    ReplicatedJobs jobs,
+    SnapshotSchedule snapshots,
+    VoterSet voters,
+    ClusterMonitor monitor,
+    NodeOptions options,
+    ObserverLoop loop) : BackgroundService, IFaultSource
 {
+    private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
+
     /// <summary>The last measurement, or null before the first.</summary>
     public DiskSpace? Space => snapshots.Disk;
 
     /// <summary>Whether less than <c>--min-free-disk</c> was free, or the queue exceeded the disk's room.</summary>
     public bool IsLow { get; private set; }
 
-    /// <inheritdoc cref="DiskSpace.Measure"/>
-    public void Sample()
+    /// <summary>Whether the disk is too full for new jobs, by this node's measurement or by the leader's.</summary>
+    public bool RefusesJobs => IsLow || monitor.Report?.FindMember(directory.NodeId) is { DiskLow: true };
+
+    public void DeclareFaults(NodeConditions conditions)
+    {
+        const string ForVoter = "New jobs are refused while most voters are low on disk space. Free some space, enlarge the "
+            + "disk, or cancel jobs. Pulled results may stay until they expire: see 'jobnode config set retention TIME'.";
+        const string ForWorker = "Free some space: this node cannot replace a voter until then.";
+        conditions.Measure(ConditionKind.DiskLow, () => voters.IsVoter ? FindShortage(ForVoter) : null);
+        conditions.AddWarning(WarningKind.WorkerDiskLow, () => voters.IsVoter ? null : FindShortage(ForWorker));
+    }
+
+    /// <summary>A hung disk blocks the measurement, so that runs outside the thread pool.</summary>
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) => loop.RunAsync(
+        "measure its disk", SampleInterval, token => DedicatedThread.RunAsync(Sample).WaitAsync(token), stoppingToken);
+
+    private void Sample()
     {
         DiskSpace space;
         try
@@ -37,8 +62,9 @@ internal sealed class DiskBudget(
         IsLow = !options.ComputeOnly && (space.IsBelowMinimum || isOutgrown);
     }
 
-    /// <summary>Says what the disk lacks.</summary>
-    public string DescribeShortage()
+    private string? FindShortage(string advice) => RefusesJobs ? $"{DescribeShortage()} {advice}" : null;
+
+    private string DescribeShortage()
     {
         long minFree = options.MinFreeDiskBytes >> 20;
         return Space is { IsBelowMinimum: true }

@@ -6,7 +6,11 @@ internal static class HealthRegistration
 {
     public static IServiceCollection AddHealth(this IServiceCollection services) => services
         .AddSingleton<MemoryBudget>()
-        .AddSingleton<DiskBudget>()
+        .AddHostedSingleton<DiskBudget>()
+        .AddSingleton<StallReporter>()
+        .AddSingleton<NodeDescription>()
+        .AddSingleton<ReplicaDescription>()
+        .AddSingleton<SettingsDescription>()
         .AddSingleton<Rescue>()
         .AddHostedSingleton<DataWatch>()
         .AddHostedSingleton<NodeHealth>()

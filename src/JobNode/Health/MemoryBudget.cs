@@ -1,6 +1,10 @@
+using JobNode.Membership;
+using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
+using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Storage;
 
 namespace JobNode.Health;
 
@@ -12,7 +16,15 @@ namespace JobNode.Health;
 /// A reading of the process's memory includes garbage, which must neither evict history nor refuse a job. So a reading may lower
 /// the overhead at any time, but raise it only by what has lasted from one collection to the next.
 /// </remarks>
-internal sealed class MemoryBudget(RaftLog log, ReplicatedJobs jobs, FrozenStates frozen, NodeOptions options, TimeProvider time)
+internal sealed class MemoryBudget(
+    RaftLog log,
+    ReplicatedJobs jobs,
+    FrozenStates frozen,
+    VoterSet voters,
+    ClusterMonitor monitor,
+    DataDirectory directory,
+    NodeOptions options,
+    TimeProvider time) : IFaultSource
 {
     /// <summary>Above this part of the limit, a collection shows how much is really in use.</summary>
     private const double CollectAbove = 0.95;
@@ -21,6 +33,7 @@ internal sealed class MemoryBudget(RaftLog log, ReplicatedJobs jobs, FrozenState
     private const int PausesBetweenCollections = 100;
 
     private readonly MemoryShares _shares = MemoryShares.Of(options);
+    private readonly MemoryTrimmer _trimmer = new(log, time);
     private long _measuredOverhead;
 
     /// <summary>The lowest overhead that was read since the last collection.</summary>
@@ -37,7 +50,13 @@ internal sealed class MemoryBudget(RaftLog log, ReplicatedJobs jobs, FrozenState
 
     /// <summary>Whether the process holds so much free memory that returning it is worth a long pause. A queue that is full of
     /// history stays near the limit for good, so merely reaching it is no reason.</summary>
-    public bool IsFarExceeded => Environment.WorkingSet > 1.1 * Limit;
+    private bool IsFarExceeded => Environment.WorkingSet > 1.1 * Limit;
+
+    public void DeclareFaults(NodeConditions conditions)
+    {
+        conditions.Measure(ConditionKind.MemoryLow, () => voters.IsVoter ? FindShortage() : null);
+        conditions.Measure(ConditionKind.WorkerMemoryLow, () => voters.IsVoter ? null : FindShortage());
+    }
 
     /// <summary>Call this about once a second.</summary>
     public void Sample()
@@ -50,6 +69,37 @@ internal sealed class MemoryBudget(RaftLog log, ReplicatedJobs jobs, FrozenState
 
         jobs.Room = Room;
         IsLow = jobs.Read(tables => tables.Footprint.Bytes) > Room;
+        if (options.OwnsProcess)
+        {
+            _trimmer.Tick(jobs.Read(tables => tables.Jobs.Count), isMemoryLow: IsFarExceeded);
+        }
+    }
+
+    /// <summary>Only the leader knows that the queue is full, so its report counts too.</summary>
+    private string? FindShortage()
+    {
+        Member? reported = monitor.Report?.FindMember(directory.NodeId);
+        return IsLow || reported is { MemoryLow: true }
+            ? $"jobnode has reached its memory limit of {Limit >> 20} MiB (--max-memory), so {DescribeEffect(reported)}"
+            : null;
+    }
+
+    private string DescribeEffect(Member? reported)
+    {
+        if (!voters.IsVoter)
+        {
+            return "this node refuses new jobs. Send them to another one.";
+        }
+
+        if (reported is { MemoryLow: false })
+        {
+            return "the next job will evict the oldest pulled or cancelled jobs. To keep them, give it more memory.";
+        }
+
+        return IsLow && monitor.Report is { Pulled: > 0 }
+            ? "new jobs are refused. Give it more memory, or shorten the retention. After ten minutes, a new job evicts pulled "
+                + "jobs if that makes room for it."
+            : "new jobs are refused.";
     }
 
     private long MeasureOverhead()

@@ -1,6 +1,5 @@
 using JobNode.Client.Settings;
 using JobNode.Hashing.Kernels;
-using JobNode.Health;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
@@ -28,12 +27,11 @@ internal static partial class Banner
         string scheme = options.ApiTls is null ? "http" : "https";
         IEnumerable<string> peers = options.IsEnrolled ? node.GetRequiredService<AddressBook>().OtherVoterAddresses : self.Peers;
         string[] others = [.. peers.Where(peer => peer != self.Cluster)];
-        int threads = node.GetRequiredService<NodeHealth>().Threads;
         string text = $"""
             jobnode {BuildInfo.Version} is running
               page and API  {scheme}://{self.Api}{DescribeReach(self)}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}
-              hashing       {HumanFormat.Count(threads, "thread")}, {kernel.Baseline.Name}
+              hashing       {HumanFormat.Count(options.HashThreads, "thread")}, {kernel.Baseline.Name}
               data          {options.DataDirectory}
 
             """;

@@ -28,7 +28,7 @@ namespace JobNode.Hosting;
 /// </summary>
 internal static class NodeApp
 {
-    /// <summary>Builds one run of a node. The caller holds the lock on the data directory.</summary>
+    /// <summary>Builds one run of a node, which <see cref="NodeInstance"/> starts. The caller has locked the directory.</summary>
     public static WebApplication Create(
         NodeOptions options,
         DataDirectory directory,
@@ -101,14 +101,12 @@ internal static class NodeApp
             .AddScheduler()
             .AddRunner(kernel)
             .AddApi(options)
-            .AddHostedSingleton<RequestThreads>();
+            .AddHostedSingleton<RequestThreads>()
+            .AddFaultSources();
         NodeMetrics.AddTelemetry(builder.Services, directory.NodeId, telemetry);
 
         WebApplication app = builder.Build();
         OtlpHandler.WarnOfIgnored(telemetry, app.Services.GetRequiredService<ILogger<OtlpHandler>>());
-
-        // Creating it sets this node's address, which must come before any service starts.
-        app.Services.GetRequiredService<AddressLearner>();
         UseMiddleware(app, self);
         MapEndpoints(app);
         return app;

@@ -1,7 +1,4 @@
 using JobNode.Hashing.Kernels;
-using JobNode.Health;
-using JobNode.Hosting.Legacy;
-using JobNode.Membership;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
@@ -10,7 +7,7 @@ using JobNode.Transport;
 
 namespace JobNode.Hosting;
 
-/// <summary>Runs a node until shutdown, restarting it in process to recover from failures.</summary>
+/// <summary>Prepares the process and checks the machine, once, and then runs the node's <see cref="RestartLoop"/>.</summary>
 internal static partial class NodeHost
 {
     /// <summary>
@@ -34,8 +31,15 @@ internal static partial class NodeHost
         options = FitLog(options);
         KernelCatalog kernel = KernelCatalog.Create(
             options.Isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
-        await RunUntilShutdownAsync(options, directory, kernel, signals);
+        var loop = new RestartLoop(() => NodeApp.Create(options, directory, kernel, TimeProvider.System), OnStarted);
+        await loop.RunAsync(() => signals.Reason, signals.Stop);
         return 0;
+
+        void OnStarted(IServiceProvider node)
+        {
+            Banner.Write(node, kernel);
+            WarnOfDisabledKernels(kernel, node.GetRequiredService<ILogger<KernelCatalog>>());
+        }
     }
 
     internal static void WarnOfDisabledKernels(KernelCatalog kernel, ILogger logger)
@@ -71,59 +75,6 @@ internal static partial class NodeHost
         // Leave headroom: the last block of a segment may overshoot the segment size by a lot.
         long maxSegmentBytes = ResourceLimits.FileBytes / 4;
         return options with { JournalSegmentBytes = Math.Min(options.JournalSegmentBytes, maxSegmentBytes) };
-    }
-
-    private static async Task RunUntilShutdownAsync(
-        NodeOptions options, DataDirectory directory, KernelCatalog kernel, ShutdownSignals signals)
-    {
-        bool isFirstRun = true;
-        string? failure = null;
-        while (!signals.Stop.IsCancellationRequested)
-        {
-            await using WebApplication app = NodeApp.Create(options, directory, kernel, TimeProvider.System);
-            var run = new NodeInstance(app, options, directory, signals);
-            run.Lifetime.Failure = failure;
-            if (isFirstRun)
-            {
-                await app.Services.GetRequiredService<AdvertiseConflict>().RequireUnusedAsync();
-                await new OldPeers(app.Services).RequireNoneAsync();
-                if (RecordWriter.Save(options) is { } warning)
-                {
-                    run.Lifetime.Warn(warning);
-                }
-
-                foreach (string leftovers in new RescueFiles(options.StateFolders, directory.Root).DescribeLeftovers())
-                {
-                    run.Lifetime.Warn(leftovers);
-                }
-            }
-
-            await run.StartAsync();
-            if (isFirstRun && run.Lifetime.FatalError is null)
-            {
-                Banner.Write(app.Services, kernel);
-                WarnOfDisabledKernels(kernel, app.Services.GetRequiredService<ILogger<KernelCatalog>>());
-                isFirstRun = false;
-            }
-
-            await run.WaitUntilStoppingAsync();
-            await run.StopAsync();
-            if (!run.Lifetime.WillRestart)
-            {
-                return;
-            }
-
-            bool hasSavedBackup = app.Services.GetRequiredService<Rescue>().Saved is not null;
-            await run.PrepareRestartAsync();
-
-            // The files are back, so the node will outlive its backup. Only one that is newer than the record is ever offered.
-            if (hasSavedBackup && !signals.Stop.IsCancellationRequested && RecordWriter.Save(options) is { } problem)
-            {
-                run.Lifetime.Warn(problem);
-            }
-
-            failure = run.Lifetime.Failure;
-        }
     }
 
     [LoggerMessage(1, LogLevel.Warning, "The {Problem}. This node uses {Kernel} instead. 'jobnode burnin' tests its CPU.",

@@ -1,7 +1,11 @@
+using JobNode.Health;
+using JobNode.Hosting.Legacy;
 using JobNode.Jobs;
-using JobNode.Platform;
+using JobNode.Membership;
 using JobNode.Raft.Applying;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
+using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -9,15 +13,17 @@ using JobNode.Transport;
 namespace JobNode.Hosting;
 
 /// <summary>One run of a node, from its start to a shutdown or a restart. The caller disposes of the application.</summary>
-internal sealed class NodeInstance(WebApplication app, NodeOptions options, DataDirectory directory, ShutdownSignals signals)
+internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
 {
     private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
 
+    private readonly NodeOptions _options = app.Services.GetRequiredService<NodeOptions>();
+    private readonly DataDirectory _directory = app.Services.GetRequiredService<DataDirectory>();
     private readonly TimeProvider _time = app.Services.GetRequiredService<TimeProvider>();
 
     public NodeLifetime Lifetime { get; } = app.Services.GetRequiredService<NodeLifetime>();
 
-    private bool IsAlone => !app.Services.GetRequiredService<OwnAddresses>().HasPeers && directory.Voters.Names.Count <= 1;
+    private bool IsAlone => !Get<OwnAddresses>().HasPeers && _directory.Voters.Names.Count <= 1;
 
     /// <summary>Returns the exception of the background service that stopped the node, or null.</summary>
     public static Exception? FindFailure(IServiceProvider node) => node.GetServices<IHostedService>()
@@ -29,16 +35,40 @@ internal sealed class NodeInstance(WebApplication app, NodeOptions options, Data
             $"{failed.Service} failed: {failed.Error?.Message ?? "it was cancelled"}", failed.Error))
         .FirstOrDefault();
 
-    /// <summary>Starts the services. If the data or the disk prevents that, <see cref="Lifetime"/> says what follows.</summary>
-    public async Task StartAsync()
+    /// <summary>
+    /// The order of a start. If the data or the disk prevents it, <see cref="Lifetime"/> says whether the node exits or restarts.
+    /// </summary>
+    /// <exception cref="IOException">This node must not run beside the nodes that it has found.</exception>
+    public async Task StartAsync(bool isFirstRun)
     {
+        Get<AddressLearner>().ChooseFirst();
+        if (isFirstRun)
+        {
+            await Get<AdvertiseConflict>().RequireUnusedAsync();
+            await new OldPeers(app.Services).RequireNoneAsync();
+            RecordNode();
+            WarnOfLeftovers();
+        }
+
+        foreach (IFaultSource source in app.Services.GetServices<IFaultSource>())
+        {
+            source.DeclareFaults(Get<NodeConditions>());
+        }
+
         try
         {
+            await Get<RaftStartup>().ReadVotersAsync();
+
+            // This opens both ports and starts all services at once. It ends when RaftStartup has read the log and started raft.
             await app.StartAsync(CancellationToken.None);
+
+            // A node with corrupt data must halt before the joiner stops reporting that it is loading.
+            Get<Rejoiner>().Begin();
+            Get<ClusterJoiner>().Begin();
         }
         catch (Exception error) when (error.GetBaseException() is NewerDataException newer)
         {
-            Lifetime.Fail(DataDirectory.Explain(directory.Root, newer).Message);
+            Lifetime.Fail(DataDirectory.Explain(_directory.Root, newer).Message);
         }
         catch (LogFailedException error) when (IsAlone && error.InnerException is SyncFailedException)
         {
@@ -53,15 +83,15 @@ internal sealed class NodeInstance(WebApplication app, NodeOptions options, Data
         catch (OutOfMemoryException)
         {
             Lifetime.Fail(
-                $"The jobs in {directory.Root} do not fit into this node's memory. They are intact. Give its machine or "
+                $"The jobs in {_directory.Root} do not fit into this node's memory. They are intact. Give its machine or "
                 + "container more memory, and start it again.");
         }
     }
 
     /// <summary>Waits until a signal, a request or a failure ends this run.</summary>
-    public async Task WaitUntilStoppingAsync()
+    public async Task WaitUntilStoppingAsync(Func<string> describeStop)
     {
-        using (signals.Stop.Register(() => Lifetime.Stop(signals.Reason)))
+        using (stop.Register(() => Lifetime.Stop(describeStop())))
         using (app.Lifetime.ApplicationStopping.Register(OnServiceStopped))
         {
             await Task.Delay(Timeout.InfiniteTimeSpan, _time, Lifetime.Stopping)
@@ -90,8 +120,10 @@ internal sealed class NodeInstance(WebApplication app, NodeOptions options, Data
     /// <exception cref="IOException">The data directory is gone, so the next run would start a new cluster.</exception>
     public async Task PrepareRestartAsync()
     {
+        bool hasSavedBackup = Get<Rescue>().Saved is not null;
+
         // Only now is it certain that no job has arrived since the request.
-        bool hasJobs = app.Services.GetRequiredService<ReplicatedJobs>().Read(tables => tables.Jobs.Count > 0);
+        bool hasJobs = Get<ReplicatedJobs>().Read(tables => tables.Jobs.Count > 0);
         if (Lifetime.PendingRejoin is { } rejoin && !(rejoin.IsEmpty && hasJobs))
         {
             // Windows cannot move a directory with open files.
@@ -100,9 +132,39 @@ internal sealed class NodeInstance(WebApplication app, NodeOptions options, Data
         }
 
         await PauseAsync();
-        if (!options.ComputeOnly && !signals.Stop.IsCancellationRequested && directory.FindLostFile() is { } lost)
+        if (stop.IsCancellationRequested)
+        {
+            return;
+        }
+
+        if (!_options.ComputeOnly && _directory.FindLostFile() is { } lost)
         {
             throw new IOException($"{lost} was deleted or replaced while this node was restarting, so it has stopped.");
+        }
+
+        // The files are back, so the node will outlive its backup. Only one that is newer than the record is ever offered.
+        if (hasSavedBackup)
+        {
+            RecordNode();
+        }
+    }
+
+    private T Get<T>()
+        where T : notnull => app.Services.GetRequiredService<T>();
+
+    private void RecordNode()
+    {
+        if (RecordWriter.Save(_options) is { } warning)
+        {
+            Lifetime.Warn(warning);
+        }
+    }
+
+    private void WarnOfLeftovers()
+    {
+        foreach (string leftovers in new RescueFiles(_options.StateFolders, _directory.Root).DescribeLeftovers())
+        {
+            Lifetime.Warn(leftovers);
         }
     }
 
@@ -116,11 +178,11 @@ internal sealed class NodeInstance(WebApplication app, NodeOptions options, Data
     private async Task ArchiveAsync(Rejoin rejoin)
     {
         bool hasLogged = false;
-        while (!signals.Stop.IsCancellationRequested)
+        while (!stop.IsCancellationRequested)
         {
             try
             {
-                directory.StartOver(rejoin.Reason, rejoin.KnownVoters, keepsLog: !rejoin.IsEmpty);
+                _directory.StartOver(rejoin.Reason, rejoin.KnownVoters, keepsLog: !rejoin.IsEmpty);
                 return;
             }
             catch (IOException error)
@@ -128,7 +190,8 @@ internal sealed class NodeInstance(WebApplication app, NodeOptions options, Data
                 if (!hasLogged)
                 {
                     Lifetime.Warn(
-                        $"Waiting until this node can write to {directory.Root}: {error.Message.TrimEnd('.')}. Free some space.");
+                        $"Waiting until this node can write to {_directory.Root}: {error.Message.TrimEnd('.')}. Free some "
+                        + "space.");
                     hasLogged = true;
                 }
 
@@ -138,5 +201,5 @@ internal sealed class NodeInstance(WebApplication app, NodeOptions options, Data
     }
 
     private async Task PauseAsync() =>
-        await Task.Delay(RestartDelay, _time, signals.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Delay(RestartDelay, _time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 }

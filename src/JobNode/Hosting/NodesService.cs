@@ -24,7 +24,8 @@ namespace JobNode.Hosting;
 internal sealed class NodesService(
     RaftNode raft,
     Proposer proposer,
-    ClusterJoiner joiner,
+    GreetingHandler greetings,
+    VoterSeeder seeder,
     RivalClusters rivals,
     ClusterMonitor monitor,
     SchedulerService scheduler,
@@ -46,13 +47,13 @@ internal sealed class NodesService(
         request = IsComputeOnly(context) ? computeOnly.Limit(request) : request;
         string clusterId = context.GetHttpContext().Request.Headers[ClusterHeaders.ClusterId].ToString();
         rivals.OnGreeted(request, clusterId, calledAddress: context.Host);
-        return joiner.HandleGreetAsync(request);
+        return greetings.HandleAsync(request);
     }
 
     [Allow(Audience.Voter)]
     public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context)
     {
-        if (await joiner.PrepareForPromotionAsync(request) is { } reason)
+        if (await seeder.PrepareForPromotionAsync(request) is { } reason)
         {
             throw new RpcException(new Status(StatusCode.FailedPrecondition, reason));
         }

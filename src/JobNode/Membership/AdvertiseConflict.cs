@@ -21,14 +21,12 @@ internal sealed class AdvertiseConflict(
     OwnAddresses self,
     NodeOptions options,
     NodeLifetime lifetime,
-    ObserverLoop loop) : BackgroundService
+    ObserverLoop loop) : BackgroundService, IFaultSource
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
 
-    private volatile string? _problem;
-
     /// <summary>Says that the address leads to another node, with the remedy; null if it does not.</summary>
-    public string? Warning => HasLeader ? null : _problem;
+    private volatile string? _problem;
 
     private bool HasLeader => monitor.SinceReport < Interval;
 
@@ -42,6 +40,9 @@ internal sealed class AdvertiseConflict(
         return $"The advertised address {address} leads to another node, {other.Node}, {node}. Set --advertise to this node's "
             + "own address.";
     }
+
+    public void DeclareFaults(NodeConditions conditions) =>
+        conditions.AddWarning(WarningKind.AdvertiseConflict, () => HasLeader ? null : _problem);
 
     /// <summary>Call this before the node listens. Whatever answers then is another node, even if it has this one's data.
     /// </summary>

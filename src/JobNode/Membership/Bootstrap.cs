@@ -29,6 +29,11 @@ internal sealed class Bootstrap(
     /// <summary>Cluster addresses of the bootstrap members; empty until they are known.</summary>
     public IReadOnlyList<string> Peers { get; private set; } = [];
 
+    /// <summary>Whether this node expects to be a bootstrap member.</summary>
+    public bool IncludesSelf => !addresses.HasVoters && (IsListedFirst || Peers.Contains(self.Cluster));
+
+    private bool IsListedFirst => !options.ComputeOnly && self.Peers.Take(RaftSettings.BootstrapVoters).Contains(self.Cluster);
+
     /// <summary>Returns the reason why this node cannot bootstrap a cluster yet, or null if it can.</summary>
     public async Task<Condition?> FindBlockerAsync(string[] others, GreetReply?[] replies, CancellationToken token)
     {

@@ -1,11 +1,7 @@
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Raft.Applying;
-using JobNode.Raft.DotNext;
-using JobNode.Raft.Replication;
 using JobNode.Runtime;
-using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -18,139 +14,51 @@ namespace JobNode.Membership;
 /// </summary>
 internal sealed partial class ClusterJoiner(
     VoterSet voters,
-    VoterStorage voterStorage,
-    FollowerEndpoint follower,
+    VoterSeeder seeder,
     RaftLog log,
-    ReplicatedJobs jobs,
     LeaderDiscovery discovery,
     AddressBook addresses,
-    MoveVerifier moves,
     Bootstrap bootstrap,
+    SingleNodeJoiner singleNode,
     QuorumWatch quorum,
-    RivalClusters rivals,
-    ClusterMonitor monitor,
     DataDirectory directory,
     OwnAddresses self,
-    NodeOptions options,
-    NodeLifetime lifetime,
-    NodeConditions conditions,
-    ClusterIdentity identity,
     TimeProvider time,
-    IHostApplicationLifetime host,
-    ILogger<ClusterJoiner> logger) : BackgroundService
+    ILogger<ClusterJoiner> logger) : BackgroundService, IFaultSource
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>Only bootstrap members poll this often: after a power outage, hundreds of workers may poll one voter.</summary>
     private static readonly TimeSpan BootstrapPollInterval = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Whether a former single node has probed its peers. Until then it may still abandon its own cluster, so it must
-    /// not advertise itself as a leader to workers.</summary>
-    private volatile bool _hasProbedPeers = !self.HasPeers;
-
-    /// <summary>The leader of another cluster, which this node cannot join while it holds jobs; otherwise null.</summary>
-    private volatile string? _leaderToJoin;
-
-    private volatile Condition? _blocker =
-        new(ConditionKind.Loading, "This node is still reading its jobs from disk, which takes a minute for ten million.");
-
-    /// <summary>The kinds that <see cref="Blocker"/> can have.</summary>
-    public static IReadOnlyList<ConditionKind> BlockerKinds { get; } =
+    private static readonly ConditionKind[] BlockerKinds =
     [
         ConditionKind.Loading, ConditionKind.HoldsOwnJobs, ConditionKind.PeersHoldJobs, ConditionKind.QuorumLost,
         ConditionKind.EntriesMissing, ConditionKind.ClusterDown, ConditionKind.Joining, ConditionKind.NoQuorum,
     ];
 
+    private readonly TaskCompletionSource _begun = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private volatile Condition? _blocker =
+        new(ConditionKind.Loading, "This node is still reading its jobs from disk, which takes a minute for ten million.");
+
     /// <summary>Why this node is not part of a cluster that can elect a leader, or null.</summary>
-    public Condition? Blocker => _blocker ?? quorum.Blocker;
+    private Condition? Blocker => _blocker ?? singleNode.Blocker ?? quorum.Blocker;
 
-    /// <summary>Cluster addresses of the voters, according to this node's log; empty on a node without a log.</summary>
-    public IReadOnlyList<string> VoterAddresses => [.. voters.Names.Select(addresses.AddressOf).Order()];
-
-    /// <summary>Whether a node that is no voter now responds at this voter's address.</summary>
-    public bool IsReplaced(string voter) =>
-        voters.Names.Any(name => addresses.AddressOf(name) == voter)
-        && !voters.Names.Any(name => addresses.Find(name) == voter);
-
-    /// <summary>
-    /// Starts raft on this node ahead of its promotion, and seeds its voter set. Its log may not list the voters yet, and DotNext
-    /// grants no votes to unknown candidates. If the leader steps down right after the promotion, the others may need this node's
-    /// vote for a quorum.
-    /// </summary>
-    /// <returns>Null if this node now accepts the leader's raft messages; otherwise the reason why it does not.</returns>
-    public async Task<string?> PrepareForPromotionAsync(AdmitRequest request)
+    public void DeclareFaults(NodeConditions conditions)
     {
-        if (!log.IsOpen)
+        foreach (ConditionKind kind in BlockerKinds)
         {
-            return "it is still reading its data";
+            conditions.Measure(kind, () => Blocker is { } blocker && blocker.Kind == kind ? blocker.Reason : null);
         }
-
-        try
-        {
-            log.RequireOpen();
-            if (voters.IsEmpty && !identity.IsForeign(request.ClusterId))
-            {
-                await SeedAsync(request.ClusterId, new(request.Version, request.Voters.Select(name => new Uri(name))));
-            }
-        }
-        catch (LogFailedException error)
-        {
-            return $"its log has failed: {error.Message}";
-        }
-
-        return follower.Accepts(voters.Self, request.ClusterId) ? null : "it belongs to another cluster";
     }
 
-    public async Task<GreetReply> HandleGreetAsync(GreetRequest request)
-    {
-        string name = VoterName.Of(request.VoterName, request.Address);
-        string? duplicate = name == voters.Self ? ResolveOwnDuplicate(request) : await FindDuplicateAsync(name, request.Address);
-        if (duplicate is null)
-        {
-            // Its address may have changed.
-            moves.Add(name, request.Address);
-        }
-
-        bool isAlone = voters.IsSoleVoter;
-        string? leader = null;
-        if (!isAlone || (_hasProbedPeers && rivals.OwnConflict is null))
-        {
-            leader = _leaderToJoin ?? discovery.Current;
-        }
-
-        Condition condition = conditions.Current;
-        (long lastIndex, long lastTerm) = quorum.EndOfLog;
-        return new GreetReply
-        {
-            Node = directory.NodeId,
-            Address = self.Cluster,
-            VoterName = directory.VoterName!.ToString(),
-            Peers = { self.Peers },
-            BootstrapPeers = { bootstrap.Peers },
-            BootstrapIds = { directory.BootstrapIds },
-            IsMember = !voters.IsEmpty || !log.IsOpen,
-            IsAlone = isAlone,
-            ClusterId = identity.Id,
-            Leader = leader is null || leader == request.Address ? "" : leader,
-            Condition = condition.Name,
-            NotReadyReason = condition.Traits.IsReady ? "" : condition.Reason,
-            Duplicate = duplicate ?? "",
-            Protocol = LogProtocol.Current,
-            Voters = { addresses.KnownVoters },
-            ConfigurationVersion = voters.Configuration.Version,
-            CommitIndex = log.CommitIndex,
-            LastIndex = lastIndex,
-            LastTerm = lastTerm,
-            IsHalted = condition.Traits.IsHalted,
-            HasNoJobs = monitor.Report is { Pending: 0, Running: 0, Completed: 0, Pulled: 0 },
-        };
-    }
+    /// <summary>Call this once the node listens, and has read its data.</summary>
+    public void Begin() => _begun.SetResult();
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        await Task.Delay(Timeout.InfiniteTimeSpan, time, host.ApplicationStarted).WaitAsync(stoppingToken)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        stoppingToken.ThrowIfCancellationRequested();
+        await _begun.Task.WaitAsync(stoppingToken);
         if (!log.IsOpen)
         {
             // The data is corrupt, so the Rejoiner takes over.
@@ -166,7 +74,7 @@ internal sealed partial class ClusterJoiner(
 
         _blocker = null;
         await JoinAsync(stoppingToken);
-        _hasProbedPeers = true;
+        singleNode.MarkPeersProbed();
         await quorum.WatchAsync(stoppingToken);
     }
 
@@ -180,7 +88,7 @@ internal sealed partial class ClusterJoiner(
         string[] others = [.. self.Peers.Where(peer => peer != self.Cluster)];
         if (voters.IsVoter)
         {
-            await JoinFromSingleNodeAsync(others, token);
+            await singleNode.JoinAsync(others, token);
         }
         else if (directory.BootstrapIds.Contains(directory.NodeId))
         {
@@ -192,117 +100,19 @@ internal sealed partial class ClusterJoiner(
         }
     }
 
-    /// <summary>Handles a caller with this node's name. Whichever of the two has started later must exit.</summary>
-    /// <returns>This node's address if that is the caller; otherwise null.</returns>
-    private string? ResolveOwnDuplicate(GreetRequest request)
-    {
-        if (request.Address == self.Cluster)
-        {
-            return null;
-        }
-
-        if (request.UptimeMs <= discovery.UptimeMs)
-        {
-            return self.Cluster;
-        }
-
-        lifetime.FailAsDuplicate(request.Address);
-        return null;
-    }
-
-    /// <summary>Returns the address of another live node with this name, or null. That happens when a data directory is copied to
-    /// a new machine and the old machine is started again.</summary>
-    private async Task<string?> FindDuplicateAsync(string name, string address)
-    {
-        string? known = addresses.Find(name);
-        if (known is null || known == address || moves.IsUnderTest(name, address))
-        {
-            return null;
-        }
-
-        GreetReply? reply = await discovery.GreetAsync(known, host.ApplicationStopping);
-        bool isStillThere = reply is not null && reply.Address == known && VoterName.Of(reply.VoterName, reply.Address) == name;
-        return isStillThere ? known : null;
-    }
-
-    /// <summary>Handles a node that used to run alone but now has <c>--peers</c>.</summary>
-    private async Task JoinFromSingleNodeAsync(string[] others, CancellationToken token)
-    {
-        if (!jobs.Read(tables => tables.UsedQueues.Any()))
-        {
-            if ((await GreetAsync(others, token)).All(reply => reply?.Address == self.Cluster))
-            {
-                // --peers has only other names of this node. A new cluster ID would only strand its workers.
-                return;
-            }
-
-            lifetime.Rejoin(
-                new Rejoin("this node has never had a job, so it can join the nodes in --peers", KnownVoters: [], IsEmpty: true));
-            return;
-        }
-
-        // Empty nodes can join this one. If they hold jobs too, the operator must decide whose jobs to keep.
-        while (voters.Count == 1)
-        {
-            GreetReply[] replies = [.. (await GreetAsync(others, token)).OfType<GreetReply>()];
-            GreetReply? other = replies.FirstOrDefault(reply => reply.Leader.Length > 0 && !ShouldJoinThis(reply));
-            _leaderToJoin = other?.Leader;
-            _hasProbedPeers = true;
-            _blocker = DescribeOtherClusters(other, [.. replies.Where(ShouldJoinThis).Select(reply => reply.Address)]);
-            await Task.Delay(PollInterval, time, token);
-        }
-
-        _blocker = null;
-        _leaderToJoin = null;
-
-        // Among former single nodes, the one with the lowest address keeps its cluster. Otherwise they would deadlock.
-        bool ShouldJoinThis(GreetReply other) => other.IsAlone
-            && other.Peers.Contains(self.Cluster)
-            && string.CompareOrdinal(other.Address, self.Cluster) > 0;
-    }
-
-    /// <param name="other">A node of a cluster that this one should join, or null.</param>
-    /// <param name="alone">The nodes that run alone, and should join this one.</param>
-    private Condition? DescribeOtherClusters(GreetReply? other, string[] alone)
-    {
-        string startAfresh = Remedies.Of(options).StartAfresh;
-        if (other is not null)
-        {
-            string remedy = other.HasNoJobs
-                ? $"That one has no jobs. To let each of its nodes join this one, {startAfresh}."
-                : $"To join it, first pull this node's results, and then {startAfresh}.";
-            return new(
-                ConditionKind.HoldsOwnJobs,
-                "This node ran alone and holds jobs, but the nodes in --peers already have another cluster, led by "
-                + $"{other.Leader}. {remedy} To keep this node separate, restart it without --peers.");
-        }
-
-        if (alone.Length > 0)
-        {
-            return new(
-                ConditionKind.PeersHoldJobs,
-                $"This node ran alone and holds jobs, and so did {HumanFormat.List(alone)}. To let them join this node, "
-                + $"first pull the results of each, and then {startAfresh}.");
-        }
-
-        return null;
-    }
-
     /// <summary>Bootstraps a cluster with other empty nodes, or returns once an existing cluster has a leader, which takes care
     /// of promoting this node.</summary>
     private async Task JoinOrBootstrapAsync(string[] others, CancellationToken token)
     {
-        bool isInList = !options.ComputeOnly && self.Peers.Take(RaftSettings.BootstrapVoters).Contains(self.Cluster);
         while (!await TryJoinOrBootstrapAsync(others, token))
         {
-            bool isBootstrapMember = !addresses.HasVoters && (isInList || bootstrap.Peers.Contains(self.Cluster));
-            await Task.Delay(isBootstrapMember ? BootstrapPollInterval : PollInterval, time, token);
+            await Task.Delay(bootstrap.IncludesSelf ? BootstrapPollInterval : PollInterval, time, token);
         }
     }
 
     private async Task<bool> TryJoinOrBootstrapAsync(string[] others, CancellationToken token)
     {
-        GreetReply?[] replies = await GreetAsync(others, token);
+        GreetReply?[] replies = await discovery.GreetAllAsync(others, token);
         if (replies.FirstOrDefault(reply => reply?.BootstrapIds.Contains(directory.NodeId) == true) is { } member)
         {
             NegotiateProtocol(member.BootstrapIds, replies);
@@ -362,21 +172,10 @@ internal sealed partial class ClusterJoiner(
     {
         // The setter calls fsync, which must not block a thread-pool thread.
         await DedicatedThread.RunAsync(() => directory.BootstrapIds = ids);
-        await SeedAsync(ids[0], new(version: 0, ids.Select(VoterName.Of)));
+        await seeder.SeedAsync(ids[0], new(version: 0, ids.Select(VoterName.Of)));
         _blocker = null;
-        LogFormed(logger, string.Join(", ", VoterAddresses));
+        LogFormed(logger, string.Join(", ", voters.Names.Select(addresses.AddressOf).Order()));
     }
-
-    /// <summary>Gives an empty node its cluster ID and then its first configuration, with which it starts to accept raft
-    /// messages. Either step can be repeated.</summary>
-    private async Task SeedAsync(string clusterId, VoterConfiguration configuration)
-    {
-        await DedicatedThread.RunAsync(() => log.SetClusterId(clusterId));
-        await voterStorage.SaveAsync(configuration);
-    }
-
-    private Task<GreetReply?[]> GreetAsync(string[] others, CancellationToken token) =>
-        Task.WhenAll(others.Select(other => discovery.GreetAsync(other, token)));
 
     [LoggerMessage(1, LogLevel.Information, "Formed a cluster of {Voters}", EventName = "LogFormed")]
     private static partial void LogFormed(ILogger logger, string voters);

@@ -38,7 +38,7 @@ internal sealed partial class ClusterMonitor(
     LeaderConfig config,
     ConfigSync configSync,
     TimeProvider time,
-    ILogger<ClusterMonitor> logger) : ILeaderService
+    ILogger<ClusterMonitor> logger) : ILeaderService, IFaultSource
 {
     public static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
@@ -81,6 +81,11 @@ internal sealed partial class ClusterMonitor(
 
     /// <summary>On the leader: why an address does not lead back to its node (<see cref="ReachabilityCheck"/>).</summary>
     public ImmutableDictionary<(string Id, string Address), string> AddressProblems { get; set; } = [];
+
+    private bool IsConnecting => voters.IsEmpty && Report is null && discovery.Current is null;
+
+    public void DeclareFaults(NodeConditions conditions) =>
+        conditions.Measure(ConditionKind.Connecting, () => IsConnecting ? "This node has not heard from a leader yet." : null);
 
     public void ReportOn(IWorkload workload) => _workload = workload;
 

@@ -16,7 +16,7 @@ internal sealed class InterfaceWatch(
     NodeOptions options,
     BackgroundWriter writer,
     NodeLifetime lifetime,
-    ObserverLoop loop) : BackgroundService
+    ObserverLoop loop) : BackgroundService, IFaultSource
 {
     /// <summary><c>--peers</c> may list hundreds of nodes.</summary>
     private const int MaxOthers = 8;
@@ -31,8 +31,16 @@ internal sealed class InterfaceWatch(
     private string[] _known = [];
     private int _pollsUntilDial;
 
-    /// <summary>The reason for <see cref="ConditionKind.NoAddress"/>; null if that does not apply.</summary>
-    public string? DescribeWait()
+    public void DeclareFaults(NodeConditions conditions)
+    {
+        conditions.Measure(ConditionKind.NoAddress, DescribeWait);
+        conditions.AddWarning(WarningKind.UnknownInterfaces, () => self.IsLearned ? LocalAddress.Problem : null);
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        self.IsLearned ? loop.RunLaterAsync("follow its address", PollInterval, PollAsync, stoppingToken) : Task.CompletedTask;
+
+    private string? DescribeWait()
     {
         if (self.IsUsable || discovery.Current is not null)
         {
@@ -46,9 +54,6 @@ internal sealed class InterfaceWatch(
             + $"{string.Join(", ", learner.Others.Take(MaxOthers))}. If all their addresses have changed, restart this node "
             + "with the new ones in --peers.";
     }
-
-    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        self.IsLearned ? loop.RunLaterAsync("follow its address", PollInterval, PollAsync, stoppingToken) : Task.CompletedTask;
 
     private async Task PollAsync(CancellationToken token)
     {

@@ -9,7 +9,11 @@ internal static class MembershipRegistration
     public static IServiceCollection AddMembership(this IServiceCollection services) => services
         .AddSingleton<Bootstrap>()
         .AddSingleton<QuorumWatch>()
+        .AddSingleton<VoterSeeder>()
+        .AddSingleton<SingleNodeJoiner>()
         .AddHostedSingleton<ClusterJoiner>()
+        .AddSingleton<DuplicateDetector>()
+        .AddSingleton<GreetingHandler>()
         .AddHostedSingleton<Rejoiner>()
         .AddHostedSingleton<RivalClusters>()
         .AddHostedSingleton<InterfaceWatch>()

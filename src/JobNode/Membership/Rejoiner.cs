@@ -25,11 +25,11 @@ internal sealed class Rejoiner(
     OwnAddresses self,
     NodeOptions options,
     NodeLifetime lifetime,
-    TimeProvider time) : BackgroundService, IHostedLifecycleService
+    TimeProvider time) : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
-    private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _begun = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private string Problem => $"The data in {directory.Root} is corrupt: {startup.Corruption}.";
 
@@ -46,27 +46,21 @@ internal sealed class Rejoiner(
         }
     }
 
-    public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    /// <summary>Halts a node that could not read its data, or ends it if it knows no other node.</summary>
-    public Task StartedAsync(CancellationToken cancellationToken)
+    /// <summary>Call this once the node has tried to read its data. If that has failed, the node halts, or exits if it knows no
+    /// other node.</summary>
+    public void Begin()
     {
         if (startup.Corruption is not null)
         {
             HaltOrFail();
         }
 
-        _started.SetResult();
-        return Task.CompletedTask;
+        _begun.SetResult();
     }
-
-    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        await _started.Task.WaitAsync(stoppingToken);
+        await _begun.Task.WaitAsync(stoppingToken);
         while (startup.Corruption is not null && !lifetime.Stopping.IsCancellationRequested)
         {
             await FindLeaderAsync(stoppingToken);

@@ -11,6 +11,8 @@ internal static class ReportExtensions
     /// <summary>This is longer than it takes to replace a lost worker.</summary>
     private const double MaxFedRateSeconds = 300;
 
+    public static Member? FindMember(this Report report, string id) => report.Members.FirstOrDefault(member => member.Id == id);
+
     /// <summary>Returns a copy without the workers, whose number is unbounded.</summary>
     public static Report Summarize(this Report report)
     {

@@ -29,7 +29,7 @@ internal sealed class RivalClusters(
     OwnAddresses self,
     NodeLifetime lifetime,
     ObserverLoop loop,
-    TimeProvider time) : BackgroundService
+    TimeProvider time) : BackgroundService, IFaultSource
 {
     private const string Manual = "docs/recovery.md#two-clusters";
 
@@ -56,10 +56,10 @@ internal sealed class RivalClusters(
         var rival => rival?.Conflict,
     };
 
-    /// <summary>The conflict that this node or another voter has found; null if none.</summary>
-    public string? Conflict => OwnConflict ?? FindReportedConflict();
-
     private bool IsWorkingVoter => log.IsOpen && voters.IsVoter && lifetime.HaltReason is null;
+
+    public void DeclareFaults(NodeConditions conditions) =>
+        conditions.Measure(ConditionKind.Conflict, () => OwnConflict ?? FindReportedConflict());
 
     /// <param name="request">A greeting that this node has received.</param>
     /// <param name="clusterId">The caller's cluster; empty if it has none.</param>

@@ -540,4 +540,10 @@ internal sealed class RaftLog : IDisposable
 }
 
 /// <summary>The leader lacks an entry that is committed here, which raft rules out unless voters have forgotten it.</summary>
-internal sealed class ForkedLogException(string message) : IntegrityException(message);
+internal sealed class ForkedLogException(string message) : IntegrityException(message)
+{
+    /// <summary>Says what a fork on this node means for the cluster, and what to do.</summary>
+    public static string Explain(string node) =>
+        $"The log of {node} has forked from the leader's, and may hold jobs that the other voters lack. So the cluster "
+        + "accepts no jobs while that node runs. Keep its data, and see docs/recovery.md#a-log-has-forked.";
+}

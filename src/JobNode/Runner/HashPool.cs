@@ -34,6 +34,8 @@ internal sealed partial class HashPool : LocalQueue, IDisposable
         Array.ForEach(_threads, thread => thread.Start());
     }
 
+    public int Threads => _threads.Length;
+
     /// <summary>
     /// Whether idle threads keep measuring their speed. A straggler gets no jobs, so without probes it would never notice that it
     /// has recovered.

@@ -1,6 +1,6 @@
 using JobNode.Hashing.Kernels;
-using JobNode.Health;
 using JobNode.Runtime;
+using JobNode.Settings;
 
 namespace JobNode.Runner;
 
@@ -9,7 +9,7 @@ internal static class RunnerRegistration
     public static IServiceCollection AddRunner(this IServiceCollection services, KernelCatalog kernel) => services
         .AddSingleton(kernel)
         .AddSingleton(provider => new HashPool(
-            provider.GetRequiredService<NodeHealth>().Threads, kernel, provider.GetRequiredService<ILogger<HashPool>>()))
+            provider.GetRequiredService<NodeOptions>().HashThreads, kernel, provider.GetRequiredService<ILogger<HashPool>>()))
         .AddSingleton<LeaderWatch>()
         .AddHostedSingleton<RunnerService>();
 }

@@ -6,6 +6,7 @@ using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
+using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Transport;
 
@@ -23,9 +24,10 @@ internal sealed partial class RunnerService(
     HashPool pool,
     KernelCatalog kernel,
     NodeHealth health,
+    NodeDescription description,
     Rejoiner rejoiner,
     TimeProvider time,
-    ILogger<RunnerService> logger) : BackgroundService
+    ILogger<RunnerService> logger) : BackgroundService, IFaultSource
 {
     /// <summary>A node is starved below this fraction of its startup speed. Hyperthreading alone can cost up to half.</summary>
     private const double StarvedFraction = 0.4;
@@ -34,7 +36,7 @@ internal sealed partial class RunnerService(
     private static readonly TimeSpan FailureTtl = TimeSpan.FromSeconds(2);
 
     private readonly TaskCompletionSource _leaving = new();
-    private readonly RateMeter _rates = CreateMeter(kernel, health.Threads);
+    private readonly RateMeter _rates = CreateMeter(kernel, pool.Threads);
     private readonly ChainLanes _baseline = kernel.CreateLanes(HashFunction.Baseline);
 
     /// <summary>The kernels of the functions other than <see cref="HashFunction.Baseline"/>.</summary>
@@ -47,10 +49,13 @@ internal sealed partial class RunnerService(
     /// <summary>
     /// Why this node gets no jobs, if the leader connection keeps failing and reports have stopped; otherwise null.
     /// </summary>
-    public string? ConnectionProblem =>
+    private string? ConnectionProblem =>
         _failure is { } failure && monitor.SinceReport > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
             ? $"This node gets no jobs because its connection to the leader is failing: {failure.Reason}"
             : null;
+
+    public void DeclareFaults(NodeConditions conditions) =>
+        conditions.Measure(ConditionKind.Disconnected, () => ConnectionProblem);
 
     /// <summary>Reports the final progress of all jobs to the leader, and disconnects. Stop the hash threads first.</summary>
     public async Task LeaveAsync(TimeSpan timeout)
@@ -149,9 +154,9 @@ internal sealed partial class RunnerService(
         health.RelativeHashRate = _rates.RelativeRate;
         pool.IsProbing = _rates.RelativeRate < StarvedFraction;
 
-        Member me = health.Describe();
+        Member me = description.Create();
         me.Isa = kernel.Baseline.Name;
-        me.Lanes = (uint)(kernel.Baseline.Lanes * health.Threads);
+        me.Lanes = (uint)(kernel.Baseline.Lanes * pool.Threads);
         me.LanesBusy = (uint)pool.LanesBusy;
         me.FullRate = _rates.FullRate;
         me.ChainRate = _rates.ChainRate;
@@ -161,8 +166,8 @@ internal sealed partial class RunnerService(
         {
             me.Speeds[function] = new Speed
             {
-                Lanes = (uint)(lanes.Lanes * health.Threads),
-                FullRate = lanes.FullIterationsPerSecond * health.Threads * _rates.RelativeRate,
+                Lanes = (uint)(lanes.Lanes * pool.Threads),
+                FullRate = lanes.FullIterationsPerSecond * pool.Threads * _rates.RelativeRate,
                 ChainRate = lanes.ChainIterationsPerSecond * _rates.RelativeRate,
                 LaneShares = { lanes.RelativeSpeeds },
                 NarrowLanes = NarrowLanesOf(lanes),
@@ -174,7 +179,7 @@ internal sealed partial class RunnerService(
         return me;
     }
 
-    private uint NarrowLanesOf(ChainLanes lanes) => health.Threads > 1 ? (uint)lanes.NarrowLanes : 0;
+    private uint NarrowLanesOf(ChainLanes lanes) => pool.Threads > 1 ? (uint)lanes.NarrowLanes : 0;
 
     [LoggerMessage(1, LogLevel.Information, "Lost contact with the leader {Leader}: {Why}", EventName = "LogLeaderLost")]
     private static partial void LogLeaderLost(ILogger logger, string leader, string why);

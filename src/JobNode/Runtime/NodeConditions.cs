@@ -1,6 +1,8 @@
 namespace JobNode.Runtime;
 
-/// <summary>The conditions that apply to this run of the node. Each kind has one owner, which either sets or measures it.
+/// <summary>
+/// The faults of this run of the node. A condition decides its state, readiness and refusals, whereas a warning only informs.
+/// Each kind has one owner, which reports it here (<see cref="IFaultSource"/>).
 /// </summary>
 internal sealed class NodeConditions
 {
@@ -10,6 +12,11 @@ internal sealed class NodeConditions
     private static readonly ConditionKind[] Warning = KindsWith(traits => traits.IsWarning);
 
     private readonly Func<string?>?[] _reasons = new Func<string?>?[ConditionTable.Kinds.Length];
+
+    /// <summary>Complete before any service starts, and only read afterwards.</summary>
+    private readonly SortedList<WarningKind, Func<IEnumerable<string>>> _warnings = [];
+
+    public NodeConditions() => AddWarnings(WarningKind.Conditions, FindConditionWarnings);
 
     /// <summary>The node's condition: of those that apply, the first in rank.</summary>
     public Condition Current => FindFirst(ConditionTable.Kinds) ?? Ready;
@@ -23,24 +30,8 @@ internal sealed class NodeConditions
     /// <summary>Why this node refuses new jobs, even if the cluster has room for them; otherwise null.</summary>
     public Condition? Refusal => FindFirst(Refusing);
 
-    /// <summary>See <see cref="ConditionTraits.IsWarning"/>. Of the conditions that are down, only the first is listed: the
-    /// others are its symptoms, and their remedies would mislead.</summary>
-    public IEnumerable<string> Warnings
-    {
-        get
-        {
-            bool hasCause = false;
-            foreach (ConditionKind kind in Warning)
-            {
-                bool isDown = ConditionTable.TraitsOf(kind).IsDown;
-                if (!(hasCause && isDown) && FindReason(kind) is { } reason)
-                {
-                    hasCause |= isDown;
-                    yield return reason;
-                }
-            }
-        }
-    }
+    /// <summary>The current problems, each with its remedy. Beside a halt, the others would be symptoms.</summary>
+    public IReadOnlyList<string> Warnings => Halt is { } halt ? [halt.Reason] : FindWarnings();
 
     public bool Has(ConditionKind kind) => FindReason(kind) is not null;
 
@@ -53,10 +44,48 @@ internal sealed class NodeConditions
     /// <param name="findReason">Returns null unless the kind applies. Any thread calls it, so it must not block.</param>
     public void Measure(ConditionKind kind, Func<string?> findReason) => Volatile.Write(ref _reasons[(int)kind], findReason);
 
+    /// <param name="kind">A kind that the caller owns.</param>
+    /// <param name="find">Returns the problem and its remedy, or null. Any thread calls it, so it must not block.</param>
+    public void AddWarning(WarningKind kind, Func<string?> find) => AddWarnings(kind, () => find() is { } text ? [text] : []);
+
+    /// <summary>Like <see cref="AddWarning"/>, for a kind that can apply several times.</summary>
+    public void AddWarnings(WarningKind kind, Func<IEnumerable<string>> find) => _warnings.Add(kind, find);
+
     private static ConditionKind[] KindsWith(Func<ConditionTraits, bool> isMatch) =>
         Array.FindAll(ConditionTable.Kinds, kind => isMatch(ConditionTable.TraitsOf(kind)));
 
     private string? FindReason(ConditionKind kind) => Volatile.Read(ref _reasons[(int)kind])?.Invoke();
+
+    /// <summary>Of the conditions that are down, only the first is listed: the others are its symptoms, and their remedies would
+    /// mislead.</summary>
+    private IEnumerable<string> FindConditionWarnings()
+    {
+        bool hasCause = false;
+        foreach (ConditionKind kind in Warning)
+        {
+            bool isDown = ConditionTable.TraitsOf(kind).IsDown;
+            if (!(hasCause && isDown) && FindReason(kind) is { } reason)
+            {
+                hasCause |= isDown;
+                yield return reason;
+            }
+        }
+    }
+
+    private List<string> FindWarnings()
+    {
+        List<string> warnings = [];
+        foreach ((WarningKind kind, Func<IEnumerable<string>> find) in _warnings)
+        {
+            bool isSymptom = kind == WarningKind.UnreachableVoter && warnings.Count > 0;
+            if (!isSymptom)
+            {
+                warnings.AddRange(find());
+            }
+        }
+
+        return warnings;
+    }
 
     private Condition? FindFirst(ConditionKind[] kinds)
     {

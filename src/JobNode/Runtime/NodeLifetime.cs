@@ -16,10 +16,7 @@ internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOption
 
     public bool WillRestart { get; private set; }
 
-    /// <summary>Whether the restart archives the log, so that the node comes back as a new one.</summary>
-    public bool WillArchiveLog => PendingRejoin is not null;
-
-    /// <summary>The request behind <see cref="WillArchiveLog"/>, or null.</summary>
+    /// <summary>Set if the restart archives the log, so that the node comes back as a new one.</summary>
     public Rejoin? PendingRejoin { get; private set; }
 
     /// <summary>Asked before each restart, which would drop the jobs in memory.</summary>

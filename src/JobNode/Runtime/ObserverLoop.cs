@@ -6,7 +6,7 @@ namespace JobNode.Runtime;
 /// Runs the work of the services that only observe or advise. A restart would cost more than their absence, so a failure is
 /// logged, and the next round tries again. Any other service lets its exception restart the node.
 /// </summary>
-internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLoop> logger)
+internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLoop> logger) : IFaultSource
 {
     public const int FailuresBeforeWarning = 3;
 
@@ -20,6 +20,8 @@ internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLo
     public IEnumerable<string> Warnings => _failing.Where(failing => failing.Value.Count >= FailuresBeforeWarning)
         .Select(failing => $"This node cannot {failing.Key}, and keeps trying: {failing.Value.Reason}. Its log has the details.")
         .Order(StringComparer.Ordinal);
+
+    public void DeclareFaults(NodeConditions conditions) => conditions.AddWarnings(WarningKind.FailingObserver, () => Warnings);
 
     /// <summary>Runs a round at once, and then another after each pause.</summary>
     /// <param name="activity">Completes "This node cannot".</param>

@@ -1,11 +1,12 @@
 using Google.Protobuf;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Settings;
 
 namespace JobNode.Security;
 
 /// <summary>What a node reports about its tokens and certificates. It describes those in use, not what the files hold.</summary>
-internal sealed class CredentialStatus(ApiTokenFile apiTokens, JoinToken joinToken, Certificates certificates)
+internal sealed class CredentialStatus(ApiTokenFile apiTokens, JoinToken joinToken, Certificates certificates) : IFaultSource
 {
     private const int FingerprintBytes = 8;
 
@@ -37,6 +38,8 @@ internal sealed class CredentialStatus(ApiTokenFile apiTokens, JoinToken joinTok
             return values;
         }
     }
+
+    public void DeclareFaults(NodeConditions conditions) => conditions.AddWarnings(WarningKind.Credentials, () => Warnings);
 
     private static string DescribeGrant(TokenFile.Token token) =>
         $"{token.Secret} {string.Join(',', token.Scopes.Distinct().Order(StringComparer.Ordinal))} {token.Label}";

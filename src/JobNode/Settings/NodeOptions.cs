@@ -39,6 +39,7 @@ internal sealed record NodeOptions
     public bool ComputeOnly { get; init; }
     public TimeSpan ReplaceAfter { get; init; } = TimeSpan.FromMinutes(2);
     public int? Threads { get; init; }
+    public int HashThreads => Threads ?? Environment.ProcessorCount;
     public string? Isa { get; init; }
     public bool LogJson { get; init; }
 

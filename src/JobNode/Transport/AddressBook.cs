@@ -235,7 +235,7 @@ internal sealed class AddressBook
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            // NodeHealth reports a full or failing disk. The leader's next report triggers a retry.
+            // A full or failing disk has a warning of its own. The leader's next report triggers a retry.
             lock (_lock)
             {
                 _saved = [];

@@ -42,10 +42,6 @@ internal sealed class AddressLearner
         string? last = NeedsNetwork && addresses.LastOwnAddress is { } address ? OwnAddresses.HostOf(address) : null;
         LastHost = options.PreferredHost ?? last;
         _choice = new AddressChoice([.. options.Peers.Select(peer => peer.Host)], LastHost);
-        if (self.IsLearned)
-        {
-            Update(LocalAddress.Refresh());
-        }
     }
 
     /// <summary>The host that this node advertises, or did before it lost its address; null if it has never had one.</summary>
@@ -59,6 +55,15 @@ internal sealed class AddressLearner
 
     private bool NeedsNetwork => (_addresses.HasVoters ? _addresses.OtherVoterAddresses : _self.Peers)
         .Any(address => !new HostPort(OwnAddresses.HostOf(address), 0).IsLoopback);
+
+    /// <summary>Chooses the address with which this node starts. Call this before any service reads it.</summary>
+    public void ChooseFirst()
+    {
+        if (_self.IsLearned)
+        {
+            Update(LocalAddress.Refresh());
+        }
+    }
 
     /// <summary>Call this at regular intervals.</summary>
     /// <returns>The machine's addresses.</returns>

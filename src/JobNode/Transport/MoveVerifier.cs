@@ -10,7 +10,7 @@ namespace JobNode.Transport;
 /// cut a voter off, so a voter's address changes only once the voter has answered at the new one.
 /// </summary>
 internal sealed class MoveVerifier(AddressBook addresses, Greeter greeter, ObserverLoop loop, TimeProvider time)
-    : BackgroundService
+    : BackgroundService, IFaultSource
 {
     /// <summary>Claims are repeated with every heartbeat, so one that finds no room is only delayed.</summary>
     private const int MaxClaims = 64;
@@ -50,6 +50,8 @@ internal sealed class MoveVerifier(AddressBook addresses, Greeter greeter, Obser
             return problems.Length == 0 ? null : $"{string.Join(' ', problems)} {Remedy}";
         }
     }
+
+    public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(WarningKind.UnreachableVoter, () => Warning);
 
     public bool IsUnderTest(string name, string address)
     {

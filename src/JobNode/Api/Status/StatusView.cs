@@ -23,8 +23,7 @@ internal sealed class StatusView(
     LeaderDiscovery discovery,
     RaftLog log,
     ReplicatedJobs jobs,
-    NodeHealth health,
-    ClusterJoiner joiner,
+    NodeDescription description,
     AddressBook addresses,
     ClusterIdentity identity,
     NodeConditions conditions,
@@ -65,7 +64,7 @@ internal sealed class StatusView(
 
     private ClusterStatus Describe(Report? report)
     {
-        Member me = health.Describe();
+        Member me = description.Create();
         Report cluster = report ?? new Report { SecondsLeft = -1 };
         Totals totals = cluster.Totals ?? new Totals();
         string? leader = discovery.Current;
@@ -120,7 +119,7 @@ internal sealed class StatusView(
     private NodeStatus DescribeSelf(Member me, Report? cluster, IEnumerable<string> rejectedNodes)
     {
         List<string> warnings = [.. me.Warnings];
-        if (cluster?.Members.FirstOrDefault(member => member.Id == me.Id) is { AddressProblem.Length: > 0 } reported)
+        if (cluster?.FindMember(me.Id) is { AddressProblem.Length: > 0 } reported)
         {
             warnings.Add(reported.AddressProblem);
         }
@@ -182,10 +181,15 @@ internal sealed class StatusView(
         return addresses.Find(name) ?? (voters.Contains(name) ? null : member.Address);
     }
 
+    /// <summary>Whether a node that is no voter now responds at this voter's address.</summary>
+    private bool IsReplaced(string voter) =>
+        voters.Names.Any(name => addresses.AddressOf(name) == voter)
+        && !voters.Names.Any(name => addresses.Find(name) == voter);
+
     private MemberStatus AsUnreachable(MemberStatus node, ILookup<string, string> authFailures)
     {
         string? refusal = FindRejection(node.Address, authFailures);
-        if (joiner.IsReplaced(node.Address) && !authFailures[node.Address].Any())
+        if (IsReplaced(node.Address) && !authFailures[node.Address].Any())
         {
             refusal = "a node without its data now runs there, and will be resynced once there is a leader.";
         }

@@ -13,7 +13,7 @@ namespace JobNode.Api.Status;
 /// leader. If the opposite direction fails, as it does with stale DNS, this node adds nothing to the quorum.
 /// </summary>
 internal sealed class VoterReadiness(
-    NodeConditions conditions, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeHealth health)
+    NodeConditions conditions, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeDescription description)
 {
     /// <summary>This flag stays set, because under load a healthy follower is often a few entries behind.</summary>
     private volatile bool _hasCaughtUp;
@@ -51,7 +51,7 @@ internal sealed class VoterReadiness(
     /// <summary>A rolling update terminates a voter once its extra node passes, so that one must be able to take over.</summary>
     private string? FindReasonOfWorker(Member[] reportedVoters)
     {
-        Member self = health.Describe();
+        Member self = description.Create();
         if (self.ComputeOnly)
         {
             return null;

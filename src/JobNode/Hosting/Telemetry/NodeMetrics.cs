@@ -39,7 +39,7 @@ internal sealed class NodeMetrics : IDisposable
 
     public NodeMetrics(
         StatusView view,
-        NodeHealth health,
+        DiskBudget disk,
         HashPool pool,
         CheapChains cheapChains,
         KernelCatalog kernel,
@@ -55,13 +55,13 @@ internal sealed class NodeMetrics : IDisposable
         AddProcess();
 
         Gauge("lanes_busy", "Number of lanes currently computing a chain on this node", () => pool.LanesBusy);
-        Gauge("lanes", "Number of chains this node can compute concurrently", () => kernel.Baseline.Lanes * health.Threads);
+        Gauge("lanes", "Number of chains this node can compute concurrently", () => kernel.Baseline.Lanes * pool.Threads);
         _meter.CreateObservableCounter(
             "jobnode.iterations",
             () => (long)pool.Work.Iterations + cheapChains.Iterations,
             description: "Total number of iterations computed by this node");
-        AddConditions(node.GetRequiredService<NodeConditions>(), health, node.GetRequiredService<NodeLifetime>());
-        Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => health.IsDiskLow ? 1 : 0);
+        AddConditions(node.GetRequiredService<NodeConditions>(), disk, node.GetRequiredService<NodeLifetime>());
+        Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => disk.RefusesJobs ? 1 : 0);
         Gauges("certificate_expiry_timestamp_seconds", "Unix time at which each port's certificate or an issuer expires", () =>
             new[] { (Port: "api", End: certificates.ApiExpiry), (Port: "cluster", End: certificates.ClusterExpiry) }
                 .Where(port => port.End is not null)
@@ -141,7 +141,7 @@ internal sealed class NodeMetrics : IDisposable
 
     private static Measurement<int> Condition(string name, bool isActive) => new(isActive ? 1 : 0, Tag("condition", name));
 
-    private void AddConditions(NodeConditions conditions, NodeHealth health, NodeLifetime lifetime)
+    private void AddConditions(NodeConditions conditions, DiskBudget disk, NodeLifetime lifetime)
     {
         Gauge("ready", "Whether /readyz responds with 200 (1 or 0)", () => conditions.NotReadyReason is null ? 1 : 0);
         Gauges("condition", "Whether each condition that impairs this node is active (1 or 0)", () => (Measurement<int>[])
@@ -154,7 +154,7 @@ internal sealed class NodeMetrics : IDisposable
         ]);
 
         // The series disk_low also covers a worker, whose full disk does not change its state.
-        bool IsActive(ConditionKind kind) => conditions.Has(kind) || (kind == ConditionKind.DiskLow && health.IsDiskLow);
+        bool IsActive(ConditionKind kind) => conditions.Has(kind) || (kind == ConditionKind.DiskLow && disk.RefusesJobs);
     }
 
     private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
@@ -252,7 +252,6 @@ internal sealed class NodeMetrics : IDisposable
     private void AddData(IServiceProvider node)
     {
         var directory = node.GetRequiredService<DataDirectory>();
-        var health = node.GetRequiredService<NodeHealth>();
         var jobs = node.GetRequiredService<ReplicatedJobs>();
         var options = node.GetRequiredService<NodeOptions>();
         var proposer = node.GetRequiredService<Proposer>();

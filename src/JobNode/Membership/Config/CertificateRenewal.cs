@@ -27,7 +27,7 @@ internal sealed class CertificateRenewal(
     OwnAddresses self,
     NodeOptions options,
     ObserverLoop loop,
-    TimeProvider time) : BackgroundService
+    TimeProvider time) : BackgroundService, IFaultSource
 {
     private const int FailuresBeforeWarning = 4;
 
@@ -43,7 +43,7 @@ internal sealed class CertificateRenewal(
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>Says why the renewal keeps failing; null if it does not.</summary>
-    public string? Warning { get; private set; }
+    private volatile string? _warning;
 
     /// <summary>Call this before the node reads its certificate, which may have expired, or be for another address.</summary>
     /// <exception cref="IOException">The certificate has expired, and cannot be renewed.</exception>
@@ -71,6 +71,13 @@ internal sealed class CertificateRenewal(
         }
     }
 
+    public void DeclareFaults(NodeConditions conditions)
+    {
+        string? unusedKey = UnusedSigningKey.FindWarning(options, directory.NodeId);
+        conditions.AddWarning(WarningKind.UnusedSigningKey, () => unusedKey);
+        conditions.AddWarning(WarningKind.RenewalFailed, () => _warning);
+    }
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         if (NodeCredentials.Of(options) is not { } credentials)
@@ -93,13 +100,13 @@ internal sealed class CertificateRenewal(
                 {
                     recorded = await RenewAndRecordAsync(credentials, hosts, now, token) ? (now, names) : null;
                     failures = 0;
-                    Warning = null;
+                    _warning = null;
                 }
                 catch (Exception error) when (error is EnrollmentException or IOException or UnauthorizedAccessException)
                 {
                     recorded = null;
                     failures++;
-                    Warning = failures < FailuresBeforeWarning ? null : $"Cannot renew this node's certificate: {error.Message}";
+                    _warning = failures < FailuresBeforeWarning ? null : $"Cannot renew this node's certificate: {error.Message}";
                 }
             }
         }

@@ -21,7 +21,7 @@ internal sealed class ConfigSync(
     LeaderConfig leaderConfig,
     KnownConfig known,
     TimeProvider time,
-    [FailureClock] TimeProvider failureClock) : BackgroundService
+    [FailureClock] TimeProvider failureClock) : BackgroundService, IFaultSource
 {
     /// <summary>How long a removed token may still work on a node that has not heard of its removal.</summary>
     public static readonly TimeSpan Lease = TimeSpan.FromSeconds(3);
@@ -31,6 +31,9 @@ internal sealed class ConfigSync(
 
     /// <summary>After this many reports without a request, the lease lapses: an idle node costs the leader nothing.</summary>
     private const int IdleRenewals = 30;
+
+    private const string CannotFetch = "This node cannot fetch the cluster's config from the leader, so it refuses requests "
+        + "that depend on it. Check the network between them, or restart this node.";
 
     private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(10);
 
@@ -57,17 +60,14 @@ internal sealed class ConfigSync(
     /// <summary>How many reports in a row have shown another config, although no fetch has succeeded in between.</summary>
     private int _reportsBehind;
 
-    /// <summary>Says that this node does not go by the cluster's config; null if it does.</summary>
-    public string? Warning => Volatile.Read(ref _reportsBehind) < ReportsBeforeWarning
-        ? known.Warning
-        : "This node cannot fetch the cluster's config from the leader, so it refuses requests that depend on it. Check "
-            + "the network between them, or restart this node.";
-
     /// <summary>Whether this node leads, or has a lease on its config. A deposed leader that has not noticed yet can neither
     /// commit nor pass a read barrier.</summary>
     public bool IsCurrent => leaderConfig.IsLeading || Volatile.Read(ref _confirmedAt) >= OldestLease;
 
     private long OldestLease => time.GetTimestamp() - (long)(Lease.TotalSeconds * time.TimestampFrequency);
+
+    public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
+        WarningKind.StaleConfig, () => Volatile.Read(ref _reportsBehind) < ReportsBeforeWarning ? known.Warning : CannotFetch);
 
     public void OnReport(Report report)
     {

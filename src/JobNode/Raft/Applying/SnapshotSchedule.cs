@@ -1,3 +1,4 @@
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Raft.Applying;
@@ -10,7 +11,7 @@ namespace JobNode.Raft.Applying;
 /// <param name="log">The log.</param>
 /// <param name="entriesPerSnapshot">A snapshot is due after this many entries, regardless of their size.</param>
 /// <param name="time">Times the retries.</param>
-internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, TimeProvider time)
+internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, TimeProvider time) : IFaultSource
 {
     /// <summary>A snapshot is due after max(this, size of the last snapshot) bytes of entries.</summary>
     private const long MinLogBytes = 64 << 20;
@@ -66,6 +67,12 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
 
     /// <summary>Whether the last snapshot was begun on a tight disk, and so replaces all older segments of the journal.</summary>
     public bool FreesAllSegments { get; private set; }
+
+    public void DeclareFaults(NodeConditions conditions) => conditions.Measure(
+        ConditionKind.SnapshotFailed,
+        () => Failure is { } failure
+            ? $"A snapshot could not be written, so new jobs are refused until a retry succeeds: {failure.Message}"
+            : null);
 
     private long BytesSinceSaved => _applied.Bytes - _saved.Bytes;
 

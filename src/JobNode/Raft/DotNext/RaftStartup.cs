@@ -20,15 +20,15 @@ internal sealed class RaftStartup(
     VoterStorage voterStorage,
     DataDirectory directory,
     AddressBook addresses,
-    OwnAddresses self) : IHostedLifecycleService
+    OwnAddresses self) : IHostedService
 {
     private bool _isStarted;
 
     /// <summary>Why the data cannot be read, or null. Raft then stays stopped, and the log closed.</summary>
     public string? Corruption { get; private set; }
 
-    /// <summary>Reads the voters before any service starts: a voter without them would report that it has lost its log.</summary>
-    public Task StartingAsync(CancellationToken cancellationToken) => RecordCorruptionAsync(() =>
+    /// <summary>Call this before any service starts. A voter without its list would report that it has lost its log.</summary>
+    public Task ReadVotersAsync() => RecordCorruptionAsync(() =>
     {
         voterStorage.Open();
         log.ProbedCommitIndex = voters.Count > 1 ? null : 0;
@@ -51,12 +51,6 @@ internal sealed class RaftStartup(
 
     public Task StopAsync(CancellationToken cancellationToken) =>
         _isStarted ? ((IHostedService)cluster).StopAsync(cancellationToken) : Task.CompletedTask;
-
-    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     private async Task LoadAsync(CancellationToken token)
     {

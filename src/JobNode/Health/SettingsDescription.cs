@@ -1,0 +1,25 @@
+using Google.Protobuf;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Security;
+using JobNode.Settings;
+
+namespace JobNode.Health;
+
+/// <summary>Describes this node's flags and credentials, which the leader compares (<see cref="SettingsCheck"/>).</summary>
+internal sealed class SettingsDescription(
+    NodeOptions options, EffectiveSettings settings, CredentialStatus credentials, PeerAuthFailures authFailures)
+{
+    private readonly SettingValue[] _flags =
+    [
+        .. ClusterSetting.All.Where(setting => !(setting.IsForLeader && options.ComputeOnly))
+            .Select(setting => new SettingValue { Flag = setting.Flag, Text = setting.Format(options) }),
+    ];
+
+    public void AddTo(Member member)
+    {
+        member.Settings = new NodeSettings { Values = { _flags, credentials.Values } }.ToByteString();
+        member.OverruledFlags.Add(settings.Overruled.Select(setting => setting.Flag));
+        member.AuthFailures.Add(authFailures.Current);
+    }
+}
