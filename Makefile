@@ -27,7 +27,7 @@ SOURCES := $(shell find src/JobNode src/JobNode.Client src/JobNode.Kernel512 doc
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
 	mistakes soak kernels archive deb deb-tools dist ec2 machines kubernetes alerts lint clean install uninstall windows linux \
-	native declarations bench-hashing
+	native libraries bench-hashing
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -76,8 +76,9 @@ promise: ## add new commands, flags, routes, fields and metrics to the compatibi
 reference: ## regenerate docs/reference.md from the program
 	@REFERENCE=write bash scripts/test.sh ReferenceTests
 
-declarations: ## regenerate clients/javascript/jobnode.d.mts from jobnode.mjs
-	@bash scripts/lint-javascript.sh --write
+libraries: ## regenerate jobnode.py, jobnode.mjs and jobnode.d.mts from the modules in clients
+	@bash scripts/install-tools.sh npx=npm python3
+	@bash scripts/libraries.sh
 
 chaos: linux publish ## inject node, disk and network faults into a loaded cluster (TIME=10m, SEED=, NODES=3, VOTERS=, FAULTS=all)
 	@bash scripts/install-tools.sh ip=iproute2 gcc /usr/include/stdio.h=libc6-dev

@@ -26,6 +26,9 @@ mypy --strict --ignore-missing-imports --allow-subclassing-any "${python[@]}"
 echo "lint: JavaScript"
 bash scripts/lint-javascript.sh
 
+echo "lint: generated libraries"
+bash scripts/libraries.sh --check
+
 echo "lint: text"
 # Compared with the empty tree, every line is new.
 git diff --check "$(git hash-object -t tree /dev/null)" || fail "wrong white space, see above"

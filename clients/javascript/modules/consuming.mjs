@@ -1,0 +1,522 @@
+// Pulling results with leases, and settling them.
+
+import { abortListenersOf, Deadline, sleep, within } from "./deadlines.mjs";
+import { newKey } from "./environment.mjs";
+import { isTooLarge, isUnknownToNode } from "./failures.mjs";
+import { count, messageOf, warn } from "./messages.mjs";
+import { time, toQuery } from "./options.mjs";
+import { NOTHING_TO_RETURN, startRenewer, UNSTARTED, WAITING } from "./renewer.mjs";
+/** @import { CallSettings, Connection } from "./connection.mjs" */
+/** @import { Result } from "./public.mjs" */
+
+// The range of leases that a node accepts, in seconds.
+export const MIN_LEASE = 1;
+export const MAX_LEASE = 12 * 3600;
+
+/** How long a consumer that is stopped tries to acknowledge and release its results. */
+const RELEASE_MS = 5000;
+
+/** A pull is about a second of work. What has not been started after this long is left to other consumers. */
+const MAX_WAITING_MS = 2000;
+
+/** After this long, a consumer's worker thread hands results back in place of the blocked main thread. */
+const MAX_BLOCKED_MS = MAX_WAITING_MS + 1000;
+
+/** A pull may have one more result whose lease has expired for each this many that the process has survived. */
+const SURVIVALS_PER_RESULT = 16;
+// Deliveries also count failures, so after an outage, all results of a first crash look suspect. Only this many run alone.
+const MAX_ISOLATED = 16;
+
+/** The preference of a nack that lets a result's first retry go ahead of the backlog. */
+const FIRST_RETRY_AHEAD = "first-retry-ahead";
+
+/** The "once:" prefix makes the first response final, even if empty, so a delayed duplicate cannot remove results. */
+export const newPullKey = async () => `once:${await newKey()}`;
+
+/**
+ * @param {Connection} connection @param {number} top @param {{ batch: string, client?: string }} source
+ * @param {number | null | undefined} lease @param {CallSettings} settings @returns {Promise<Result[]>}
+ */
+export const sendPull = (connection, top, source, lease, settings) =>
+  connection.call("POST", "/pullCompleted", { top, ...source, ...lease != null && { lease: time(lease) } }, settings);
+
+/**
+ * Sends an acknowledgement or a nack.
+ * @param {Connection} connection @param {string} path @param {Record<string, unknown>} query @param {string[]} ids
+ * @param {{ key?: string, limit?: Deadline, prefer?: string }} settings @returns {Promise<string[]>}
+ */
+export async function settle(connection, path, query, ids, settings) {
+  const request = { key: newKey(), body: JSON.stringify(ids), type: "application/json", isUpkeep: true, ...settings };
+  try {
+    return await connection.call("POST", path, query, request);
+  } catch (error) {
+    if (!isTooLarge(error) || ids.length === 1) throw error;
+    const first = await settle(connection, path, query, ids.slice(0, ids.length >> 1), settings);
+    return [...first, ...await settle(connection, path, query, ids.slice(ids.length >> 1), settings)];
+  }
+}
+
+/**
+ * A consumer calls `pull` and `ack`, which a subclass may override, and so cannot pass them more arguments. They find the limit
+ * of its request here, by the pull's key or the array of IDs.
+ * @type {Map<unknown, Deadline>}
+ */
+export const consumerLimits = new Map();
+
+/** @template T @param {unknown} argument @param {Deadline} limit @param {() => Promise<T>} call */
+async function withLimit(argument, limit, call) {
+  consumerLimits.set(argument, limit);
+  try {
+    return await call();
+  } finally {
+    consumerLimits.delete(argument);
+  }
+}
+
+/** Doubles a time for each earlier delivery, up to an hour. @param {number} first @param {{ deliveries?: number }} result */
+const double = (first, { deliveries = 1 }) => Math.min(first * 2 ** Math.min(deliveries - 1, 64), Math.max(3600, first));
+
+/** @param {string} reason */
+const warnOfRelease = reason =>
+  warn(`could not acknowledge or release the last results (${reason}). Any that are left return when their lease expires.`);
+
+/** One leased pull. The node leases its results together, and a repeat with its key sets that lease anew. */
+class Pull {
+  key = "";
+  top = 1;
+  lease = 0;
+  /** Whether the cluster is older than 0.28, so that only the end of the lease can return its single result. */
+  returnsByLease = false;
+  /** No other pull starts before this time, unless this one has ended. */
+  aloneUntil = -Infinity;
+  /** Whether its only result should run with no other beside it. */
+  isIsolated = false;
+  /** The IDs of all its results. @type {string[]} */
+  ids = [];
+  /** For each of them, a state such as WAITING. @type {Int32Array} */
+  states = new Int32Array();
+  /** How many are waiting or running. */
+  unfinished = 0;
+  /** The IDs that are still to be acknowledged. @type {string[]} */
+  succeeded = [];
+  /** Ends the worker thread's watch over the poll. Returns false if that thread has already given up its results. */
+  claim = () => true;
+  /** Ends the pause between two updates. @type {(value?: unknown) => void} */
+  wake = () => {};
+  /** Settles when the update in progress has ended, or has had a second. @type {Promise<unknown> | undefined} */
+  updating;
+  /** Settles once nothing is left to tell the node. @type {Promise<void> | undefined} */
+  settled;
+}
+
+/** @typedef {{ pull: Pull, index: number, result: Result }} Delivery */
+
+/**
+ * @typedef {{ count: number, lease: number, retryDelay?: number, signal?: AbortSignal, outlastsOutages?: boolean }}
+ *   ConsumerSettings
+ */
+
+/**
+ * What a consumer needs of its `Cluster`.
+ * @typedef {object} Queue
+ * @property {(top: number, options: object) => Promise<Result[]>} pull
+ * @property {(ids: string[]) => Promise<string[]>} ack
+ */
+
+/**
+ * What a consumer asks while it gets no results.
+ * @typedef {object} IdleChecks
+ * @property {(limit: Deadline) => Promise<string | undefined>} findStall
+ * @property {(limit: Deadline) => Promise<number>} countRetries
+ */
+
+/**
+ * Leases results for `process` and `results`, which take each with `next`, and report its end with `finish`.
+ *
+ * Each pull sends its requests one after another, so that no renewal can overtake the final lease. With `outlastsOutages`, a
+ * request that fails while its pull is still open is only worth a warning.
+ */
+export class Consumer {
+  #cluster;
+  #connection;
+  #source;
+  #checks;
+  #lease;
+  #retryDelay;
+  #signal;
+  #outlastsOutages;
+  #needed;
+  /** @type {string | undefined} */
+  #warning;
+  /** @type {import("node:worker_threads").Worker | null | undefined} */
+  #renewer;
+  /** @type {unknown} */
+  #error;
+  #yieldAt = 0;
+  // The first ends the search for results, and the second all other requests.
+  #stopped = new AbortController();
+  #closed = new AbortController();
+  /** @type {Set<Pull>} */
+  #pulls = new Set();
+  /** How many pulls wait for their results. */
+  #polling = 0;
+  #canNack = false;
+  /** A cluster before 0.28 needs a pull for each result, so each idle handler has its own for as long as they find any. */
+  #pullsOverlap = false;
+  // See `#admit`.
+  #expiredTaken = 0;
+  #isolated = 0;
+  #maxTop = Infinity;
+  #hasReportedRetries = false;
+  /** @type {Delivery[]} */
+  #waiting = [];
+  /** @type {Map<Result, Delivery>} */
+  #running = new Map();
+  /** The calls of `next` that wait for a change. @type {((value?: unknown) => void)[]} */
+  #idle = [];
+  /** @type {number[]} */
+  #successTimes = [];
+  #onAbort = () => this.stop();
+
+  /**
+   * @param {Queue} cluster @param {Connection} connection @param {{ batch: string, client?: string }} source
+   * @param {IdleChecks} checks
+   * @param {ConsumerSettings} settings
+   */
+  constructor(cluster, connection, source, checks, { count, lease, retryDelay = 1, signal, outlastsOutages = false }) {
+    this.#cluster = cluster;
+    this.#connection = connection;
+    this.#source = source;
+    this.#checks = checks;
+    this.#needed = count;
+    this.#lease = lease;
+    this.#retryDelay = retryDelay;
+    this.#signal = signal;
+    this.#outlastsOutages = outlastsOutages;
+    if (signal) abortListenersOf(signal).add(this.#onAbort);
+    if (signal?.aborted) this.stop();
+  }
+
+  /** Returns how many seconds a result stays out of the queue if this delivery fails. @param {{ deliveries?: number }} result */
+  backoff(result) {
+    return Math.max(MIN_LEASE, double(this.#retryDelay, result));
+  }
+
+  /** Waits for a result. Returns undefined once enough have succeeded, or the consumer has stopped. */
+  async next() {
+    while (this.#needed > 0 && !this.#stopped.signal.aborted) {
+      if (this.#waiting.length === 0) {
+        if (this.#mayPull()) this.#startPull();
+        await new Promise(wake => this.#idle.push(wake));
+        continue;
+      }
+      // A handler may block the event loop, or never yield to it. So timers and acknowledgements get their turn first.
+      if (performance.now() > this.#yieldAt) {
+        await sleep(0);
+        await this.#awaitUpdates();
+        this.#yieldAt = performance.now() + 100;
+      }
+      const entry = this.#waiting.shift();
+      if (!entry) continue;
+      if (Atomics.compareExchange(entry.pull.states, entry.index, WAITING, NOTHING_TO_RETURN) === WAITING) {
+        this.#running.set(entry.result, entry);
+        return entry.result;
+      }
+      // The worker thread has given it up while a handler blocked this one.
+      this.#end(entry);
+    }
+  }
+
+  /**
+   * Without a `delay`, the result has succeeded. Otherwise it should be delivered again after that many seconds.
+   * @param {Result} result @param {number} [delay]
+   */
+  finish(result, delay) {
+    const entry = /** @type {Delivery} */ (this.#running.get(result)), { pull, index } = entry;
+    if (delay === undefined) pull.succeeded.push(pull.ids[index]);
+    else Atomics.store(pull.states, index, Math.round(1000 * delay));
+    this.#running.delete(result);
+    this.#end(entry);
+    if (delay !== undefined) return;
+    if (this.#successTimes.push(performance.now()) > 1000) this.#successTimes.shift();
+    if (--this.#needed <= 0) this.#wakeIdle();
+  }
+
+  /** Hands out no more results. `close` throws the first error. @param {unknown} [error] */
+  stop(error) {
+    this.#error ??= error;
+    this.#stopped.abort();
+    this.#returnWaiting(() => true);
+    this.#wakeIdle();
+  }
+
+  /** Waits until the node knows how each result has ended. No result may be running. */
+  async close() {
+    this.stop();
+    const settled = Promise.all(Array.from(this.#pulls, pull => pull.settled));
+    if (this.#isComplete) await within(settled, Infinity, this.#signal);
+    if (!await within(settled, RELEASE_MS)) warnOfRelease(`no answer within ${RELEASE_MS / 1000} s`);
+    this.#closed.abort();
+    this.#renewer?.terminate();
+    if (this.#signal) abortListenersOf(this.#signal).delete(this.#onAbort);
+    if (this.#error !== undefined) throw this.#error;
+  }
+
+  /** Whether the call ends because of its count. Its last acknowledgements then get the whole retry timeout. */
+  get #isComplete() {
+    return this.#needed <= 0 && !this.#signal?.aborted && this.#error === undefined;
+  }
+
+  #wakeIdle() {
+    for (const wake of this.#idle.splice(0)) wake();
+  }
+
+  #awaitUpdates() {
+    return Promise.all(Array.from(this.#pulls, pull => pull.updating));
+  }
+
+  /** @param {(entry: Delivery) => boolean} isChosen */
+  #returnWaiting(isChosen) {
+    for (const entry of this.#waiting.filter(isChosen)) {
+      Atomics.store(entry.pull.states, entry.index, UNSTARTED);
+      this.#end(entry);
+    }
+    this.#waiting = this.#waiting.filter(entry => !isChosen(entry));
+  }
+
+  /** @param {Delivery} entry */
+  #end({ pull }) {
+    if (--pull.unfinished === 0) pull.wake();
+  }
+
+  /** A call of `next` asks this before it becomes idle. */
+  #mayPull() {
+    const most = this.#pullsOverlap ? this.#idle.length + 1 : 1;
+    if (this.#polling >= Math.min(most, this.#needed - this.#running.size)) return false;
+    return ![...this.#pulls].some(pull => pull.unfinished > 0 && performance.now() < pull.aloneUntil);
+  }
+
+  #startPull() {
+    const pull = new Pull();
+    this.#polling++;
+    this.#pulls.add(pull);
+    pull.settled = this.#open(pull).then(() => this.#keep(pull)).catch(error => {
+      pull.claim();
+      // If `close` has given up, it has said so.
+      if (this.#closed.signal.aborted) return;
+      if (this.#stopped.signal.aborted && !this.#isComplete) warnOfRelease(messageOf(error));
+      else this.stop(error);
+    }).finally(() => this.#pulls.delete(pull));
+  }
+
+  /** Waits for results, and offers them to `next`. @param {Pull} pull */
+  async #open(pull) {
+    const { signal } = this.#stopped, limit = new Deadline({ signal });
+    let found;
+    try {
+      found = await this.#admit(pull, await this.#poll(pull, limit), limit);
+      // A result may kill the process, which then cannot set its backoff. It is pulled alone after that.
+      const only = found.length === 1 ? found[0] : undefined;
+      pull.lease = Math.max(only?.leaseExpired ? double(this.#lease, only) : this.#lease, only ? this.backoff(only) : 0);
+      if (pull.lease > this.#lease) found = (await this.#setLease(pull, pull.lease, limit)).filter(({ id }) => id === only?.id);
+    } catch (error) {
+      if (error !== signal.reason) throw error;
+      // The node may have leased results whose response was not read.
+      pull.top = 1;
+      pull.lease = RELEASE_MS / 1000;
+      found = await this.#setLease(pull, pull.lease, new Deadline({ signal: this.#closed.signal }));
+    }
+    if (found.length > 0 && this.#renewer === undefined) this.#renewer = await startRenewer();
+    // For the same reason as above, earlier successes should be acknowledged first.
+    await this.#awaitUpdates();
+    this.#canNack = found.some(result => result.canNack);
+    pull.returnsByLease = found.length === 1 && !this.#canNack;
+    this.#pullsOverlap = pull.returnsByLease;
+    // If it kills the process again, the results that have died with it before must not be leased.
+    if (pull.isIsolated) pull.aloneUntil = performance.now() + 1000 * this.#lease;
+    pull.ids = found.map(result => result.id);
+    pull.states = new Int32Array(new (this.#renewer ? SharedArrayBuffer : ArrayBuffer)(4 * found.length));
+    pull.unfinished = found.length;
+    if (found.length > 0) this.#delegateRenewal(pull);
+    if (this.#canNack) {
+      const { key, ids, states } = pull;
+      this.#delegate(pull, { name: `nack ${key}`, path: "/nack", everyMs: MAX_BLOCKED_MS, jobs: ids, states });
+    }
+    this.#waiting.push(...found.map((result, index) => ({ pull, index, result })));
+    if (!pull.claim()) this.#returnWaiting(entry => entry.pull === pull);
+    this.#polling--;
+    if (signal.aborted) this.stop();
+    this.#wakeIdle();
+  }
+
+  /**
+   * Keeps results whose lease has expired apart from the others, since any of them may have killed its consumer.
+   *
+   * One crash can leave thousands, and a pull for each would be slow. So the pulls grow with the number that this process has
+   * survived. A result that had been delivered before may be in its second crash, so the first of those run entirely alone.
+   * Hands back the rest of a larger pull.
+   * @param {Pull} pull @param {Result[]} found @param {Deadline} limit
+   */
+  async #admit(pull, found, limit) {
+    const most = 1 + Math.floor(this.#expiredTaken / SURVIVALS_PER_RESULT);
+    /** @param {Result} result */
+    const isSuspect = ({ leaseExpired, deliveries = 1 }) => leaseExpired && deliveries > 2 && this.#isolated < MAX_ISOLATED;
+    let count = 0;
+    this.#maxTop = Infinity;
+    for (const [index, result] of found.entries()) {
+      if (result.leaseExpired) this.#maxTop = Math.min(this.#maxTop, isSuspect(result) ? 1 : most);
+      if (index < this.#maxTop) count++;
+    }
+    const admitted = found.slice(0, count);
+    this.#expiredTaken += admitted.filter(result => result.leaseExpired).length;
+    pull.isIsolated = admitted.some(isSuspect);
+    if (pull.isIsolated) this.#isolated++;
+    if (count < found.length) await this.#handBack(pull, found.slice(count).map(({ id }) => id), UNSTARTED, limit);
+    return admitted;
+  }
+
+  /** @param {Pull} pull @param {Deadline} limit */
+  async #poll(pull, limit) {
+    // The first poll is short, so that an obstacle is reported early.
+    for (let checkAt = performance.now() + 1000, wait = 2; !limit.signal?.aborted; await sleep(200, limit.signal)) {
+      // About a second of work. A cluster before 0.28 cannot take single results back, so there each has its own pull.
+      const since = performance.now() - 1000, recent = this.#successTimes.filter(at => at >= since).length;
+      pull.top = this.#canNack ? Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size, this.#maxTop))) : 1;
+      pull.key = await newPullKey();
+      pull.claim = this.#watchPoll(pull);
+      const found = await this.#setLease(pull, this.#lease, limit, wait);
+      if (found.length > 0) return found;
+      pull.claim();
+      if (this.#polling > 1) break;
+      if (performance.now() > checkAt) {
+        await this.#warnIfStalled();
+        [checkAt, wait] = [performance.now() + 10000, 20];
+      }
+    }
+    return [];
+  }
+
+  /** Settles results once a second and renews every third of the lease, until every result has ended. @param {Pull} pull */
+  async #keep(pull) {
+    const interval = 1000 * this.#lease / 3, returnAt = performance.now() + MAX_WAITING_MS;
+    for (let renewAt = performance.now() + interval; pull.unfinished > 0;) {
+      let timer;
+      await new Promise(wake => {
+        pull.wake = wake;
+        timer = setTimeout(wake, Math.max(0, Math.min(1000, renewAt - performance.now())));
+        // An abandoned loop must not keep the process alive. In browsers, the timer is a plain number.
+        timer.unref?.();
+      });
+      clearTimeout(timer);
+      if (performance.now() >= returnAt) this.#returnWaiting(entry => entry.pull === pull);
+      if (pull.unfinished === 0) break;
+      if (pull.aloneUntil > 0) this.#wakeIdle();
+      const isLeaseDue = performance.now() >= renewAt;
+      if (isLeaseDue) renewAt = performance.now() + interval;
+      await this.#update(pull, isLeaseDue).catch(error => {
+        if (this.#outlastsOutages && !this.#closed.signal.aborted) {
+          warn(`could not acknowledge results or renew their lease: ${messageOf(error)}`);
+        } else {
+          this.stop(error);
+        }
+      });
+    }
+    this.#renewer?.postMessage({ name: pull.key });
+    await this.#update(pull, false).finally(() => this.#renewer?.postMessage({ name: `nack ${pull.key}` }));
+  }
+
+  /** @param {Pull} pull @param {boolean} isLeaseDue */
+  #update(pull, isLeaseDue) {
+    const update = this.#sendUpdate(pull, isLeaseDue);
+    // The caller handles the error.
+    pull.updating = within(update.catch(() => {}), 1000);
+    return update;
+  }
+
+  /** Settles the results that have ended, and renews the lease of the others. @param {Pull} pull @param {boolean} isLeaseDue */
+  async #sendUpdate(pull, isLeaseDue) {
+    const limit = new Deadline({ signal: this.#closed.signal }), ids = [...pull.succeeded], successes = ids.length;
+    if (successes > 0) await withLimit(ids, limit, () => this.#cluster.ack(ids));
+    pull.succeeded.splice(0, successes);
+    const states = [...pull.states];
+    for (const state of new Set(states.filter(state => state !== WAITING && state !== NOTHING_TO_RETURN))) {
+      await this.#handBack(pull, pull.ids.filter((_, index) => states[index] === state), state, limit);
+      states.forEach((each, index) => each === state && Atomics.store(pull.states, index, NOTHING_TO_RETURN));
+    }
+    if (!isLeaseDue || pull.unfinished === 0) return;
+    const held = new Set((await this.#setLease(pull, pull.lease, limit)).map(({ id }) => id));
+    if (pull.unfinished > 0) this.#delegateRenewal(pull);
+    // If the lease had already expired, another consumer may hold the results now.
+    this.#returnWaiting(entry => entry.pull === pull && !held.has(entry.result.id));
+  }
+
+  /** @param {Pull} pull @param {string[]} ids @param {number} state @param {Deadline} limit */
+  async #handBack(pull, ids, state, limit) {
+    if (pull.returnsByLease) {
+      await this.#setLease(pull, state === UNSTARTED ? MIN_LEASE : state / 1000, limit);
+      return;
+    }
+    const query = state === UNSTARTED ? { unstarted: true } : { delay: `${state}ms` };
+    await settle(this.#connection, "/nack", query, ids, { key: pull.key, limit, prefer: FIRST_RETRY_AHEAD }).catch(error => {
+      // A failover has led to an older node.
+      if (error.status !== 501 && !isUnknownToNode(error)) throw error;
+      warn(`results could not be handed back, so they return when their lease ends: ${error.message}`);
+    });
+  }
+
+  /** @param {Pull} pull @param {number} lease @param {Deadline} limit */
+  #setLease({ top, key }, lease, limit, wait = 0) {
+    return withLimit(key, limit, () => this.#cluster.pull(top, { ...this.#source, lease, wait, key }));
+  }
+
+  /** Has the worker thread renew the lease, unless this thread does so first. @param {Pull} pull */
+  #delegateRenewal(pull) {
+    this.#delegate(pull, { name: pull.key, path: this.#pathOf(pull.top, pull.lease), everyMs: Math.ceil(500 * this.#lease) });
+  }
+
+  /**
+   * A running handler may block this thread while the node answers a poll. The worker thread then hands its results back.
+   * @param {Pull} pull @returns {Pull["claim"]}
+   */
+  #watchPoll(pull) {
+    if (!this.#renewer || !this.#canNack || this.#running.size === 0) return () => true;
+    const name = `poll ${pull.key}`, claim = new Int32Array(new SharedArrayBuffer(4));
+    const postpone = () => this.#delegate(pull, { name, path: this.#pathOf(1, this.#lease), everyMs: MAX_BLOCKED_MS, claim });
+    const timer = setInterval(postpone, 1000);
+    postpone();
+    return () => {
+      clearInterval(timer);
+      this.#renewer?.postMessage({ name });
+      return Atomics.compareExchange(claim, 0, WAITING, NOTHING_TO_RETURN) !== UNSTARTED;
+    };
+  }
+
+  /** @param {number} top @param {number} lease */
+  #pathOf(top, lease) {
+    return `/pullCompleted?${toQuery({ top, ...this.#source, lease: time(lease) })}`;
+  }
+
+  /**
+   * @param {Pull} pull
+   * @param {{ name: string, path: string, everyMs: number, jobs?: string[], states?: Int32Array, claim?: Int32Array }} task
+   */
+  #delegate({ key }, task) {
+    const target = this.#connection.getTarget();
+    const headers = [...target.headers, ["Idempotency-Key", key], ...task.states ? [["Prefer", FIRST_RETRY_AHEAD]] : []];
+    this.#renewer?.postMessage({ ...target, ...task, method: "POST", headers });
+  }
+
+  async #warnIfStalled() {
+    const limit = new Deadline({ at: performance.now() + 5000, signal: this.#stopped.signal });
+    // The batch may have no jobs yet.
+    const warning = await this.#checks.findStall(limit).catch(() => this.#warning);
+    if (warning && warning !== this.#warning) warn(warning);
+    this.#warning = warning;
+    const retries = this.#hasReportedRetries ? 0 : await this.#checks.countRetries(limit).catch(() => 0);
+    if (retries > 0) {
+      this.#hasReportedRetries = true;
+      warn(`${count(retries, "failed result")} ${retries === 1 ? "awaits" : "await"} a retry. The delay doubles with each `
+        + "failure, up to an hour by default.");
+    }
+  }
+}

@@ -1,0 +1,72 @@
+// The worker thread that keeps leases alive while the event loop is blocked.
+
+import { load } from "./environment.mjs";
+import { PROBE_MS } from "./probes.mjs";
+
+// The states of a leased result that a consumer shares with its worker thread. A positive one is the delay of a failure, in ms.
+export const WAITING = 0;
+export const UNSTARTED = -1;
+export const NOTHING_TO_RETURN = -2;
+
+// A worker thread that renews leases while the program blocks the event loop. Each message resets the timer of the lease that it
+// names. Like the main thread, it uses a discovered address only if the status there has a known node ID, and it trusts
+// the same certificates. For a message with `states`, it hands back the results that wait or have failed. For one with a `claim`,
+// it repeats a pull whose response the main thread cannot read, and hands back its results.
+const RENEWER_SOURCE = `
+  const read = (url, options, body) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
+    .request(url, options, resolve).on("error", reject).end(body))
+    .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
+  const timers = new Map();
+  require("node:worker_threads").parentPort.on("message", message => {
+    const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs, jobs, states, claim } = message;
+    const sendTo = async (address, target, body) => {
+      const checkServerIdentity = (host, certificate) => {
+        if (certificate.subject?.OU === "compute-only" && !named.includes(new URL(address).origin)) return new Error("untrusted");
+        return checksName ? require("node:tls").checkServerIdentity(host, certificate) : undefined;
+      };
+      const options = { headers: Object.fromEntries(headers), ca, checkServerIdentity, agent: false, autoSelectFamily: true };
+      if (!given.includes(address)) {
+        const probe = await read(address + "/status", { ...options, signal: AbortSignal.timeout(${PROBE_MS}) });
+        const { node, nodes } = JSON.parse(probe.text);
+        if (![node, ...nodes].some(({ id }) => ids.has(id))) return false;
+      }
+      return read(address + target, { ...options, method, signal: AbortSignal.timeout(everyMs) }, body);
+    };
+    const send = async (target = path, body) => {
+      for (const address of addresses) {
+        const response = await sendTo(address, target, body).catch(() => false);
+        if (response.isOk) return response;
+      }
+    };
+    const abandon = async () => {
+      if (Atomics.compareExchange(claim, 0, ${WAITING}, ${UNSTARTED}) === ${NOTHING_TO_RETURN}) return;
+      const found = JSON.parse((await send())?.text ?? "[]");
+      if (found.length > 0) await send("/nack?unstarted=true", JSON.stringify(found.map(({ id }) => id)));
+    };
+    const handBack = async () => {
+      jobs.forEach((_, index) => Atomics.compareExchange(states, index, ${WAITING}, ${UNSTARTED}));
+      const seen = [...states];
+      for (const state of new Set(seen.filter(state => state !== ${NOTHING_TO_RETURN}))) {
+        const body = JSON.stringify(jobs.filter((_, index) => seen[index] === state));
+        if (!await send(path + (state > 0 ? "?delay=" + state + "ms" : "?unstarted=true"), body)) return;
+        seen.forEach((each, index) => each === state && Atomics.store(states, index, ${NOTHING_TO_RETURN}));
+      }
+    };
+    clearInterval(timers.get(name));
+    timers.delete(name);
+    if (!path) return;
+    const keep = states ? handBack : send;
+    timers.set(name, setInterval(claim ? abandon : keep, everyMs));
+  });`;
+
+export async function startRenewer() {
+  try {
+    const { Worker } = await load("worker_threads");
+    const thread = new Worker(RENEWER_SOURCE, { eval: true, execArgv: [] });
+    thread.on("error", () => {}).unref();
+    return thread;
+  } catch {
+    // Not available in browsers, where code must yield to the event loop regularly anyway.
+    return null;
+  }
+}

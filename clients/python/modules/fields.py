@@ -1,0 +1,55 @@
+"""Converting arguments and responses."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from .public import Batch, Job, Result, Sender
+
+# The default of a filter. It is not None, so that client=os.environ.get("UNSET") is an error rather than "everybody".
+_UNSET: Any = ...
+
+
+def _require(name: str, value: object) -> str:
+    if value is None or not str(value).strip():
+        raise ValueError(f"{name} is empty. An empty value never means all jobs.")
+    return str(value)
+
+
+def _to_query(**filters: object) -> dict[str, str]:
+    return {name: _require(name, value) for name, value in filters.items() if value is not _UNSET}
+
+
+def _to_time(seconds: float) -> str:
+    return f"{round(1000 * seconds)}ms"
+
+
+def _to_settings(iterations: float | str, batch: str | None, priority: int, proof: bool, function: str) -> dict[str, Any]:
+    if isinstance(iterations, float) and iterations.is_integer() and iterations > 2**53:
+        # Such a float is printed with its last digits rounded, which is another count.
+        iterations = int(iterations)
+    settings = {"iterations": iterations, "batch": batch or "", "priority": priority, "hash": function}
+    if proof:
+        settings["proof"] = "true"
+    return settings
+
+
+def _to_result(found: Any) -> Result:
+    return Result(*map(found.get, ("id", "result", "iterations", "name", "deliveries", "hash", "batch")))
+
+
+def _to_job(found: Any) -> Job:
+    fields = "id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds", "paused", "client", "hash"
+    return Job(*[*map(found.get, fields), found.get("superseded", False)])
+
+
+def _to_batch(found: dict[str, Any]) -> Batch:
+    figures = {name: found[name] for name in ("total", "pending", "paused", "completed", "pulled", "cancelled", "expired")}
+    return Batch(
+        found["name"], found["state"], tuple(found["owners"]), progress=found["progress"], eta_seconds=found["etaSeconds"],
+        senders=_to_senders(found), superseded=found.get("superseded", 0), awaiting_retry=found.get("awaitingRetry", 0),
+        **figures)
+
+
+def _to_senders(found: dict[str, Any]) -> tuple[Sender, ...]:
+    return tuple(Sender(each["client"], each["source"], each["files"], each["stopped"]) for each in found["senders"])

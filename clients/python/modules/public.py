@@ -1,0 +1,145 @@
+"""The public types: errors, Result, Job, Sender, Batch and Change."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import IO, Any, Union
+
+from .messages import _printable
+
+Data = Union[bytes, bytearray, memoryview, str, os.PathLike[str], IO[Any], Iterator[bytes]]
+
+_DEFAULT_HASH = "sha512"
+
+
+class Refused(Exception):
+    """The cluster rejected a request. `kind` is the stable problem type ("iterations-invalid"); the message says what to do."""
+
+    def __init__(self, status: int, kind: str, detail: str) -> None:
+        super().__init__(_printable(detail))
+        self.status = status
+        self.kind = kind
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Makes the exception picklable. Otherwise, raising it in a worker would break a multiprocessing pool."""
+        return type(self), (self.status, self.kind, str(self))
+
+
+class EnqueueError(Exception):
+    """`enqueue_many` or `enqueue_files` could not enqueue everything; `__cause__` is the underlying error.
+
+    `ids` has one entry per job read so far: its ID, or None if the cluster has not acknowledged it. `unreadable` has an error
+    for each path that `enqueue_files` could not read. Repeating `enqueue_many` with `key` creates only the missing jobs.
+    """
+
+    def __init__(self, message: str, ids: list[str | None], unreadable: Iterable[OSError] = (), key: str | None = None) -> None:
+        super().__init__(_printable(message))
+        self.ids = ids
+        self.unreadable = list(unreadable)
+        self.key = key
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (str(self), self.ids, self.unreadable, self.key)
+
+
+class IncompleteBatch(Exception):
+    """A batch lacks jobs or results; the message says which.
+
+    From `batch_results`, `results` are those that exist, and `missing` the IDs of the listed jobs that have none.
+    """
+
+    def __init__(self, message: str, results: Iterable[Result] = (), missing: Iterable[str] = ()) -> None:
+        super().__init__(_printable(message))
+        self.results = list(results)
+        self.missing = list(missing)
+
+
+@dataclass(frozen=True)
+class Result:
+    """A job's result. `result` has 128 hexadecimal digits if `hash` is sha512, and 64 if it is sha256.
+
+    `deliveries` counts the attempts, including this one, and the pulls of consumers that died. It is None without a lease.
+    """
+
+    id: str
+    result: str
+    iterations: int
+    name: str | None
+    deliveries: int | None = None
+    hash: str = _DEFAULT_HASH
+    batch: str | None = None
+
+    def sum_line(self) -> bytes:
+        """Returns the line that sha512sum or sha256sum would print, with its newline. Bytes, as file names need not be text."""
+        name = re.sub("␛([0-9A-F]{2})".encode(), lambda escape: bytes([int(escape[1], 16)]), (self.name or self.id).encode())
+        quoted = name.replace(b"\\", b"\\\\").replace(b"\n", b"\\n").replace(b"\r", b"\\r")
+        return b"%s%s  %s\n" % (b"" if quoted == name else b"\\", self.result.encode(), b"./-" if name == b"-" else quoted)
+
+
+@dataclass(frozen=True)
+class Job:
+    """The current state of a job: pending, running, completed, pulled or cancelled. `progress` goes from 0 to 1.
+
+    `eta_seconds` estimates the time to completion, and `starts_in_seconds` the time until a pending job starts. A job is
+    `superseded` if a later run has taken it off its batch's list."""
+
+    id: str
+    state: str
+    progress: float
+    result: str | None
+    name: str | None
+    batch: str | None
+    eta_seconds: float | None = None
+    starts_in_seconds: float | None = None
+    paused: bool = False
+    client: str | None = None
+    hash: str = _DEFAULT_HASH
+    superseded: bool = False
+
+
+@dataclass(frozen=True)
+class Sender:
+    """A client that has more jobs to send to a batch: `files` in all, or 0 if unknown. If it has `stopped`, they are missing."""
+
+    client: str
+    source: str
+    files: int
+    stopped: bool
+
+
+@dataclass(frozen=True)
+class Batch:
+    """A batch, or one client's part of it. `state` is running, paused, sending, incomplete, done or cancelled.
+
+    `pending` counts all unfinished jobs, including the `paused` ones. `expired` counts results that nobody pulled in time.
+    `progress` goes from 0 to 1. `awaiting_retry` counts results that have failed at a consumer. Only that and `superseded`
+    include the jobs that a later run has taken off the list.
+    """
+
+    name: str
+    state: str
+    owners: tuple[str, ...]
+    total: int
+    pending: int
+    paused: int
+    completed: int
+    pulled: int
+    cancelled: int
+    expired: int
+    progress: float
+    eta_seconds: float | None
+    senders: tuple[Sender, ...] = ()
+    superseded: int = 0
+    awaiting_retry: int = 0
+
+
+@dataclass(frozen=True)
+class Change:
+    """The outcome of a bulk action: how many `jobs` it changed, or would change. If none, `detail` says why."""
+
+    jobs: int
+    detail: str
+    dry_run_id: str | None = None
