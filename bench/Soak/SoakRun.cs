@@ -131,7 +131,7 @@ internal sealed class SoakRun : IDisposable
         await DrainAsync();
     }
 
-    /// <summary>A short run may not have filled the queue. These jobs give way again as soon as they are cancelled.</summary>
+    /// <summary>A short run may not have filled the queue. These jobs can be evicted as soon as they are cancelled.</summary>
     private async Task ReachMemoryLimitAsync()
     {
         await _cancellations.PauseAsync();

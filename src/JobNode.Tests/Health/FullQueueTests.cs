@@ -13,7 +13,7 @@ using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Health;
 
-/// <summary>History gives way before new work is refused.</summary>
+/// <summary>History is evicted before new work is refused.</summary>
 [SystemTest]
 public sealed class FullQueueTests
 {

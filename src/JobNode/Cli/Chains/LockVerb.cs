@@ -75,8 +75,7 @@ internal static class LockVerb
                 ExitCode.Usage, "--cluster needs --progress-file FILE: without it, an interruption would lose all the work.");
         }
 
-        bool IsTyped(Option flag) => parsed.GetResult(flag) is { Implicit: false } && !parsed.IsFromVariable(flag);
-        if (!usesCluster && Array.Find(verb.Connection!.All, IsTyped) is { } unused)
+        if (!usesCluster && Array.Find(verb.Connection!.All, parsed.IsTyped) is { } unused)
         {
             throw new CliException(ExitCode.Usage, $"{unused.Name} needs --cluster.");
         }

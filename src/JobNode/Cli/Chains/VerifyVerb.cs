@@ -122,7 +122,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
     {
         foreach (Option flag in flags)
         {
-            if (parsed.GetResult(flag) is { Implicit: false } && !parsed.IsFromVariable(flag))
+            if (parsed.IsTyped(flag))
             {
                 throw new CliException(ExitCode.Usage, $"{flag.Name} {reason}.");
             }

@@ -82,7 +82,7 @@ internal static class StatusText
         parts.AddRange(WorkTables(jobs, clients ?? [], isSummary: false));
         if (status.Queue is { MemoryBytes: > 0, LastKnown: false })
         {
-            parts.AddRange([new Text(""), new Message($"memory  {DescribeMemory(status.Queue)}")]);
+            parts.AddRange([new Text(""), new Message($"memory  {DescribeRoom(status.Queue)}")]);
         }
 
         if (status.ClusterId is not null)
@@ -130,7 +130,7 @@ internal static class StatusText
 
         if (queue.HistorySeconds > 0 && queue.MemoryBytes > queue.RoomBytes / 2)
         {
-            yield return $"{(queue.RoomLimit == QueueRoom.OnDisk ? "Disk" : "Memory")}: {DescribeMemory(queue)}.";
+            yield return $"{(queue.RoomLimit == QueueRoom.OnDisk ? "Disk" : "Memory")}: {DescribeRoom(queue)}.";
         }
 
         if (queue.PausedWork is not null)
@@ -260,7 +260,7 @@ internal static class StatusText
             + $"{HumanFormat.Compact(status.IterationsPerSecond)}/s at full load";
     }
 
-    private static string DescribeMemory(QueueStatus queue)
+    private static string DescribeRoom(QueueStatus queue)
     {
         string used = HumanFormat.Percent(queue.MemoryBytes / (double)Math.Max(1, queue.RoomBytes ?? long.MaxValue));
         string history = queue.HistorySeconds > 0 ? $"; history reaches back {HumanFormat.Duration(queue.HistorySeconds)}" : "";

@@ -58,6 +58,9 @@ internal static class Terminal
 
         public bool IsFromVariable(Option flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
 
+        /// <summary>Whether a flag is on the command line, and comes from neither a default nor a variable.</summary>
+        public bool IsTyped(Option flag) => parsed.GetResult(flag) is { Implicit: false } && !parsed.IsFromVariable(flag);
+
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
         public void WriteNotice(string message)
         {

@@ -82,7 +82,9 @@ internal readonly record struct Run : ITableItem
     /// Whether a list can do without its collected results. A single file is a source of its own, which a script that sends each
     /// night's new files never repeats.
     /// </summary>
-    public bool IsDispensable => IsRepeated || this is { IsFinished: true, Files: 1, IsFolder: false };
+    public bool IsDispensable => IsRepeated || (IsFinished && IsSingleFile);
+
+    public bool IsSingleFile => Files == 1 && !IsFolder;
 
     public bool IsIdle => !HasSender && Jobs.Retained == 0;
 

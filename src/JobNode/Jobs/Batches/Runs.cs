@@ -208,7 +208,7 @@ internal sealed class Runs(BatchStore batches)
     /// <summary>Counts a single file as sending these wildcards again, since it may be all that one matches now.</summary>
     public void RepeatWildcards(RunSlot slot, IEnumerable<ulong> wildcards)
     {
-        if (this[slot] is { HasSentSource: true, Files: 1, IsFolder: false } run)
+        if (this[slot] is { HasSentSource: true, IsSingleFile: true } run)
         {
             foreach (ulong source in wildcards)
             {

@@ -149,7 +149,7 @@ internal sealed class AdmissionControl(
         return bytes > target + slack ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;
     }
 
-    /// <summary>Whether the next job may be refused, and no history can give way to it.</summary>
+    /// <summary>Whether the next job may be refused, and no history can be evicted for it.</summary>
     public bool IsFull(JobTables tables)
     {
         QueueRoom room = Room;

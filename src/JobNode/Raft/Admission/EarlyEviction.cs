@@ -6,7 +6,7 @@ using JobNode.Protocol;
 namespace JobNode.Raft.Admission;
 
 /// <summary>
-/// Chooses the history, the pulled and cancelled jobs, that gives way before its retention ends. It is called under the state
+/// Chooses the history, the pulled and cancelled jobs, that is evicted before its retention ends. It is called under the state
 /// lock.
 /// </summary>
 internal sealed class EarlyEviction(EntryClock clock)
@@ -64,7 +64,7 @@ internal sealed class EarlyEviction(EntryClock clock)
         SequenceQueue cancelled = tables.Queues.Cancelled;
         for (int left = Limits.MaxJobsPerCommand; cancelled.TryNext(_firstToBury, out ulong sequence, out int slot); left--)
         {
-            // The search is bounded, but later jobs may give way. So it ends with a command, and the next call goes on.
+            // The search is bounded, but later jobs may qualify. So it ends with a command, and the next call goes on.
             if (tables.MayBury(slot) || left == 0)
             {
                 uint max = CountToFree(tables, cancelled, sequence, bytes);

@@ -99,7 +99,7 @@ internal sealed record QueueRoom(
     public static bool HasFailedSnapshot(Member node) => IsLiveVoter(node) && node.HasSnapshotFailureSeconds;
 
     /// <summary>
-    /// Says in a report that no voter refuses jobs. One that the queue exceeds cannot tell that history would give way to them.
+    /// Says in a report that no voter refuses jobs. One that the queue exceeds cannot tell that an eviction would make room.
     /// </summary>
     public static void ClearMemoryShortage(Report report)
     {
