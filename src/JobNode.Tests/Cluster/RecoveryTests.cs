@@ -1,6 +1,5 @@
 using System.Net;
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Membership;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
