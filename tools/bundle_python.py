@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import collections
 import graphlib
+import symtable
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,26 +19,27 @@ class Module:
     docstring: str
     imports: list[ast.Import | ast.ImportFrom]
     code: str
-    names: list[str]
+    defined: list[str]
 
 
 def read(path: Path) -> Module:
     text = path.read_text(encoding="utf-8")
     tree = ast.parse(text)
-    imports = [node for node in tree.body if isinstance(node, (ast.Import, ast.ImportFrom))]
+    docstring = ast.get_docstring(tree, clean=False)
+    imports = [node for node in ast.walk(tree) if isinstance(node, (ast.Import, ast.ImportFrom))]
     head = tree.body[:1 + len(imports)]
-    if head[1:] != imports or any(name.asname for node in imports for name in node.names):
-        sys.exit(f"{path}: begin with a docstring and all imports, and import nothing under another name.")
+    if not docstring or head[1:] != imports:
+        sys.exit(f"{path}: begin with a docstring, and then have all imports. A function must not import.")
+    if not all(map(is_supported, imports)):
+        sys.exit(f"{path}: import from another module as in 'from .messages import _warn', and never with 'as'.")
     code = "\n".join(text.split("\n")[head[-1].end_lineno:]).strip("\n")
-    return Module(ast.get_docstring(tree, clean=False) or "", imports, code, list_names(tree))
+    symbols = symtable.symtable(text, str(path), "exec").get_symbols()
+    return Module(docstring, imports, code, [symbol.get_name() for symbol in symbols if symbol.is_assigned()])
 
 
-def list_names(tree: ast.Module) -> list[str]:
-    """The names that a module defines."""
-    targets = [target for node in tree.body if isinstance(node, ast.Assign) for target in node.targets]
-    targets += [node.target for node in tree.body if isinstance(node, ast.AnnAssign)]
-    definitions = [node.name for node in tree.body if isinstance(node, (ast.ClassDef, ast.FunctionDef))]
-    return definitions + [ast.unparse(target) for target in targets]
+def is_supported(node: ast.Import | ast.ImportFrom) -> bool:
+    is_unknown = isinstance(node, ast.ImportFrom) and node.level > 0 and not (FOLDER / f"{node.module}.py").exists()
+    return not is_unknown and not any(name.asname for name in node.names)
 
 
 def sort(modules: dict[str, Module]) -> list[str]:
@@ -65,13 +67,16 @@ def merge_imports(modules: list[Module]) -> str:
 
 def main() -> None:
     modules = {path.stem: read(path) for path in sorted(FOLDER.glob("*.py"))}
-    counts = collections.Counter(name for module in modules.values() for name in module.names)
+    imports = merge_imports(list(modules.values()))
+    counts = collections.Counter(name for module in modules.values() for name in module.defined)
+    counts.update(symtable.symtable(imports, "imports", "exec").get_identifiers())
     if clashes := [name for name, count in counts.items() if count > 1]:
-        sys.exit(f"One file has one namespace, but several modules define: {', '.join(clashes)}")
+        sys.exit(f"One file has one namespace, but several modules define or import: {', '.join(clashes)}")
 
     package = modules.pop("__init__")
-    parts = [f'{NOTICE}\n"""{package.docstring}"""\n\n{merge_imports(list(modules.values()))}\n\n{package.code}']
-    parts += [f"# ---- {name}.py: {modules[name].docstring} ----\n\n{modules[name].code}" for name in sort(modules)]
+    parts = [f'{NOTICE}\n"""{package.docstring}"""\n\n{imports}\n\n{package.code}']
+    for name in sort(modules):
+        parts.append(f"# ---- {name}.py: {modules[name].docstring.splitlines()[0]} ----\n\n{modules[name].code}")
     sys.stdout.buffer.write(("\n\n\n".join(parts) + "\n").encode())
 
 
