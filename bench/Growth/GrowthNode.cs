@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
+using JobNode.Client.Api;
 using JobNode.Harness;
 
 namespace JobNode.Bench.Growth;
@@ -46,7 +47,7 @@ internal sealed partial class GrowthNode(PublishedCluster cluster, GrowthState s
         {
             if (await cluster.ReadStatusAsync(cluster.Leader) is { Queue.Running: > 0, Nodes: var nodes })
             {
-                return new GrowthNode(cluster, state, nodes.Single(node => node.Role == "worker").Id);
+                return new GrowthNode(cluster, state, nodes.Single(node => !node.IsVoter).Id);
             }
 
             await Task.Delay(100, timeout.Token);

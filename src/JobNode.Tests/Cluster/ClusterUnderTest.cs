@@ -82,7 +82,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public HttpClient Http { get; } = new();
 
-    /// <summary>The exceptions of services that have failed unexpectedly.</summary>
+    /// <summary>Why nodes have restarted with their data, and the failures that they have survived.</summary>
     public ConcurrentQueue<Exception?> Failures { get; } = new();
 
     /// <summary>Called with a node before each of its syncs. May block, or fail the sync by throwing.</summary>
@@ -342,9 +342,25 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public static async Task UntilAsync(Func<Task<bool>> condition, Func<string> expectation)
     {
-        for (int left = 2400; !await condition(); left--)
+        for (int left = 2400; ; left--)
         {
-            Assert.True(left > 0, $"within two minutes: {expectation()}");
+            try
+            {
+                if (await condition())
+                {
+                    return;
+                }
+            }
+            catch (ObjectDisposedException) when (left > 0)
+            {
+                // A node is between two runs. If it never returns, the last attempt throws.
+            }
+
+            if (left == 0)
+            {
+                Assert.Fail($"within two minutes: {expectation()}");
+            }
+
             await RealTime.DelayAsync(PollInterval);
         }
     }
@@ -393,12 +409,18 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
                 Failures.Enqueue(failure);
             }
         }));
+        var lifetime = app.Services.GetRequiredService<NodeLifetime>();
         app.Lifetime.ApplicationStopping.Register(() =>
         {
+            if (_nodes[node] is not { Disk.HasPower: true } || lifetime is not { WillRestart: true, PendingRejoin: null })
+            {
+                return;
+            }
+
             // DotNext gives up for good if it asks a voter for a pre-vote just as that voter is removed. The node restarts, as
             // after any failure of a service, but this is the only one that tests must expect.
-            if (_nodes[node] is { Disk.HasPower: true } && NodeInstance.FindFailure(app.Services) is { } failure
-                && !IsPreVoteToRemovedVoter(failure))
+            Exception failure = NodeInstance.FindFailure(app.Services) ?? new InvalidOperationException(lifetime.Failure);
+            if (!IsPreVoteToRemovedVoter(failure))
             {
                 Failures.Enqueue(failure);
             }

@@ -30,12 +30,22 @@ internal static class Configurations
     /// <returns>Their IDs.</returns>
     public static async Task<List<string>> CompactAsync(this ClusterUnderTest cluster)
     {
-        int[] voters = [.. cluster.Running.Where(node => cluster.Get<VoterSet>(node).IsVoter)];
-        long last = voters.Max(node => cluster.Get<RaftLog>(node).LastIndex);
+        int[] voters = [];
+        long last = 0;
+        await ClusterUnderTest.UntilAsync(
+            () =>
+            {
+                voters = [.. cluster.Running.Where(node => cluster.Get<VoterSet>(node).IsVoter)];
+                last = voters.Max(node => cluster.Get<RaftLog>(node).LastIndex);
+                return true;
+            },
+            "no node is between two runs");
         List<string> ids = [];
 
         // A voter whose raft stops is restarted with a new log object, so the logs are looked up each time.
-        while (voters.Select(cluster.Get<RaftLog>).Any(log => log.LastIndex < last || log.FindTerm(last) is not null))
+        bool HasCompacted(int node) =>
+            voters.Contains(node) && cluster.Get<RaftLog>(node) is var log && log.LastIndex >= last && log.FindTerm(last) is null;
+        while (cluster.Inspect(HasCompacted).Count(hasCompacted => hasCompacted) < voters.Length)
         {
             Assert.True(ids.Count < 100 * EntriesPerSnapshot, $"the logs are compacted\n{cluster.Describe()}");
             ids.Add(await cluster.EnqueueAsync(cluster.Running.First(), body: $"{last} {ids.Count}"));

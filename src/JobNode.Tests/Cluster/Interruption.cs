@@ -76,7 +76,6 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         Assert.Empty(_acknowledged.Except(results.Select(job => job.Id)));
 
         // A repair would hide the fault that made it necessary.
-        Assert.DoesNotContain(_cluster.Running, _cluster.HasGivenUpData);
         Assert.DoesNotContain(Log.Lines, line => line.Text.Contains("had missed", StringComparison.Ordinal));
     }
 
@@ -171,9 +170,10 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         }
     }
 
-    /// <summary>A node recovers from the other faults by itself.</summary>
+    /// <summary>A node recovers from the other faults by itself, and must keep its data.</summary>
     private async Task RestorePowerAsync()
     {
+        Assert.DoesNotContain(_cluster.Running, _cluster.HasGivenUpData);
         foreach (int node in _cluster.Running.Where(node => !_cluster.DiskOf(node).HasPower))
         {
             await _cluster.CrashAsync(node);

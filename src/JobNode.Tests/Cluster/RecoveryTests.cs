@@ -1,5 +1,6 @@
 using System.Net;
 using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Client.Api;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
@@ -27,7 +28,7 @@ public sealed class RecoveryTests : IDisposable
             () => (leader = cluster.Leader()) >= 0 && leader != stuck, "another voter leads");
         string address = cluster.OptionsOf(leader).Listen.ToString();
         await ClusterUnderTest.UntilAsync(
-            async () => await cluster.StatusAsync(stuck) is { Node.Role: not "leader" } status && status.Leader == address,
+            async () => await cluster.StatusAsync(stuck) is { Node.IsLeader: false } status && status.Leader == address,
             () => "the old leader follows the new one");
         await cluster.EnqueueAsync(stuck);
         using (HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(stuck, "/jobs")))
@@ -70,7 +71,7 @@ public sealed class RecoveryTests : IDisposable
         await cluster.StopAsync(3 - lagging - leader);
         cluster.UseRealTimeouts();
         await ClusterUnderTest.UntilAsync(
-            async () => await cluster.StatusAsync(leader) is { Leader: null, Node.Role: "voter" },
+            async () => await cluster.StatusAsync(leader) is { Leader: null, Node.Role: Roles.Voter },
             () => "the leader knows that it lost its majority");
         using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(leader, "/jobs"));
         Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);

@@ -2,6 +2,7 @@ using System.Net;
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Client.Settings;
+using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Raft;
@@ -109,8 +110,10 @@ public sealed class UnreadableDataTests
         Assert.All(cluster.Running, node => Assert.True(cluster.Get<VoterSet>(node).IsEmpty));
     }
 
-    [Fact]
-    public async Task A_copy_of_a_running_voter_exits_and_the_original_stays()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_copy_of_a_running_voter_exits_and_the_original_stays(bool isCalledByOriginal)
     {
         await using ClusterUnderTest cluster = await StoppedClusterAsync();
         cluster.Wipe(1);
@@ -119,10 +122,19 @@ public sealed class UnreadableDataTests
         await cluster.EnqueueAsync(0);
         cluster.Clock.Skip(TimeSpan.FromMinutes(1));
 
-        string error = await cluster.RunUntilExitAsync(1);
+        string? error = isCalledByOriginal ? await GreetCopyAsync() : await cluster.RunUntilExitAsync(1);
 
         Assert.Contains("A node with the same data is running", error, StringComparison.Ordinal);
         await cluster.EnqueueAsync(0);
+
+        async Task<string?> GreetCopyAsync()
+        {
+            cluster.Network.CutOneWay(cluster.PortOf(1), cluster.PortOf(0));
+            cluster.Network.CutOneWay(cluster.PortOf(1), cluster.PortOf(2));
+            await cluster.StartAsync(1);
+            await cluster.Get<LeaderDiscovery>(0).GreetAsync($"{cluster.OptionsOf(1).ClusterListen}", default);
+            return await cluster.WaitForExitAsync(1);
+        }
     }
 
     [Fact]

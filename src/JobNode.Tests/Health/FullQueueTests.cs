@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Api.Status;
+using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
@@ -181,7 +182,7 @@ public sealed class FullQueueTests
         await UntilRefusedAsync(cluster, $"{cluster.OptionsOf(broken).Listen} could not write a snapshot");
 
         await cluster.SkipUntilAsync(
-            async () => (await cluster.StatusAsync(3)).Node is { Refusal: null, Role: not "worker" },
+            async () => (await cluster.StatusAsync(3)).Node is { Refusal: null, IsVoter: true },
             () => "the spare votes, and jobs are accepted again");
     }
 

@@ -79,16 +79,15 @@ public sealed class HealthTests
     }
 
     [Fact]
-    public async Task A_node_in_a_restart_loop_is_reported_by_the_other_nodes_too()
+    public async Task A_node_that_has_restarted_after_a_failure_is_reported_by_the_other_nodes_too()
     {
         await using ClusterUnderTest cluster = await StartAsync();
         cluster.Get<NodeLifetime>(1).Restart("the log failed: No space left on device");
         await cluster.UntilRestartedAsync(1);
-        foreach (int node in cluster.Running)
-        {
-            await WaitForVerdictAsync(
-                cluster, node, "One more failure stops", $"{cluster.OptionsOf(1).Listen} restarted after a failure");
-        }
+
+        // The finding lasts for twenty seconds.
+        await Task.WhenAll(cluster.Running.Select(node => WaitForVerdictAsync(
+            cluster, node, "One more failure stops", $"{cluster.OptionsOf(1).Listen} restarted after a failure")));
     }
 
     [Fact]

@@ -89,11 +89,12 @@ public sealed class RescueTests
         DataWatch watch = cluster.Get<DataWatch>(0);
         if (isStoppedFirst)
         {
-            // Callbacks run in reverse order, so this one comes before the shutdown.
+            // Callbacks run in reverse order, so this one holds up the shutdown, as a slow drain would.
             lifetime.Stopping.Register(() =>
             {
                 Assert.True(SpinWait.SpinUntil(() => watch.WasIntactAtStop, TimeSpan.FromMinutes(1)));
                 Directory.Move(data, $"{data}-gone");
+                Assert.True(SpinWait.SpinUntil(() => lifetime.HaltReason is not null, TimeSpan.FromMinutes(1)));
             });
         }
         else
@@ -104,11 +105,7 @@ public sealed class RescueTests
         lifetime.Stop("a test is over");
 
         Assert.Null(await cluster.WaitForExitAsync(0));
-        if (!isStoppedFirst)
-        {
-            Assert.Contains(backups == 0 ? "needs no backup" : "has saved", lifetime.HaltReason);
-        }
-
+        Assert.Contains(backups == 0 ? "needs no backup" : "has saved", lifetime.HaltReason);
         Assert.Equal(backups, Directory.GetFiles(Path.GetDirectoryName(data)!, "*.backup").Length);
     }
 

@@ -30,13 +30,20 @@ public sealed class MaintenanceTests
         Assert.Matches($"membership-refused.*'jobnode members remove ({id}|{dead})'", advice);
         Assert.False(cluster.Get<NodeLifetime>(1).Stopping.IsCancellationRequested);
 
-        // A plain drain can be undone, so it only warns. Nothing stops a node that runs in this process.
+        // A plain drain can be undone, so it only warns.
         using HttpResponseMessage drained = await cluster.Http.PostAsync(cluster.Api(1, "/drain"), null);
         Assert.Contains("is down too, so the cluster is unavailable", await drained.Content.ReadAsStringAsync());
+        Assert.Null(await cluster.WaitForExitAsync(1));
+        await cluster.StartAsync(1);
+        await cluster.EnqueueAsync(1);
+        await cluster.SkipUntilAsync(
+            () => Task.FromResult(cluster.Get<ClusterMonitor>(1).Report?.Members.Count(voter => voter.IsUnreachable) == 1),
+            () => "the leader misses the dead voter");
 
         (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{dead}"))).EnsureSuccessStatusCode();
         await UntilReportedAsync(report => report.Members is [{ IsUnreachable: false }, { IsUnreachable: false }]);
         (await LeaveAsync()).EnsureSuccessStatusCode();
+        Assert.Null(await cluster.WaitForExitAsync(1));
 
         Task<HttpResponseMessage> LeaveAsync() => cluster.Http.PostAsync(cluster.Api(1, "/drain?leave=true"), null);
 

@@ -122,7 +122,7 @@ public sealed class MembershipTests
 
         IReadOnlyList<MemberStatus> nodes = [];
         await ClusterUnderTest.UntilAsync(
-            async () => (nodes = (await cluster.StatusAsync(0)).Nodes).Any(node => node.Id == newId && node.Role != "worker"),
+            async () => (nodes = (await cluster.StatusAsync(0)).Nodes).Any(node => node.Id == newId && node.IsVoter),
             () => "the status shows the new voter");
         Assert.Equal(3, nodes.Count);
     }

@@ -73,9 +73,11 @@ public sealed class ReplacementTests
         (int leader, int broken, int other) = await StartThreeAsync(cluster);
         Inflict(cluster, broken, defect);
         await cluster.EnqueueAsync(leader);
+
+        // A voter whose writes fail keeps restarting, so it is connected only now and then.
+        bool IsStalled(NodeInfo node) => node.Stall > ReplaceAfter && (node.IsConnected || defect == Defect.FailingWrites);
         await cluster.SkipUntilAsync(
-            () => Task.FromResult(cluster.Inspect(node => cluster.Get<ClusterMonitor>(node).Nodes)
-                .Any(nodes => nodes.Any(node => node.IsConnected && node.Stall > ReplaceAfter))),
+            () => Task.FromResult(cluster.Inspect(node => cluster.Get<ClusterMonitor>(node).Nodes.Any(IsStalled)).Contains(true)),
             () => $"the voter has stalled\n{cluster.Describe()}");
         Assert.NotEqual(ClusterHealth.Well, (await cluster.StatusAsync(leader)).Verdict.Health);
 

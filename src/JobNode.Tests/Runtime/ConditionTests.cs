@@ -126,7 +126,7 @@ public sealed class ConditionTests
         await cluster.StartAsync();
 
         Assert.All(Enum.GetValues<WarningKind>(), kind =>
-            Assert.Throws<ArgumentException>(() => cluster.Get<NodeConditions>(0).AddWarning(kind, () => null)));
+            Assert.Throws<InvalidOperationException>(() => cluster.Get<NodeConditions>(0).AddWarning(kind, () => null)));
     }
 
     [Theory]

@@ -26,7 +26,7 @@ internal sealed class DiskBudget(
     public bool IsLow { get; private set; }
 
     /// <summary>Whether the disk is too full for new jobs, by this node's measurement or by the leader's.</summary>
-    public bool RefusesJobs => IsLow || monitor.Report?.FindMember(directory.NodeId) is { DiskLow: true };
+    public bool IsTooFull => IsLow || monitor.Report?.FindMember(directory.NodeId) is { DiskLow: true };
 
     public void DeclareFaults(NodeConditions conditions)
     {
@@ -62,7 +62,7 @@ internal sealed class DiskBudget(
         IsLow = !options.ComputeOnly && (space.IsBelowMinimum || isOutgrown);
     }
 
-    private string? FindShortage(string advice) => RefusesJobs ? $"{DescribeShortage()} {advice}" : null;
+    private string? FindShortage(string advice) => IsTooFull ? $"{DescribeShortage()} {advice}" : null;
 
     private string DescribeShortage()
     {

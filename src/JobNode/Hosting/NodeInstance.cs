@@ -50,13 +50,13 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
             WarnOfLeftovers();
         }
 
-        foreach (IFaultSource source in app.Services.GetServices<IFaultSource>())
-        {
-            source.DeclareFaults(Get<NodeConditions>());
-        }
-
         try
         {
+            foreach (IFaultSource source in app.Services.GetServices<IFaultSource>())
+            {
+                source.DeclareFaults(Get<NodeConditions>());
+            }
+
             await Get<RaftStartup>().ReadVotersAsync();
 
             // This opens both ports and starts all services at once. It ends when RaftStartup has read the log and started raft.

@@ -10,11 +10,10 @@ internal sealed class NodeConditions
     private static readonly ConditionKind[] Halting = KindsWith(traits => traits.IsHalted);
     private static readonly ConditionKind[] Refusing = KindsWith(traits => traits.Refuses != Refused.Nothing);
     private static readonly ConditionKind[] Warning = KindsWith(traits => traits.IsWarning);
+    private static readonly WarningKind[] WarningKinds = Enum.GetValues<WarningKind>();
 
     private readonly Func<string?>?[] _reasons = new Func<string?>?[ConditionTable.Kinds.Length];
-
-    /// <summary>Complete before any service starts, and only read afterwards.</summary>
-    private readonly SortedList<WarningKind, Func<IEnumerable<string>>> _warnings = [];
+    private readonly Func<IEnumerable<string>>?[] _warnings = new Func<IEnumerable<string>>?[WarningKinds.Length];
 
     public NodeConditions() => AddWarnings(WarningKind.Conditions, FindConditionWarnings);
 
@@ -31,25 +30,34 @@ internal sealed class NodeConditions
     public Condition? Refusal => FindFirst(Refusing);
 
     /// <summary>The current problems, each with its remedy. Beside a halt, the others would be symptoms.</summary>
-    public IReadOnlyList<string> Warnings => Halt is { } halt ? [halt.Reason] : FindWarnings();
+    public IReadOnlyList<string> Warnings => Halt is { } halt ? [halt.Reason] : [.. WarningKinds.SelectMany(FindWarnings)];
 
     public bool Has(ConditionKind kind) => FindReason(kind) is not null;
 
     /// <param name="kind">A kind that the caller owns.</param>
     /// <param name="reason">The problem and its remedy; null once it is over.</param>
-    public void Set(ConditionKind kind, string? reason) => Measure(kind, () => reason);
+    public void Set(ConditionKind kind, string? reason) => Volatile.Write(ref _reasons[(int)kind], () => reason);
 
     /// <summary>Derives a condition from other state whenever it is read, so that it is never stale.</summary>
     /// <param name="kind">A kind that the caller owns.</param>
     /// <param name="findReason">Returns null unless the kind applies. Any thread calls it, so it must not block.</param>
-    public void Measure(ConditionKind kind, Func<string?> findReason) => Volatile.Write(ref _reasons[(int)kind], findReason);
+    public void Measure(ConditionKind kind, Func<string?> findReason) => Claim(ref _reasons[(int)kind], findReason, kind);
 
     /// <param name="kind">A kind that the caller owns.</param>
     /// <param name="find">Returns the problem and its remedy, or null. Any thread calls it, so it must not block.</param>
     public void AddWarning(WarningKind kind, Func<string?> find) => AddWarnings(kind, () => find() is { } text ? [text] : []);
 
     /// <summary>Like <see cref="AddWarning"/>, for a kind that can apply several times.</summary>
-    public void AddWarnings(WarningKind kind, Func<IEnumerable<string>> find) => _warnings.Add(kind, find);
+    public void AddWarnings(WarningKind kind, Func<IEnumerable<string>> find) => Claim(ref _warnings[(int)kind], find, kind);
+
+    private static void Claim<T>(ref T? slot, T source, Enum kind)
+        where T : Delegate
+    {
+        if (Interlocked.CompareExchange(ref slot, source, null) is not null)
+        {
+            throw new InvalidOperationException($"{kind} already has an owner.");
+        }
+    }
 
     private static ConditionKind[] KindsWith(Func<ConditionTraits, bool> isMatch) =>
         Array.FindAll(ConditionTable.Kinds, kind => isMatch(ConditionTable.TraitsOf(kind)));
@@ -72,19 +80,10 @@ internal sealed class NodeConditions
         }
     }
 
-    private List<string> FindWarnings()
+    private IEnumerable<string> FindWarnings(WarningKind kind)
     {
-        List<string> warnings = [];
-        foreach ((WarningKind kind, Func<IEnumerable<string>> find) in _warnings)
-        {
-            bool isSymptom = kind == WarningKind.UnreachableVoter && warnings.Count > 0;
-            if (!isSymptom)
-            {
-                warnings.AddRange(find());
-            }
-        }
-
-        return warnings;
+        bool isSymptom = kind == WarningKind.UnreachableVoter && FindWarnings(WarningKind.AdvertiseConflict).Any();
+        return isSymptom ? [] : Volatile.Read(ref _warnings[(int)kind])?.Invoke() ?? [];
     }
 
     private Condition? FindFirst(ConditionKind[] kinds)

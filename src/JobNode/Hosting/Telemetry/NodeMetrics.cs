@@ -61,7 +61,7 @@ internal sealed class NodeMetrics : IDisposable
             () => (long)pool.Work.Iterations + cheapChains.Iterations,
             description: "Total number of iterations computed by this node");
         AddConditions(node.GetRequiredService<NodeConditions>(), disk, node.GetRequiredService<NodeLifetime>());
-        Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => disk.RefusesJobs ? 1 : 0);
+        Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => disk.IsTooFull ? 1 : 0);
         Gauges("certificate_expiry_timestamp_seconds", "Unix time at which each port's certificate or an issuer expires", () =>
             new[] { (Port: "api", End: certificates.ApiExpiry), (Port: "cluster", End: certificates.ClusterExpiry) }
                 .Where(port => port.End is not null)
@@ -154,7 +154,7 @@ internal sealed class NodeMetrics : IDisposable
         ]);
 
         // The series disk_low also covers a worker, whose full disk does not change its state.
-        bool IsActive(ConditionKind kind) => conditions.Has(kind) || (kind == ConditionKind.DiskLow && disk.RefusesJobs);
+        bool IsActive(ConditionKind kind) => conditions.Has(kind) || (kind == ConditionKind.DiskLow && disk.IsTooFull);
     }
 
     private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
