@@ -23,13 +23,12 @@ public sealed class RecoveryTests : IDisposable
         _ = Task.Run(() => cluster.Get<IRaftCluster>(stuck).ResignAsync(default).AsTask());
         cluster.UseRealTimeouts();
 
-        int leader = stuck;
+        // With real timeouts, the first winner may lose the next election.
         await ClusterUnderTest.UntilAsync(
-            () => (leader = cluster.Leader()) >= 0 && leader != stuck, "another voter leads");
-        string address = cluster.OptionsOf(leader).Listen.ToString();
-        await ClusterUnderTest.UntilAsync(
-            async () => await cluster.StatusAsync(stuck) is { Node.IsLeader: false } status && status.Leader == address,
-            () => "the old leader follows the new one");
+            async () => cluster.Leader() is >= 0 and int leader && leader != stuck
+                && await cluster.StatusAsync(stuck) is { Node.IsLeader: false } status
+                && status.Leader == $"{cluster.OptionsOf(leader).Listen}",
+            () => $"the old leader follows a new one\n{cluster.Describe()}");
         await cluster.EnqueueAsync(stuck);
         using (HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(stuck, "/jobs")))
         {
@@ -40,8 +39,8 @@ public sealed class RecoveryTests : IDisposable
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.Count(node => cluster.VotersOf(node).Length == 5) == 4,
             "two more nodes are promoted");
-        await cluster.StopAsync(leader);
-        await cluster.EnqueueAsync(3);
+        await cluster.StopAsync(await cluster.WaitForLeaderAsync());
+        await cluster.EnqueueAsync(cluster.Running.Last());
         _unblock.Set();
     }
 
