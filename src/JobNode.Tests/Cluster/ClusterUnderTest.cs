@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
 using System.Net.Sockets;
@@ -29,8 +28,8 @@ namespace JobNode.Tests.Cluster;
 
 /// <summary>
 /// Runs real nodes inside the test process. Each has a <see cref="SimulatedDisk"/>, so a power failure loses unsynced writes.
-/// They restart and exit by themselves, as in production. The cluster is <see cref="Calm"/> until the test calls
-/// <see cref="UseRealTimeouts"/>.
+/// They restart and exit by themselves, as in production, but the test must declare such <see cref="Incidents"/>. The cluster is
+/// <see cref="Calm"/> until the test calls <see cref="UseRealTimeouts"/>.
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
@@ -82,8 +81,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public HttpClient Http { get; } = new();
 
-    /// <summary>Why nodes have restarted with their data, and the failures that they have survived.</summary>
-    public ConcurrentQueue<Exception?> Failures { get; } = new();
+    public Incidents Incidents { get; } = new();
 
     /// <summary>Called with a node before each of its syncs. May block, or fail the sync by throwing.</summary>
     public Action<int, SyncRequest>? OnSync { get; set; }
@@ -185,17 +183,22 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         NodeUnderTest exiting = NodeAt(node);
         await SkipUntilAsync(() => Task.FromResult(exiting.HasExited), () => $"node {node} exits\n{Describe()}");
         await StopAsync(node);
+        Incidents.AcceptLatest(node);
         return exiting.Error;
     }
 
     /// <summary>Waits until a node has restarted by itself, and serves requests again.</summary>
-    public Task UntilRestartedAsync(int node) => UntilAsync(
-        () =>
-        {
-            AssertNoneHasExited();
-            return NodeAt(node).HasRestarted;
-        },
-        () => $"node {node} restarts\n{Describe()}");
+    public async Task UntilRestartedAsync(int node)
+    {
+        await UntilAsync(
+            () =>
+            {
+                AssertNoneHasExited();
+                return NodeAt(node).HasRestarted;
+            },
+            () => $"node {node} restarts\n{Describe()}");
+        Incidents.AcceptLatest(node);
+    }
 
     public async Task StopAsync(int node)
     {
@@ -384,6 +387,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Http.Dispose();
         await Task.WhenAll(Running.ToArray().Select(StopAsync));
         Directory.Delete(_root, recursive: true);
+        Incidents.AssertAllDeclared();
     }
 
     private async Task<NodeUnderTest> LaunchAsync(int node)
@@ -392,7 +396,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Log.Note($"starts node {node} at {options.Listen}, cluster port {PortOf(node)}");
         var directory = new DataDirectory(options.DataDirectory);
         var disk = new SimulatedDisk(directory.Root) { OnSync = sync => OnSync?.Invoke(node, sync) };
-        NodeUnderTest launched = _nodes[node] = new NodeUnderTest(directory, disk, () => CreateApp(node, options, directory));
+        var launched = new NodeUnderTest(
+            directory, disk, () => CreateApp(node, options, directory), incident => Incidents.Add(node, incident));
+        _nodes[node] = launched;
         await launched.StartAsync();
         return launched;
     }
@@ -406,32 +412,11 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         {
             if (_nodes[node] is { Disk.HasPower: true })
             {
-                Failures.Enqueue(failure);
+                Incidents.Add(node, $"has failed a background check: {failure}");
             }
         }));
-        var lifetime = app.Services.GetRequiredService<NodeLifetime>();
-        app.Lifetime.ApplicationStopping.Register(() =>
-        {
-            if (_nodes[node] is not { Disk.HasPower: true } || lifetime is not { WillRestart: true, PendingRejoin: null })
-            {
-                return;
-            }
-
-            // DotNext gives up for good if it asks a voter for a pre-vote just as that voter is removed. The node restarts, as
-            // after any failure of a service, but this is the only one that tests must expect.
-            Exception failure = NodeInstance.FindFailure(app.Services) ?? new InvalidOperationException(lifetime.Failure);
-            if (!IsPreVoteToRemovedVoter(failure))
-            {
-                Failures.Enqueue(failure);
-            }
-        });
         return app;
     }
-
-    /// <summary>The disposed object is the voter's HTTP client or any of its handlers, depending on the timing.</summary>
-    private static bool IsPreVoteToRemovedVoter(Exception failure) =>
-        failure.GetBaseException() is ObjectDisposedException { StackTrace: { } stack }
-        && stack.Contains("PreVoteAsync", StringComparison.Ordinal);
 
     private NodeUnderTest NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");
 

@@ -121,6 +121,8 @@ internal sealed class Interruption(MembershipChange change, Step? target, StepFa
         }
         else if (isTarget || Interlocked.CompareExchange(ref _failingNode, -1, node) == node)
         {
+            // The log's failure may reach any service first, in the words of DotNext.
+            _cluster.Incidents.Allow("has restarted", node);
             throw new SyncFailedException(sync.Path, error: 5);
         }
     }

@@ -126,6 +126,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
     public async Task A_new_node_at_the_address_of_a_voter_that_moved_does_not_answer_for_it()
     {
         await using var cluster = new ClusterUnderTest(4);
+        cluster.Incidents.Allow(Incidents.Removed, node: 1);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
 
         await cluster.StopAsync(1);
@@ -207,6 +208,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
     {
         await using var cluster = new ClusterUnderTest(
             5, adapt: (options, _) => options with { ReplaceAfter = TimeSpan.FromSeconds(2) });
+        cluster.Incidents.Allow(Incidents.Removed);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
 
         await cluster.StartAsync(3);

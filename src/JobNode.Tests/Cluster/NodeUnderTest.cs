@@ -11,7 +11,9 @@ namespace JobNode.Tests.Cluster;
 /// <param name="directory">It is unlocked when the node exits.</param>
 /// <param name="disk">The directory's disk.</param>
 /// <param name="createApp">Builds the application for each run.</param>
-internal sealed class NodeUnderTest(DataDirectory directory, SimulatedDisk disk, Func<WebApplication> createApp) : IDisposable
+/// <param name="onIncident">Hears of each restart or exit that the test has not caused by a kill or a power failure.</param>
+internal sealed class NodeUnderTest(
+    DataDirectory directory, SimulatedDisk disk, Func<WebApplication> createApp, Action<string> onIncident) : IDisposable
 {
     private const string Killed = "the test has stopped it";
 
@@ -87,6 +89,11 @@ internal sealed class NodeUnderTest(DataDirectory directory, SimulatedDisk disk,
         catch (IOException error)
         {
             Error = error.Message == Killed ? null : error.Message;
+            if (_runs.LastOrDefault()?.Lifetime.FatalError is null)
+            {
+                // No service has ended the run, but a check before or after it.
+                Report($"has exited: {Error}");
+            }
         }
         catch (Exception error)
         {
@@ -100,6 +107,7 @@ internal sealed class NodeUnderTest(DataDirectory directory, SimulatedDisk disk,
     {
         WebApplication app = createApp();
         var run = new Run(app.Services, app.Services.GetRequiredService<NodeLifetime>(), app.Lifetime.ApplicationStarted);
+        run.Lifetime.Stopping.Register(() => OnStopping(run));
         using Lock.Scope scope = _lock.EnterScope();
         _runs = [.. _runs, run];
         if (_isKilled)
@@ -109,6 +117,38 @@ internal sealed class NodeUnderTest(DataDirectory directory, SimulatedDisk disk,
 
         return app;
     }
+
+    private void OnStopping(Run run)
+    {
+        NodeLifetime lifetime = run.Lifetime;
+        if (!lifetime.WillRestart)
+        {
+            Report($"has exited: {lifetime.FatalError ?? Incidents.ShutDown}");
+            return;
+        }
+
+        Exception? failure = lifetime.PendingRejoin is null ? NodeInstance.FindFailure(run.Services) : null;
+        if (!IsPreVoteToRemovedVoter(failure))
+        {
+            Report($"has restarted: {lifetime.PendingRejoin?.Reason ?? lifetime.Failure} {failure}");
+        }
+    }
+
+    private void Report(string incident)
+    {
+        if (!_isKilled && disk.HasPower)
+        {
+            onIncident(incident);
+        }
+    }
+
+    /// <summary>
+    /// DotNext gives up for good if it asks a voter for a pre-vote just as that voter is removed, so any test that removes one
+    /// may see this restart. The disposed object is the voter's HTTP client or any of its handlers, depending on the timing.
+    /// </summary>
+    private static bool IsPreVoteToRemovedVoter(Exception? failure) =>
+        failure?.GetBaseException() is ObjectDisposedException { StackTrace: { } stack }
+        && stack.Contains("PreVoteAsync", StringComparison.Ordinal);
 
     private sealed record Run(IServiceProvider Services, NodeLifetime Lifetime, CancellationToken Started);
 }

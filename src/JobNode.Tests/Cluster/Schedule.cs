@@ -73,6 +73,7 @@ internal sealed class Schedule : IAsyncDisposable
     public async Task RunAsync()
     {
         _cluster.UseRealTimeouts();
+        _cluster.Incidents.Allow(Incidents.Removed);
         await _cluster.StartAsync();
         await _cluster.WaitForLeaderAsync();
         await (_removals?.CloseClusterAsync() ?? Task.CompletedTask);
@@ -111,8 +112,7 @@ internal sealed class Schedule : IAsyncDisposable
         Assert.Equal(_pulled.DistinctBy(job => job.Result).Count(), _pulled.Count);
         string[] lost = [.. _accepted.Except(_pulled.Select(job => job.Id))];
         Assert.True(lost.Length == 0, $"{lost.Length} of {_accepted.Count} accepted jobs are lost");
-        Assert.Empty(_cluster.Failures);
-        _cluster.AssertNoneHasExited();
+        _cluster.Incidents.AssertAllDeclared();
     }
 
     public async ValueTask DisposeAsync()

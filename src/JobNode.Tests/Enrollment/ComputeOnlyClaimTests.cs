@@ -37,7 +37,6 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
         }
 
         Assert.False(Nodes.Get<NodeLifetime>(Follower).Stopping.IsCancellationRequested);
-        Assert.Empty(Nodes.Failures);
     }
 
     [Fact]
@@ -95,7 +94,6 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
             await Assert.ThrowsAsync<RpcException>(() => proposals.ResponseStream.MoveNext(default));
         }
 
-        Assert.Empty(Nodes.Failures);
     }
 
     [Fact]

@@ -85,6 +85,7 @@ public sealed class CurrentConfigTests : IAsyncDisposable
             Assert.Equal(HttpStatusCode.OK, await SendAsync(HttpMethod.Get, path, known));
         }
 
+        _cluster.Incidents.Allow(Incidents.ShutDown, node: 1);
         Assert.Equal(HttpStatusCode.OK, await SendAsync(HttpMethod.Post, "/drain", known));
     }
 

@@ -96,6 +96,7 @@ public sealed class SecureClusterTests
     public async Task A_removed_node_is_cut_off_says_so_and_returns_only_with_an_invitation()
     {
         await using SecureCluster cluster = await StartAsync(voters: 3);
+        cluster.Nodes.Incidents.Allow(Incidents.Removed);
         await cluster.UntilPrintedAsync("status", "All is well");
         int leader = await cluster.Nodes.WaitForLeaderAsync();
         int removed = leader == 1 ? 2 : 1;

@@ -168,6 +168,7 @@ public sealed class FullQueueTests
             EntriesPerSnapshot = 20,
             ReplaceAfter = TimeSpan.FromSeconds(10),
         });
+        cluster.Incidents.Allow(Incidents.Removed);
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
         int leader = await cluster.WaitForLeaderAsync();

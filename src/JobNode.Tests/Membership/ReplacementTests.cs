@@ -71,6 +71,8 @@ public sealed class ReplacementTests
         Needs.Unix();
         await using ClusterUnderTest cluster = Create(4);
         (int leader, int broken, int other) = await StartThreeAsync(cluster);
+        cluster.Incidents.Allow(Incidents.Removed, broken);
+        cluster.Incidents.Allow("No space left on device", broken);
         Inflict(cluster, broken, defect);
         await cluster.EnqueueAsync(leader);
 

@@ -51,6 +51,7 @@ public sealed class RollingRestartTests
     public async Task After_two_of_five_voters_have_shut_down_the_rest_tolerate_another_failure()
     {
         await using var cluster = new ClusterUnderTest(5);
+        cluster.Incidents.Allow(Incidents.Removed);
         await cluster.StartAsync();
         await cluster.UntilVotersAsync(0, 1, 2, 3, 4);
         int leader = await cluster.WaitForLeaderAsync();

@@ -115,6 +115,7 @@ public sealed class LeadershipTests : IDisposable
     public async Task The_read_barrier_fails_on_a_leader_whose_log_has_failed()
     {
         await using var cluster = new ClusterUnderTest(1);
+        cluster.Incidents.Allow("The disk has failed.");
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
         RaftNode raft = cluster.Get<RaftNode>(0);

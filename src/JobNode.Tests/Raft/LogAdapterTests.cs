@@ -17,7 +17,7 @@ public sealed class LogAdapterTests : IDisposable
     private string DataPath => Path.Combine(_root, "node");
 
     [Fact]
-    public async Task Entries_acknowledged_to_the_leader_survive_a_power_failure()
+    public async Task Entries_are_in_the_files_before_they_are_acknowledged_to_the_leader()
     {
         await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         for (int index = 1; index <= 20; index++)
