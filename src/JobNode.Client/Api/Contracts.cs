@@ -326,6 +326,7 @@ internal sealed record QueueStatus(
 /// <param name="SetAside">The folders with earlier data in its data directory, or null if there are none.</param>
 /// <param name="Name">What messages call it: its API address, or its cluster address if the other is unknown or could mean
 /// another node. Nodes before 0.29 omit this.</param>
+/// <param name="OnLoopback">True if other nodes cannot reach it, because its cluster port is on loopback.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -352,7 +353,8 @@ internal sealed record MemberStatus(
     bool Stalled = false,
     string? CannotVote = null,
     IReadOnlyList<string>? SetAside = null,
-    string? Name = null) : IHasRole;
+    string? Name = null,
+    bool OnLoopback = false) : IHasRole;
 
 /// <summary>The response to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>

@@ -24,8 +24,31 @@ public sealed class VerdictTests
     public void A_cluster_that_lacks_a_voter_although_it_has_a_worker_is_not_well() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c", "worker")),
         ClusterHealth.Concern,
-        "Needs attention. No jobs to do. The cluster is available. The cluster has 2 voters, and should have 3. A node becomes a "
-        + "voter once it has copied the jobs. If this lasts, the leader's log says why.");
+        "Needs attention. No jobs to do. The cluster is available. The loss of either voter stops the cluster. The cluster has 2 "
+        + "voters, and should have 3. A node becomes a voter once it has copied the jobs. If this lasts, the leader's log says "
+        + "why.");
+
+    [Fact]
+    public void Two_voters_are_well_but_are_told_that_neither_may_fail()
+    {
+        const string Pair = "All is well. No jobs to do. 2 nodes. The loss of either voter stops the cluster.";
+        ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"));
+
+        AssertVerdict(status, ClusterHealth.Well, Pair);
+        AssertVerdict(status with { AbsentPeers = ["c:5001"] }, ClusterHealth.Well, $"{Pair} c:5001 in --peers is absent.");
+    }
+
+    [Theory]
+    [InlineData("voter")]
+    [InlineData("worker")]
+    public void A_cluster_port_on_loopback_hides_its_symptoms(string role)
+    {
+        MemberStatus node = role == "voter" ? Node("c") with { EntriesBehind = 9 } : Node("c", role) with { CannotVote = "No." };
+
+        ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"), node with { OnLoopback = true, Warnings = ["Cause."] });
+
+        Assert.Equal(["c: Cause."], status.Verdict.Findings);
+    }
 
     [Fact]
     public void A_node_that_is_too_old_for_this_version_is_named() => AssertVerdict(
@@ -139,7 +162,8 @@ public sealed class VerdictTests
     public void A_busy_CPU_is_not_urgent_even_without_a_voter_to_spare() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b") with { Warnings = ["The CPU is busy."] }),
         ClusterHealth.Concern,
-        "Needs attention. No jobs to do. The cluster is available. b: The CPU is busy.");
+        "Needs attention. No jobs to do. The cluster is available. The loss of either voter stops the cluster. "
+        + "b: The CPU is busy.");
 
     [Fact]
     public void Without_one_voter_of_five_there_is_a_margin() => AssertVerdict(
@@ -265,6 +289,7 @@ public sealed class VerdictTests
         using var text = new StringWriter();
         ClusterStatus status = StatusOf(
             Node("192.168.100.100:5000", "leader"),
+            Node("192.168.100.102:5000"),
             Node("192.168.100.101:5000") with { Quarantine = "two [red]results[/] were wrong" });
         JobView job = new(
             "0198c0de-0000-7000-8000-000000000000", "running", 10_000_000, 5_000_000, 0.5, 90, 0, "", null, null);

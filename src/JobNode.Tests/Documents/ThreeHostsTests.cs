@@ -15,4 +15,13 @@ public sealed class ThreeHostsTests
 
         Assert.Contains("all 5 results are correct", await Shell.RunAsync("bash scripts/three-hosts.sh"));
     }
+
+    [Fact]
+    public async Task One_node_grows_to_three_with_TLS_as_the_manual_says_and_keeps_every_result()
+    {
+        Needs.Namespaces("--net", "--mount", "--pid", "--mount-proc", "--fork");
+        Needs.Binary();
+
+        Assert.Contains("all 15 results are correct", await Shell.RunAsync("bash scripts/growing.sh"));
+    }
 }

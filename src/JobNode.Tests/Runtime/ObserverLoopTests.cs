@@ -13,8 +13,9 @@ public sealed class ObserverLoopTests : IDisposable
     /// <summary>These only observe or advise, so they run in the <see cref="ObserverLoop"/>.</summary>
     private static readonly string[] Observers =
     [
-        "AdvertiseConflict", "CertificateRenewal", "DataWatch", "DiskBudget", "EventHistorySync", "EventLog", "InterfaceWatch",
-        "MoveVerifier", "NodeHealth", "NodeSearch", "ReachabilityCheck", "RequestThreads", "RivalClusters",
+        "AbsentPeers", "AdvertiseConflict", "CertificateRenewal", "DataWatch", "DiskBudget", "EventHistorySync", "EventLog",
+        "InterfaceWatch", "LoopbackCheck", "MoveVerifier", "NodeHealth", "NodeSearch", "ReachabilityCheck", "RequestThreads",
+        "RivalClusters",
     ];
 
     /// <summary>Without these, a node cannot work, or its readiness would be untrue. So their failure restarts it.</summary>

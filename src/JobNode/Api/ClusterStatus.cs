@@ -25,6 +25,8 @@ namespace JobNode.Api;
 /// <param name="ClusterId">The ID of this node's cluster, which its backups name too; null until it has joined one.</param>
 /// <param name="Differences">The settings on which the nodes disagree; null if there are none.</param>
 /// <param name="LastQuarantineAt">When a node was last quarantined, even if it has left since; null if all are released.</param>
+/// <param name="AbsentPeers">While there are fewer than three voters, the addresses in their <c>--peers</c> that belong to no
+/// member; null if there are none.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -43,7 +45,8 @@ internal sealed record ClusterStatus(
     double FedShare = 0,
     string? ClusterId = null,
     IReadOnlyList<SettingDifference>? Differences = null,
-    string? LastQuarantineAt = null)
+    string? LastQuarantineAt = null,
+    IReadOnlyList<string>? AbsentPeers = null)
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);

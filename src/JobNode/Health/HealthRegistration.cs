@@ -9,6 +9,7 @@ internal static class HealthRegistration
         .AddHostedSingleton<DiskBudget>()
         .AddSingleton<StallReporter>()
         .AddSingleton<NodeDescription>()
+        .AddSingleton<NetworkDescription>()
         .AddSingleton<ReplicaDescription>()
         .AddSingleton<SettingsDescription>()
         .AddSingleton<Rescue>()

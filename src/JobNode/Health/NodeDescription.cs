@@ -3,19 +3,18 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
-using JobNode.Transport;
 
 namespace JobNode.Health;
 
 /// <summary>What this node says about itself, in its heartbeats and in its status.</summary>
 internal sealed class NodeDescription(
     DataDirectory directory,
-    OwnAddresses self,
     NodeOptions options,
     NodeLifetime lifetime,
     NodeConditions conditions,
     DiskBudget disk,
     MemoryBudget memory,
+    NetworkDescription network,
     ReplicaDescription replica,
     SettingsDescription settings)
 {
@@ -25,8 +24,6 @@ internal sealed class NodeDescription(
         {
             Id = directory.NodeId,
             VoterName = directory.VoterName!.ToString(),
-            Address = self.Cluster,
-            ApiAddress = self.Api,
             Zone = options.Zone,
             Version = BuildInfo.Version,
             Protocol = LogProtocol.Current,
@@ -43,6 +40,7 @@ internal sealed class NodeDescription(
             MemoryLimit = memory.Limit,
             QueueRoom = memory.Room,
         };
+        network.AddTo(member);
         replica.AddTo(member);
         settings.AddTo(member);
         return member;

@@ -1,3 +1,4 @@
+using JobNode.Jobs;
 using JobNode.Platform;
 using JobNode.Raft.Applying;
 using JobNode.Settings;
@@ -23,9 +24,8 @@ internal sealed class Rescue(ReplicatedJobs jobs, ClusterIdentity cluster, NodeO
     /// <summary>Why the last attempt has failed, or null.</summary>
     public string? Failure { get; private set; }
 
-    /// <summary>False if the node has no jobs, tokens or settings. A new cluster would lack nothing then.</summary>
-    public bool HasAnythingToSave => jobs.Read(tables => tables.Jobs.Count > 0 || tables.Pauses.All.Count > 0
-        || tables.Config.Current is { Tokens.Count: > 0 } or { Settings.Count: > 0 });
+    /// <summary>A backup has no keys, so it cannot save a CA or its invitations.</summary>
+    public bool HasAnythingToSave => (jobs.Read(tables => tables.Holdings) & ~Holdings.Authority) != Holdings.None;
 
     public bool IsDue => Failure is null || time.GetElapsedTime(_attemptedAt) >= RetryDelay;
 

@@ -7,8 +7,7 @@ using JobNode.Settings;
 namespace JobNode.Health;
 
 /// <summary>Describes this node's flags and credentials, which the leader compares (<see cref="SettingsCheck"/>).</summary>
-internal sealed class SettingsDescription(
-    NodeOptions options, EffectiveSettings settings, CredentialStatus credentials, PeerAuthFailures authFailures)
+internal sealed class SettingsDescription(NodeOptions options, EffectiveSettings settings, CredentialStatus credentials)
 {
     private readonly SettingValue[] _flags =
     [
@@ -20,6 +19,5 @@ internal sealed class SettingsDescription(
     {
         member.Settings = new NodeSettings { Values = { _flags, credentials.Values } }.ToByteString();
         member.OverruledFlags.Add(settings.Overruled.Select(setting => setting.Flag));
-        member.AuthFailures.Add(authFailures.Current);
     }
 }

@@ -2,7 +2,6 @@ using JobNode.Health;
 using JobNode.Hosting.Legacy;
 using JobNode.Jobs;
 using JobNode.Membership;
-using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Security.Enrollment;
@@ -121,10 +120,7 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
     public async Task PrepareRestartAsync()
     {
         bool hasSavedBackup = Get<Rescue>().Saved is not null;
-
-        // Only now is it certain that no job has arrived since the request.
-        bool hasJobs = Get<ReplicatedJobs>().Read(tables => tables.Jobs.Count > 0);
-        if (Lifetime.PendingRejoin is { } rejoin && !(rejoin.IsEmpty && hasJobs))
+        if (Lifetime.PendingRejoin is { } rejoin && rejoin.IsStillSafe())
         {
             // Windows cannot move a directory with open files.
             await app.DisposeAsync();
@@ -182,7 +178,7 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
         {
             try
             {
-                _directory.StartOver(rejoin.Reason, rejoin.KnownVoters, keepsLog: !rejoin.IsEmpty);
+                _directory.StartOver(rejoin.Reason, rejoin.KnownVoters, rejoin.KeepsLog);
                 return;
             }
             catch (IOException error)

@@ -30,6 +30,20 @@ internal sealed class ConfigStore
 
     public bool IsEmpty => Checksum == 0;
 
+    public Holdings Holdings
+    {
+        get
+        {
+            ClusterConfig config = Current;
+            bool hasAuthority = !config.Authority.IsEmpty || config.Invitations.Count > 0 || config.Nodes.Count > 0;
+            bool hasOnlyRequirement = config is { RequiresTokens: true, Tokens.Count: 0 } && !hasAuthority;
+            return (config.Tokens.Count > 0 ? Holdings.Tokens : Holdings.None)
+                | (hasOnlyRequirement ? Holdings.TokenRequirement : Holdings.None)
+                | (config.Settings.Count > 0 ? Holdings.Settings : Holdings.None)
+                | (hasAuthority ? Holdings.Authority : Holdings.None);
+        }
+    }
+
     public static UInt128 ChecksumOf(ClusterConfig config) =>
         config.ToByteArray() is { Length: > 0 } bytes ? XxHash128.HashToUInt128(bytes) : 0;
 

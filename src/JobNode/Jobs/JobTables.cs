@@ -87,6 +87,14 @@ internal sealed class JobTables
     /// <summary>The time since the oldest pull or cancellation that is still retained; 0 if there is none.</summary>
     public long HistoryMs => LastTimeMs - Math.Min(OldestPullMs ?? LastTimeMs, OldestCancellationMs ?? LastTimeMs);
 
+    public Holdings Holdings => Config.Holdings
+        | (Jobs.Count > 0 ? Holdings.Jobs : Holdings.None)
+        | (Pauses.All.Count > 0 ? Holdings.Pauses : Holdings.None);
+
+    /// <summary>This stays true once all jobs have expired.</summary>
+    public bool HasEverHadJobs =>
+        Jobs.Count > 0 || Queues.Completed.Next > 0 || Queues.Pulled.Next > 0 || Queues.Cancelled.Next > 0;
+
     /// <summary>The indexes of all queues that are part of the state.</summary>
     public IEnumerable<int> UsedQueues => Queues.Pending.Used.Concat(UsedSharedQueues);
 

@@ -1,8 +1,6 @@
-using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
-using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -11,8 +9,7 @@ namespace JobNode.Membership;
 
 /// <summary>Selects the members of a new cluster from <c>--peers</c>, and explains what is blocking its bootstrap.</summary>
 internal sealed class Bootstrap(
-    ClusterNetwork network,
-    PeerAuthFailures authFailures,
+    PeerDiagnosis diagnosis,
     AddressBook addresses,
     ClusterIdentity identity,
     DataDirectory directory,
@@ -106,24 +103,10 @@ internal sealed class Bootstrap(
     private async Task<string?> DescribeUnreachableAsync(string[] others, GreetReply?[] replies, CancellationToken token)
     {
         string[] unreachable = [.. others.Where((_, i) => replies[i] is null)];
-        Dictionary<string, string> rejected = authFailures.Current;
-        foreach (string address in unreachable)
-        {
-            if (rejected.TryGetValue(address, out string? rejection))
-            {
-                return $"Cannot connect to {address}: {rejection}";
-            }
-
-            if (await network.IsApiPortAsync(address, token))
-            {
-                return $"--peers names {address}, which is the API port of a node. Use its cluster port instead "
-                    + $"({HostPort.DefaultClusterPort} by default).";
-            }
-        }
-
         string[] needed = [.. self.Peers.Take(RaftSettings.BootstrapVoters).Where(unreachable.Contains)];
-        return $"Waiting for {HumanFormat.List(needed.Length > 0 ? needed : unreachable)} to form a cluster. "
-            + "Start jobnode there with the same --peers. If it is running, open its cluster port to this node.";
+        string awaited = HumanFormat.List(needed.Length > 0 ? needed : unreachable);
+        return await diagnosis.FindCauseAsync(unreachable, token)
+            ?? $"Waiting for {awaited} to form a cluster. {PeerDiagnosis.StartThem}";
     }
 
     /// <summary>Blocks the bootstrap if any peer has data: a new cluster must never replace an existing one.</summary>

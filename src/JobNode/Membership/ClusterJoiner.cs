@@ -23,6 +23,7 @@ internal sealed partial class ClusterJoiner(
     QuorumWatch quorum,
     DataDirectory directory,
     OwnAddresses self,
+    NodeLifetime lifetime,
     TimeProvider time,
     ILogger<ClusterJoiner> logger) : BackgroundService, IFaultSource
 {
@@ -73,24 +74,32 @@ internal sealed partial class ClusterJoiner(
         }
 
         _blocker = null;
-        await JoinAsync(stoppingToken);
+        if (await JoinAsync(stoppingToken) is { } rejoin)
+        {
+            // This node must not announce the cluster that it abandons: a peer would adopt its ID, and wait for it for ever.
+            lifetime.Rejoin(rejoin);
+            return;
+        }
+
         singleNode.MarkPeersProbed();
         await quorum.WatchAsync(stoppingToken);
     }
 
-    private async Task JoinAsync(CancellationToken token)
+    /// <returns>The restart with which this node gives up its own cluster; null if it stays.</returns>
+    private async Task<Rejoin?> JoinAsync(CancellationToken token)
     {
         if (voters.Count > 1 || (voters.IsVoter && !self.HasPeers))
         {
-            return;
+            return null;
         }
 
         string[] others = [.. self.Peers.Where(peer => peer != self.Cluster)];
         if (voters.IsVoter)
         {
-            await singleNode.JoinAsync(others, token);
+            return await singleNode.JoinAsync(others, token);
         }
-        else if (directory.BootstrapIds.Contains(directory.NodeId))
+
+        if (directory.BootstrapIds.Contains(directory.NodeId))
         {
             await BootstrapAsync(directory.BootstrapIds);
         }
@@ -98,6 +107,8 @@ internal sealed partial class ClusterJoiner(
         {
             await JoinOrBootstrapAsync([.. others.Union(addresses.LastVoterAddresses).Except([self.Cluster])], token);
         }
+
+        return null;
     }
 
     /// <summary>Bootstraps a cluster with other empty nodes, or returns once an existing cluster has a leader, which takes care

@@ -11,6 +11,7 @@ internal sealed class GreetingHandler(
     DuplicateDetector duplicates,
     SingleNodeJoiner singleNode,
     Bootstrap bootstrap,
+    LoopbackCheck loopback,
     QuorumWatch quorum,
     VoterSet voters,
     RaftLog log,
@@ -23,6 +24,7 @@ internal sealed class GreetingHandler(
 {
     public async Task<GreetReply> HandleAsync(GreetRequest request)
     {
+        loopback.OnGreeted(request);
         string? duplicate = await duplicates.CheckAsync(request);
         bool isAlone = voters.IsSoleVoter;
         string? leader = singleNode.FindLeaderToAnnounce(isAlone);
@@ -50,7 +52,7 @@ internal sealed class GreetingHandler(
             LastIndex = lastIndex,
             LastTerm = lastTerm,
             IsHalted = condition.Traits.IsHalted,
-            HasNoJobs = monitor.Report is { Pending: 0, Running: 0, Completed: 0, Pulled: 0 },
+            HasNoJobs = monitor.Report is { HoldsNothing: true },
         };
     }
 }

@@ -176,9 +176,14 @@ internal sealed class LivenessTracker(
     private string? FindAddressProblem(
         Member node, bool isStalled, IReadOnlyDictionary<(string Id, string Address), string> probed)
     {
+        if (node.IsOnLoopback())
+        {
+            return null;
+        }
+
         if (probed.TryGetValue((node.Id, node.Address), out string? problem))
         {
-            return problem;
+            return node.LoopbackProblem.Length > 0 ? node.LoopbackProblem : problem;
         }
 
         // A voter with a problem of its own may not answer because of that.

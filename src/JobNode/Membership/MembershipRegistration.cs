@@ -7,9 +7,11 @@ namespace JobNode.Membership;
 internal static class MembershipRegistration
 {
     public static IServiceCollection AddMembership(this IServiceCollection services) => services
+        .AddSingleton<PeerDiagnosis>()
         .AddSingleton<Bootstrap>()
         .AddSingleton<QuorumWatch>()
         .AddSingleton<VoterSeeder>()
+        .AddSingleton<OwnHoldings>()
         .AddSingleton<SingleNodeJoiner>()
         .AddHostedSingleton<ClusterJoiner>()
         .AddSingleton<DuplicateDetector>()
@@ -19,6 +21,8 @@ internal static class MembershipRegistration
         .AddHostedSingleton<InterfaceWatch>()
         .AddHostedSingleton<NodeSearch>()
         .AddHostedSingleton<AdvertiseConflict>()
+        .AddHostedSingleton<AbsentPeers>()
+        .AddHostedSingleton<LoopbackCheck>()
         .AddLeaderService<ReachabilityCheck>()
         .AddLeaderService<LeaderConfig>()
         .AddHostedSingleton<ConfigSync>()

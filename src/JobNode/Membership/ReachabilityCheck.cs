@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
+using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -11,8 +12,8 @@ namespace JobNode.Membership;
 /// Checks on the leader that each node's advertised address leads back to it. Raft's messages show that for a voter that stores
 /// entries. Nothing else would show it for a spare, until it is needed.
 /// </summary>
-internal sealed class ReachabilityCheck(ClusterMonitor monitor, VoterSet voters, Greeter greeter, ObserverLoop loop)
-    : ILeaderService
+internal sealed class ReachabilityCheck(
+    ClusterMonitor monitor, VoterSet voters, Greeter greeter, NameLookups names, ObserverLoop loop) : ILeaderService
 {
     /// <summary>A large cluster takes longer to check, instead of loading its leader.</summary>
     private const int ProbesPerRound = 8;
@@ -44,7 +45,8 @@ internal sealed class ReachabilityCheck(ClusterMonitor monitor, VoterSet voters,
             GreetReply?[] replies = await Task.WhenAll(due.Select(target => greeter.ProbeAsync(target.Node.Address, token)));
             foreach ((Target target, GreetReply? reply) in due.Zip(replies))
             {
-                target.Problem = FindProblem(target.Node, voters.Contains(VoterName.Of(target.Node)), reply);
+                target.Problem = FindUnresolvedName(target.Node, reply)
+                    ?? FindProblem(target.Node, voters.Contains(VoterName.Of(target.Node)), reply);
                 target.Failures = target.Problem is null ? 0 : target.Failures + 1;
                 target.Due = round + (target.Problem is null ? RoundsToRecheck : 1);
             }
@@ -61,7 +63,8 @@ internal sealed class ReachabilityCheck(ClusterMonitor monitor, VoterSet voters,
         {
             // An address behind a NAT, such as a virtual machine's, may also exist in the leader's networks.
             bool mayBePrivate = node.ComputeOnly && reply.Address != node.Address;
-            return reply.Node == node.Id || mayBePrivate ? null : AdvertiseConflict.Describe(node.Address, reply);
+            bool isRight = reply.Node == node.Id || mayBePrivate;
+            return isRight ? null : $"{AdvertiseConflict.Describe(node.Address, reply)} {Remedies.KeepPortsOpen}";
         }
 
         // The LivenessTracker reports a voter that is out of reach. A node that never votes may be behind a NAT.
@@ -71,8 +74,13 @@ internal sealed class ReachabilityCheck(ClusterMonitor monitor, VoterSet voters,
         }
 
         return $"The leader cannot reach this worker at {node.Address}, so it could not replace a voter. Open that address to "
-            + "the other nodes, correct --advertise, or start it with --compute-only.";
+            + $"the other nodes, correct --advertise, or start it with --compute-only. {Remedies.KeepPortsOpen}";
     }
+
+    private string? FindUnresolvedName(Member node, GreetReply? reply) =>
+        reply is null && !node.ComputeOnly && names.FindProblem(node.Address) is { } problem
+            ? $"The leader cannot reach this node. On the leader, {problem}"
+            : null;
 
     /// <summary>A node before 0.26, which reports no settings, would not show a finding about itself.</summary>
     private bool NeedsCheck(NodeInfo node) => node is { IsConnected: true, Member: { Draining: false, Settings.IsEmpty: false } }

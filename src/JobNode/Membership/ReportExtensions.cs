@@ -13,6 +13,10 @@ internal static class ReportExtensions
 
     public static Member? FindMember(this Report report, string id) => report.Members.FirstOrDefault(member => member.Id == id);
 
+    /// <summary>Whether its cluster port is known to be on loopback, out of its peers' reach. That explains other findings.
+    /// </summary>
+    public static bool IsOnLoopback(this Member node) => node.Warnings.Contains(node.LoopbackProblem);
+
     /// <summary>Returns a copy without the workers, whose number is unbounded.</summary>
     public static Report Summarize(this Report report)
     {
@@ -37,6 +41,7 @@ internal static class ReportExtensions
             Refusals = { report.Refusals },
             QueueBytes = report.QueueBytes,
             HistoryMs = report.HistoryMs,
+            HoldsNothing = report.HoldsNothing,
             Differences = { report.Differences },
         };
         if (report.HasConfigDigest)
@@ -62,6 +67,7 @@ internal static class ReportExtensions
         report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - unsavedIterations);
         report.QueueBytes = tables.Footprint.Bytes;
         report.HistoryMs = tables.HistoryMs;
+        report.HoldsNothing = tables.Holdings == Holdings.None;
         report.Refusals.Clear();
         report.Refusals.Add(Refusals.Of(tables, quota));
         report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name));

@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using JobNode.Forwarding;
+using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
@@ -20,7 +20,7 @@ namespace JobNode.Membership;
 internal sealed class RivalClusters(
     VoterSet voters,
     RaftLog log,
-    ReplicatedJobs jobs,
+    OwnHoldings holdings,
     LeaderDiscovery discovery,
     ClusterMonitor monitor,
     VoterReconciler reconciler,
@@ -145,12 +145,25 @@ internal sealed class RivalClusters(
 
         Rival? rival = rivals.MaxBy(found => (found.HadLeader, found.Greeting.IsMember, found.Address == known?.Address));
         _rival = rival;
-        if (rival is not null && voters.IsSoleVoter && HoldsData(rival.Greeting) && CountJobs() == 0)
+        if (rival is not null && voters.IsSoleVoter && HoldsData(rival.Greeting))
         {
-            lifetime.Rejoin(new Rejoin(
-                $"this node has no jobs, and {rival.Address} belongs to a cluster that lists it",
-                AddressBook.LinesOf(rival.Greeting),
-                IsEmpty: true));
+            JoinIfNothingIsLost(rival);
+        }
+    }
+
+    /// <summary>An old copy of a voter returns to its own cluster, which has its tokens and settings, or newer ones. So only jobs
+    /// hold it back, and it sets the rest aside.</summary>
+    private void JoinIfNothingIsLost(Rival rival)
+    {
+        Holdings held = holdings.Current;
+        bool mayJoin = identity.IsForeign(rival.Greeting) ? held == Holdings.None : !held.HasFlag(Holdings.Jobs);
+        if (mayJoin)
+        {
+            string reason = $"this node has no jobs, and {rival.Address} belongs to a cluster that lists it";
+            lifetime.Rejoin(new Rejoin(reason, AddressBook.LinesOf(rival.Greeting), KeepsLog: held != Holdings.None)
+            {
+                IsStillSafe = () => holdings.Current == held,
+            });
         }
     }
 
@@ -192,8 +205,6 @@ internal sealed class RivalClusters(
     /// <summary>Whether the node's cluster is known to have its jobs. A worker without a leader has none.</summary>
     private static bool HoldsData(GreetReply other) => other.IsMember || other.Leader.Length > 0;
 
-    private int CountJobs() => jobs.Read(tables => tables.Jobs.Count);
-
     private string Describe(GreetReply other, string calledAddress)
     {
         if (!identity.IsForeign(other))
@@ -210,22 +221,23 @@ internal sealed class RivalClusters(
                 + "replace that one, restart the workers.";
         }
 
+        Holdings held = holdings.Current;
+        string contents = held.HasFlag(Holdings.Jobs) ? HumanFormat.Count(holdings.JobCount, "job") : OwnHoldings.Describe(held);
         bool isOnlyPeer = voters.IsSoleVoter && other.Voters.Count > 0
             && !other.Voters.Any(voter => voter.Address == self.Cluster || voter.Address == calledAddress);
-        if (isOnlyPeer)
+        if (isOnlyPeer && held != Holdings.None)
         {
             return $"{other.Address} belongs to another cluster, and has this node in its --peers. So this node accepts no jobs. "
-                + $"To keep it separate, remove its address from --peers on the nodes of that cluster. Otherwise, see {Manual}.";
+                + $"It holds {contents}, which joining would lose. To keep it separate, remove its address from --peers on the "
+                + $"nodes of that cluster. Otherwise, see {Manual}.";
         }
 
-        int count = CountJobs();
-        if (count == 0)
+        if (held == Holdings.None)
         {
             return $"{problem} It holds none, so keep the data of that one, and see {Manual}.";
         }
 
-        return $"{problem} It holds {HumanFormat.Count(count, "job")}, which that one lacks. Keep the data of both, and see "
-            + $"{Manual}.";
+        return $"{problem} It holds {contents}, which that one lacks. Keep the data of both, and see {Manual}.";
     }
 
     /// <param name="Address">The node of the other cluster.</param>

@@ -1,7 +1,7 @@
 using JobNode.Forwarding;
+using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
@@ -10,16 +10,15 @@ namespace JobNode.Membership;
 
 /// <summary>
 /// Handles a node that used to run alone, and so has a cluster of its own, but now has <c>--peers</c>. It gives that cluster up
-/// only if it has never had a job.
+/// only if it holds nothing, and has never had a job.
 /// </summary>
 internal sealed class SingleNodeJoiner(
     VoterSet voters,
-    ReplicatedJobs jobs,
+    OwnHoldings holdings,
     LeaderDiscovery discovery,
     RivalClusters rivals,
     OwnAddresses self,
     NodeOptions options,
-    NodeLifetime lifetime,
     TimeProvider time)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
@@ -28,7 +27,7 @@ internal sealed class SingleNodeJoiner(
     /// not advertise itself as a leader to workers.</summary>
     private volatile bool _hasProbedPeers = !self.HasPeers;
 
-    /// <summary>The leader of another cluster, which this node cannot join while it holds jobs; otherwise null.</summary>
+    /// <summary>The leader of another cluster, which this node cannot join with what it holds; otherwise null.</summary>
     private volatile string? _leaderToJoin;
 
     private volatile Condition? _blocker;
@@ -36,6 +35,9 @@ internal sealed class SingleNodeJoiner(
     /// <summary>Why this node and its peers cannot form one cluster, or null.</summary>
     public Condition? Blocker => _blocker;
 
+    private bool IsUnused => holdings.Current == Holdings.None && !holdings.HasEverHadJobs;
+
+    /// <summary>Call this only if this node stays in its cluster.</summary>
     public void MarkPeersProbed() => _hasProbedPeers = true;
 
     /// <summary>Returns the leader that this node's greetings name, or null.</summary>
@@ -46,23 +48,23 @@ internal sealed class SingleNodeJoiner(
         return mayGiveUp ? null : _leaderToJoin ?? discovery.Current;
     }
 
-    /// <summary>Returns once other nodes have joined this one, or this one is about to restart and join them.</summary>
-    public async Task JoinAsync(string[] others, CancellationToken token)
+    /// <summary>Waits until other nodes have joined this one, unless it should join them.</summary>
+    /// <returns>The restart with which this node gives up its cluster; null if it stays.</returns>
+    public async Task<Rejoin?> JoinAsync(string[] others, CancellationToken token)
     {
-        if (!jobs.Read(tables => tables.UsedQueues.Any()))
+        if (IsUnused)
         {
             if ((await discovery.GreetAllAsync(others, token)).All(reply => reply?.Address == self.Cluster))
             {
                 // --peers has only other names of this node. A new cluster ID would only strand its workers.
-                return;
+                return null;
             }
 
-            lifetime.Rejoin(
-                new Rejoin("this node has never had a job, so it can join the nodes in --peers", KnownVoters: [], IsEmpty: true));
-            return;
+            const string Reason = "this node has stored nothing, so it can join the nodes in --peers";
+            return new Rejoin(Reason, KnownVoters: [], KeepsLog: false) { IsStillSafe = () => IsUnused };
         }
 
-        // Empty nodes can join this one. If they hold jobs too, the operator must decide whose jobs to keep.
+        // Empty nodes can join this one. If they hold something too, the operator must decide whose data to keep.
         while (voters.Count == 1)
         {
             GreetReply[] replies = [.. (await discovery.GreetAllAsync(others, token)).OfType<GreetReply>()];
@@ -75,6 +77,7 @@ internal sealed class SingleNodeJoiner(
 
         _blocker = null;
         _leaderToJoin = null;
+        return null;
 
         // Among former single nodes, the one with the lowest address keeps its cluster. Otherwise they would deadlock.
         bool ShouldJoinThis(GreetReply other) => other.IsAlone
@@ -86,24 +89,31 @@ internal sealed class SingleNodeJoiner(
     /// <param name="alone">The nodes that run alone, and should join this one.</param>
     private Condition? DescribeOtherClusters(GreetReply? other, string[] alone)
     {
+        Holdings held = holdings.Current;
+        string has = held == Holdings.None ? "has had jobs" : $"holds {OwnHoldings.Describe(held)}";
+        string past = $"This node ran alone and {has}";
         string startAfresh = Remedies.Of(options).StartAfresh;
+        string giveUp = held.HasFlag(Holdings.Jobs)
+            ? $"first pull this node's results, and then {startAfresh}"
+            : $"this node must leave its data behind: {startAfresh}";
         if (other is not null)
         {
             string remedy = other.HasNoJobs
                 ? $"That one has no jobs. To let each of its nodes join this one, {startAfresh}."
-                : $"To join it, first pull this node's results, and then {startAfresh}.";
+                : $"To join it, {giveUp}.";
             return new(
                 ConditionKind.HoldsOwnJobs,
-                "This node ran alone and holds jobs, but the nodes in --peers already have another cluster, led by "
-                + $"{other.Leader}. {remedy} To keep this node separate, restart it without --peers.");
+                $"{past}, but the nodes in --peers already have another cluster, led by {other.Leader}. {remedy} To keep this "
+                + "node separate, restart it without --peers.");
         }
 
         if (alone.Length > 0)
         {
+            string alternative = held.HasFlag(Holdings.Jobs) ? "" : " Or do that with this node instead, which has no jobs.";
             return new(
                 ConditionKind.PeersHoldJobs,
-                $"This node ran alone and holds jobs, and so did {HumanFormat.List(alone)}. To let them join this node, "
-                + $"first pull the results of each, and then {startAfresh}.");
+                $"{past}, and {HumanFormat.List(alone)} ran alone too. Their data cannot be merged. To let them join this "
+                + $"node, first pull the results of each, and then {startAfresh}.{alternative}");
         }
 
         return null;

@@ -158,7 +158,7 @@ internal sealed partial class VoterReconciler(
             || RaftNode.IsRaftError(error) || ClusterNetwork.IsTransportError(error))
         {
             // The next round, or the next leader, will see whether the change took effect.
-            LogNotChanged(logger, node.Address, (error as RpcException)?.Status.Detail ?? error.Message);
+            LogNotChanged(logger, node.Address, ClusterNetwork.ReasonOf(error));
             if (change.RemovalReason is null && error is RpcException failure)
             {
                 RecordFailure(node, startedAt, DescribePreparationFailure(node, failure.Status));

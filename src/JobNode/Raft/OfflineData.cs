@@ -135,10 +135,10 @@ internal static class OfflineData
         return $"{recovered} Start this node as usual, and {others}. The old log is in {archive}.{access}";
     }
 
-    /// <summary>Counts the jobs of a directory that the caller has locked, including the history that it retains.</summary>
+    /// <summary>Reads the state of a directory that the caller has locked.</summary>
     /// <exception cref="InvalidDataException">The data is corrupt.</exception>
-    public static async Task<int> CountJobsAsync(DataDirectory data, CancellationToken token) =>
-        (await ReadAsync(data, salvage: false, token)).Tables.Jobs.Count;
+    public static async Task<JobTables> ReadStateAsync(DataDirectory data, CancellationToken token) =>
+        (await ReadAsync(data, salvage: false, token)).Tables;
 
     /// <summary>Whether the data is from <c>jobnode init</c>, so that its node would run without TLS, and ask for a token.
     /// </summary>

@@ -8,6 +8,7 @@ using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Runtime;
 using JobNode.Scheduler;
+using JobNode.Settings;
 using JobNode.Transport;
 
 namespace JobNode.Runner;
@@ -26,6 +27,7 @@ internal sealed partial class RunnerService(
     NodeHealth health,
     NodeDescription description,
     Rejoiner rejoiner,
+    NameLookups names,
     TimeProvider time,
     ILogger<RunnerService> logger) : BackgroundService, IFaultSource
 {
@@ -90,11 +92,12 @@ internal sealed partial class RunnerService(
         }
         catch (Exception error) when (ClusterNetwork.IsTransportError(error))
         {
-            string reason = error is RpcException rpc ? rpc.Status.Detail : error.Message;
+            string reason = ClusterNetwork.ReasonOf(error);
             string remedy = error is RpcException { StatusCode: StatusCode.Unavailable, Status.DebugException: not null }
-                ? $" If the leader is running, open {leader.Address} to this node, or give the leader another --advertise."
+                ? $" If the leader is running, open {leader.Address} to this node, or give the leader another --advertise. "
+                    + Remedies.KeepPortsOpen
                 : "";
-            _failure = (reason + remedy, time.GetTimestamp());
+            _failure = (names.FindProblem(leader.Address) ?? reason + remedy, time.GetTimestamp());
 
             // Two cases are not worth logging: a new leader that is not ready yet, and one that steps down (empty detail).
             bool isExpected = error is RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } };

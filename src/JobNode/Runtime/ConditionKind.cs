@@ -27,10 +27,10 @@ internal enum ConditionKind
     /// <summary>Its machine has no address from which it can reach the other nodes.</summary>
     NoAddress,
 
-    /// <summary>It ran alone, and cannot join the cluster in <c>--peers</c> with its jobs.</summary>
+    /// <summary>It ran alone, and cannot join the cluster in <c>--peers</c> with what it has stored.</summary>
     HoldsOwnJobs,
 
-    /// <summary>It ran alone, and so did nodes in <c>--peers</c>, which cannot join it with their jobs.</summary>
+    /// <summary>It ran alone, and so did nodes in <c>--peers</c>, which cannot join it with what they have stored.</summary>
     PeersHoldJobs,
 
     /// <summary>So many voters have lost their data that only an operator can bring the cluster back.</summary>

@@ -72,7 +72,8 @@ internal sealed class NodeConditions
         foreach (ConditionKind kind in Warning)
         {
             bool isDown = ConditionTable.TraitsOf(kind).IsDown;
-            if (!(hasCause && isDown) && FindReason(kind) is { } reason)
+            bool isSymptom = (hasCause && isDown) || (kind == ConditionKind.Joining && Has(WarningKind.LoopbackPort));
+            if (!isSymptom && FindReason(kind) is { } reason)
             {
                 hasCause |= isDown;
                 yield return reason;
@@ -80,9 +81,16 @@ internal sealed class NodeConditions
         }
     }
 
+    private bool Has(WarningKind kind) => FindWarnings(kind).Any();
+
     private IEnumerable<string> FindWarnings(WarningKind kind)
     {
-        bool isSymptom = kind == WarningKind.UnreachableVoter && FindWarnings(WarningKind.AdvertiseConflict).Any();
+        bool isSymptom = kind switch
+        {
+            WarningKind.UnreachableVoter => Has(WarningKind.AdvertiseConflict),
+            WarningKind.AbsentPeers => Has(WarningKind.LoopbackPort),
+            _ => false,
+        };
         return isSymptom ? [] : Volatile.Read(ref _warnings[(int)kind])?.Invoke() ?? [];
     }
 

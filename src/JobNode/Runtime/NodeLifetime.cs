@@ -123,5 +123,10 @@ internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOption
 /// <param name="Reason">A clause that says why.</param>
 /// <param name="KnownVoters">The voters of the cluster to join, as the address book saves them. Without any, the new node may
 /// bootstrap a cluster.</param>
-/// <param name="IsEmpty">Whether the request depends on this node having no jobs. Nothing is kept then.</param>
-internal sealed record Rejoin(string Reason, IReadOnlyList<string> KnownVoters, bool IsEmpty = false);
+/// <param name="KeepsLog">False if the log holds nothing, so that no copy is needed.</param>
+internal sealed record Rejoin(string Reason, IReadOnlyList<string> KnownVoters, bool KeepsLog = true)
+{
+    /// <summary>Asked once the node has stopped serving, since a client may have stored something after the decision. If it
+    /// returns false, the node restarts with its data.</summary>
+    public Func<bool> IsStillSafe { get; init; } = () => true;
+}

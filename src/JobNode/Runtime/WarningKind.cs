@@ -6,6 +6,12 @@ internal enum WarningKind
     /// <summary>Its <c>--advertise</c> leads to another node.</summary>
     AdvertiseConflict,
 
+    /// <summary>Its peers on other machines cannot reach its cluster port, which is on loopback.</summary>
+    LoopbackPort,
+
+    /// <summary>It is the sole voter, although it has <c>--peers</c>. A <see cref="LoopbackPort"/> hides this.</summary>
+    AbsentPeers,
+
     /// <summary>Another voter does not answer at its address. An <see cref="AdvertiseConflict"/> hides this.</summary>
     UnreachableVoter,
 
@@ -29,6 +35,9 @@ internal enum WarningKind
 
     /// <summary>A folder that was set aside may be the only copy of some jobs.</summary>
     SetAsideData,
+
+    /// <summary>The cluster has stored tokens, but anybody can use this node's cluster port.</summary>
+    OpenClusterPort,
 
     /// <summary>A file cannot be reloaded, or a certificate expires soon.</summary>
     Credentials,

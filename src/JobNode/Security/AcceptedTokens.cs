@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using JobNode.Runtime;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 
@@ -7,7 +8,7 @@ namespace JobNode.Security;
 /// <summary>
 /// The API tokens that this node accepts: those in its file, those that the cluster has stored, and the one in its credentials.
 /// </summary>
-internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, KnownConfig config)
+internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, KnownConfig config) : IFaultSource
 {
     private readonly ByteString? _localHash =
         NodeCredentials.Of(options) is { } credentials ? Secrets.Hash(credentials.ReadLocalToken()) : null;
@@ -33,6 +34,15 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
     /// </summary>
     public static TokenFile.Token OfLocalUser(bool isComputeOnly) =>
         new(Secret: "", isComputeOnly ? ["enqueue", "pull"] : ["admin"], Label: "");
+
+    /// <summary>A token file beside an open port is refused at the start. Stored tokens may have come before the port was opened,
+    /// or from another node, and refusing those would stop a cluster that works.</summary>
+    public void DeclareFaults(NodeConditions conditions)
+    {
+        string warning = "The cluster requires tokens, but anybody can bypass them through the open cluster port "
+            + $"{options.ClusterListen}. Restart all nodes with the same --join-token-file, or move to TLS: see docs/growing.md.";
+        conditions.AddWarning(WarningKind.OpenClusterPort, () => options.IsClusterPortOpen && AreRequired ? warning : null);
+    }
 
     /// <summary>Whether this is the token in the node's credentials.</summary>
     public bool IsLocal(string presented) => Secrets.Hash(presented) == _localHash;

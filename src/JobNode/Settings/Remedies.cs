@@ -18,6 +18,10 @@ internal sealed record Remedies(
     string RenewCertificate,
     string ReplaceCa)
 {
+    /// <summary>Follows any advice to set <c>--advertise</c>, which turns off the open ports of <c>--insecure</c>.</summary>
+    public const string KeepPortsOpen =
+        "With --insecure, --advertise also needs --listen 0.0.0.0:5000 and --cluster-listen 0.0.0.0:5001, or your own ports.";
+
     private const string Deployments = "On EC2, run deploy/renew.sh. On Kubernetes, follow docs/kubernetes.md.";
 
     private const string JoinWith = "start it after 'jobnode join INVITATION' for that directory, with an invitation from";

@@ -235,17 +235,20 @@ internal sealed partial class DataDirectory : IDisposable
     /// <summary>Makes this the directory of a new node without data. After a failure, it can be repeated.</summary>
     /// <param name="reason">A clause that says why.</param>
     /// <param name="knownVoters">The voters of the cluster that the new node is to join.</param>
-    /// <param name="keepsLog">False if the log holds no jobs.</param>
-    public void StartOver(string reason, IReadOnlyList<string> knownVoters, bool keepsLog)
+    /// <param name="keepsLog">False if the log holds nothing.</param>
+    /// <returns>The folder in which the log is kept, or null.</returns>
+    public string? StartOver(string reason, IReadOnlyList<string> knownVoters, bool keepsLog)
     {
         // They are written first too, or a crash could leave a node that knows no cluster, and would bootstrap one.
         KnownVoters = knownVoters;
-        if (Archive(reason) is { } archive && !keepsLog)
+        string? archive = Archive(reason);
+        if (archive is not null && !keepsLog)
         {
             Directory.Delete(archive, recursive: true);
         }
 
         KnownVoters = knownVoters;
+        return keepsLog ? archive : null;
     }
 
     /// <summary>Makes older versions exit from now on. Does nothing for null, or if they already do.</summary>

@@ -1,5 +1,4 @@
 using System.Net;
-using JobNode.Client.Settings;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -54,7 +53,7 @@ internal sealed class AddressLearner
     public IEnumerable<string> Others => _addresses.OtherVoterAddresses.Union(_self.Peers);
 
     private bool NeedsNetwork => (_addresses.HasVoters ? _addresses.OtherVoterAddresses : _self.Peers)
-        .Any(address => !new HostPort(OwnAddresses.HostOf(address), 0).IsLoopback);
+        .Any(address => !OwnAddresses.IsLoopback(address));
 
     /// <summary>Chooses the address with which this node starts. Call this before any service reads it.</summary>
     public void ChooseFirst()

@@ -34,6 +34,15 @@ internal sealed class ClusterNetwork(
         error is RpcException or HttpRequestException or IOException or InvalidOperationException or SocketException
             or AuthenticationException;
 
+    /// <summary>gRPC describes every failure to connect as "Error connecting to subchannel", and hides the system's reason.
+    /// </summary>
+    public static string ReasonOf(Exception error) => error switch
+    {
+        RpcException rpc when rpc.Status.DebugException?.GetBaseException() is SocketException cause => $"{cause.Message}.",
+        RpcException rpc => rpc.Status.Detail,
+        _ => error.Message,
+    };
+
     /// <summary>The timeout of a short RPC: one second. gRPC's deadlines use the wall clock, which may jump.</summary>
     public TimeoutTokenSource CreateCallTimeout(CancellationToken token) => new(TimeSpan.FromSeconds(1), failureClock, token);
 

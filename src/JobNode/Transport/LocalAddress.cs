@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using JobNode.Platform;
+using JobNode.Settings;
 
 namespace JobNode.Transport;
 
@@ -17,7 +18,8 @@ internal static class LocalAddress
 
     /// <summary>Says that the list may be outdated or empty, with the remedy; null if it is current.</summary>
     public static string? Problem => Cache.Failure is { } failure
-        ? $"jobnode cannot list this machine's addresses: {failure}. Name the one that others reach with --advertise."
+        ? $"jobnode cannot list this machine's addresses: {failure}. Name the one that others reach with --advertise. "
+            + Remedies.KeepPortsOpen
         : null;
 
     public static bool IsMachineName(string host) => host.Equals(Environment.MachineName, StringComparison.OrdinalIgnoreCase);

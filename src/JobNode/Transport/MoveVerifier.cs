@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using JobNode.Protocol;
 using JobNode.Runtime;
+using JobNode.Settings;
 using JobNode.Storage;
 
 namespace JobNode.Transport;
@@ -9,14 +10,16 @@ namespace JobNode.Transport;
 /// Decides whether a node has moved to the address that it claims, and updates the <see cref="AddressBook"/>. A wrong claim would
 /// cut a voter off, so a voter's address changes only once the voter has answered at the new one.
 /// </summary>
-internal sealed class MoveVerifier(AddressBook addresses, Greeter greeter, ObserverLoop loop, TimeProvider time)
+internal sealed class MoveVerifier(
+    AddressBook addresses, Greeter greeter, NameLookups names, ObserverLoop loop, TimeProvider time)
     : BackgroundService, IFaultSource
 {
     /// <summary>Claims are repeated with every heartbeat, so one that finds no room is only delayed.</summary>
     private const int MaxClaims = 64;
 
     private const string Remedy =
-        "Open each such address to all voters, or restart its voter with an --advertise that all reach.";
+        "Open each such address to all voters, or restart its voter with an --advertise that all reach. "
+        + Remedies.KeepPortsOpen;
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(8);
@@ -40,16 +43,24 @@ internal sealed class MoveVerifier(AddressBook addresses, Greeter greeter, Obser
         get
         {
             using Lock.Scope scope = _lock.EnterScope();
-            string[] problems =
+            Claim[] failing =
             [
                 .. _open.Where(open => time.GetElapsedTime(open.Value.First, open.Value.Last) > WarningDelay)
                     .Select(open => open.Key)
-                    .Where(claim => addresses.IsVoter(claim.Name))
-                    .Select(Describe),
+                    .Where(claim => addresses.IsVoter(claim.Name) && !Explained.Contains(claim.Name)),
             ];
-            return problems.Length == 0 ? null : $"{string.Join(' ', problems)} {Remedy}";
+            if (failing.Length == 0)
+            {
+                return null;
+            }
+
+            return failing.Select(FindCause).FirstOrDefault(cause => cause is not null)
+                ?? $"{string.Join(' ', failing.Select(Describe))} {Remedy}";
         }
     }
+
+    /// <summary>The voters whose own warning already says why they are out of reach.</summary>
+    public IReadOnlyCollection<string> Explained { get; set; } = [];
 
     public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(WarningKind.UnreachableVoter, () => Warning);
 
@@ -78,6 +89,18 @@ internal sealed class MoveVerifier(AddressBook addresses, Greeter greeter, Obser
         {
             Open(new Claim(name, address));
         }
+    }
+
+    private string? FindCause(Claim claim)
+    {
+        string known = addresses.AddressOf(claim.Name);
+        if (OwnAddresses.IsLoopback(claim.Address) && !OwnAddresses.IsLoopback(known))
+        {
+            return $"The voter at {known} now advertises {claim.Address}, which other machines cannot reach. Restart it with its "
+                + "usual flags, or with a --cluster-listen that is not on loopback.";
+        }
+
+        return names.FindProblem(claim.Address) is { } problem ? $"Cannot connect to the voter at {known}: {problem}" : null;
     }
 
     private string Describe(Claim claim) => addresses.AddressOf(claim.Name) == claim.Address

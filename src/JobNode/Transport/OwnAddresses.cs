@@ -63,6 +63,8 @@ internal sealed class OwnAddresses(string cluster, string listening, string api,
     public static string HostOf(string address) =>
         HostPort.TryParse(address, HostPort.DefaultClusterPort, out HostPort parsed, out _) ? parsed.Host : address;
 
+    public static bool IsLoopback(string address) => new HostPort(HostOf(address), 0).IsLoopback;
+
     /// <summary>The API addresses at which a newcomer may find this node, the advertised one first.</summary>
     public string[] ListApis() =>
         IsLearned ? [.. LocalAddress.List().Select(host => Resolve(Options!.Listen, host)).Prepend(Api).Distinct()] : [Api];

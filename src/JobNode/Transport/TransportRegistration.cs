@@ -1,3 +1,4 @@
+using System.Net;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
@@ -24,6 +25,7 @@ internal static class TransportRegistration
             .AddSingleton(CreateNetwork)
             .AddSingleton<ComputeOnlyClaims>()
             .AddSingleton<Greeter>()
+            .AddSingleton(provider => new NameLookups(Dns.GetHostAddressesAsync, provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<AddressLearner>()
             .AddHostedSingleton<MoveVerifier>()
             .AddSingleton<PeerDialer>()

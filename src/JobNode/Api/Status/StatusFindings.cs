@@ -76,9 +76,9 @@ internal static class StatusFindings
         {
             yield return $"{name} restarted after a failure, and will keep restarting until this is fixed: {node.Failure}";
         }
-        else if (node is { Alive: true, EntriesBehind: > 0 } and not { Stalled: true, Warnings.Count: > 0 })
+        else if (node is { Alive: true, EntriesBehind: > 0, OnLoopback: false } and not { Stalled: true, Warnings.Count: > 0 })
         {
-            // A voter that has halted, or whose disk hangs, gives the cause and the remedy itself.
+            // A voter that has halted, is on loopback, or whose disk hangs, gives the cause and the remedy itself.
             yield return $"{name} is {HumanFormat.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and "
                 + "not catching up. Check its disk and network.";
         }
@@ -130,8 +130,11 @@ internal static class StatusFindings
     private static IEnumerable<string> DescribeMissingVoters(IReadOnlyList<MemberStatus> nodes, int maxNames)
     {
         int voters = nodes.Count(node => node.IsVoter);
-        int wanted = RaftSettings.VotersFor(nodes.Count(node => node is { Alive: true, ComputeOnly: false, Draining: false }));
-        MemberStatus[] blocked = [.. nodes.Where(node => node is { Alive: true, CannotVote: not null })];
+
+        // A node on loopback has a warning of its own.
+        MemberStatus[] reachable = [.. nodes.Where(node => node is { Alive: true, OnLoopback: false })];
+        int wanted = RaftSettings.VotersFor(reachable.Count(node => node is { ComputeOnly: false, Draining: false }));
+        MemberStatus[] blocked = [.. reachable.Where(node => node.CannotVote is not null)];
         if (voters < wanted)
         {
             string advice = blocked.Length > 0

@@ -25,6 +25,7 @@ internal sealed class StatusView(
     ReplicatedJobs jobs,
     NodeDescription description,
     AddressBook addresses,
+    NameLookups names,
     ClusterIdentity identity,
     NodeConditions conditions,
     ClusterMonitor monitor,
@@ -103,7 +104,16 @@ internal sealed class StatusView(
             FedShare: isCurrent ? cluster.FedShare : 0,
             ClusterId: NullIfEmpty(identity.Id),
             Differences: isCurrent ? ListDifferences(cluster) : null,
-            LastQuarantineAt: totals.LastQuarantineMs == 0 ? null : IsoTime.Format(totals.LastQuarantineMs));
+            LastQuarantineAt: totals.LastQuarantineMs == 0 ? null : IsoTime.Format(totals.LastQuarantineMs),
+            AbsentPeers: ListAbsentPeers(cluster));
+    }
+
+    /// <summary>A voter's last heartbeat may still miss a peer that has just arrived.</summary>
+    private static string[]? ListAbsentPeers(Report cluster)
+    {
+        IEnumerable<string> missed = cluster.Members.Where(member => member.IsVoter).SelectMany(voter => voter.AbsentPeers);
+        string[] absent = [.. missed.Except(cluster.Members.Select(member => member.Address)).Order()];
+        return absent.Length > 0 ? absent : null;
     }
 
     private static SettingDifference[]? ListDifferences(Report cluster)
@@ -192,6 +202,12 @@ internal sealed class StatusView(
         if (IsReplaced(node.Address) && !authFailures[node.Address].Any())
         {
             refusal = "a node without its data now runs there, and will be resynced once there is a leader.";
+        }
+
+        // Docker and Kubernetes drop the name of a node that has stopped.
+        if (refusal is null && node is { IsVoter: true, Draining: false } && names.FindProblem(node.Address) is { } problem)
+        {
+            refusal = $"{problem} If that node is down, restart jobnode there.";
         }
 
         // An unreachable node's last heartbeat says nothing about its load now.
@@ -288,7 +304,8 @@ internal sealed class StatusView(
         Differs: NullIfEmpty(member.Divergence),
         Stalled: member.IsStalled,
         CannotVote: FindReasonNotToVote(member, voting, queueBytes),
-        SetAside: member.SetAside.Count > 0 ? [.. member.SetAside] : null);
+        SetAside: member.SetAside.Count > 0 ? [.. member.SetAside] : null,
+        OnLoopback: member.IsOnLoopback());
 
     private static string? FindReasonNotToVote(Member member, Member[] voting, long queueBytes)
     {

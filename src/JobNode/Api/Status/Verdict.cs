@@ -1,5 +1,6 @@
 using JobNode.Client.Api;
 using JobNode.Client.Settings;
+using JobNode.Membership;
 using JobNode.Runtime;
 using JobNode.Settings;
 
@@ -129,10 +130,11 @@ internal sealed record Verdict(
             return Concern(WithWork("The leader is the limit"), StatusFindings.DescribeSaturation(status), []);
         }
 
+        string pair = voters.Total == 2 ? DescribeTwoVoters([.. status.AbsentPeers ?? []]) : "";
         if (findings.Length > 0)
         {
             string tolerance = hasLostVoter ? " and can lose another voter" : "";
-            return Concern(WithWork("Needs attention"), $"The cluster is available{tolerance}.", findings);
+            return Concern(WithWork("Needs attention"), $"The cluster is available{tolerance}.{pair}", findings);
         }
 
         if (status.Nodes.Any(node => node is { Alive: true, ApiAddress: null }))
@@ -146,7 +148,15 @@ internal sealed record Verdict(
             1 => "; any one of them can fail",
             _ => "; any two of them can fail at once",
         };
-        return Well(WithWork("All is well"), $"{HumanFormat.Count(status.Nodes.Count, "node")}{margin}.");
+        return Well(WithWork("All is well"), $"{HumanFormat.Count(status.Nodes.Count, "node")}{margin}.{pair}");
+    }
+
+    /// <summary>Two voters look redundant, but their majority is both.</summary>
+    private static string DescribeTwoVoters(string[] absent)
+    {
+        const string Risk = " The loss of either voter stops the cluster.";
+        string verb = absent.Length == 1 ? "is" : "are";
+        return absent.Length == 0 ? Risk : $"{Risk} {HumanFormat.List(absent, AbsentPeers.MaxNames)} in --peers {verb} absent.";
     }
 
     private static Verdict Well(HeadlineParts headline, string detail) =>

@@ -127,7 +127,7 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
         {
             throw new CliException(
                 $"{_path} belongs to a cluster with other voters ({string.Join(", ", others)}). To move that to 'jobnode init', "
-                + "see docs/security.md#replacing-the-ca. For a new cluster, choose another --data-dir.");
+                + "see docs/growing.md#tls-and-tokens. For a new cluster, choose another --data-dir.");
         }
     }
 }

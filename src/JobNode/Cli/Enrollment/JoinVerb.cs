@@ -7,6 +7,8 @@ using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Api.Config;
 using JobNode.Cli.Output;
+using JobNode.Jobs;
+using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security;
@@ -75,10 +77,10 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
     {
         Listening listening = flags.Read(parsed);
         using var directory = new DataDirectory(_path);
-        int jobs = await OfflineData.CountJobsAsync(directory, cancellation);
-        if (jobs > 0 && existing is null)
+        JobTables old = await OfflineData.ReadStateAsync(directory, cancellation);
+        if (old.Jobs.Count > 0 && existing is null)
         {
-            throw HoldsJobs(jobs);
+            throw HoldsJobs(old.Jobs.Count);
         }
 
         if (isStale)
@@ -87,11 +89,16 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         }
 
         return await Inviter.UseAsync(
-            parsed, invitation, inviter => EnrollAsync(inviter, directory, listening, jobs, isStale, cancellation), cancellation);
+            parsed, invitation, inviter => EnrollAsync(inviter, directory, listening, old, isStale, cancellation), cancellation);
     }
 
     private async Task<string> EnrollAsync(
-        Inviter inviter, DataDirectory directory, Listening listening, int jobs, bool isStale, CancellationToken cancellation)
+        Inviter inviter,
+        DataDirectory directory,
+        Listening listening,
+        JobTables old,
+        bool isStale,
+        CancellationToken cancellation)
     {
         listening = listening with { Preferred = inviter.LocalHost };
         NodeOptions options = flags.ToOptions(parsed, listening);
@@ -100,9 +107,9 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         // A stale directory gets its new ID only once it is enrolled. Its node reports that when it starts.
         EnrollmentView enrollment = await AskAsync(inviter, isStale ? "" : directory.NodeId, options, key, cancellation);
         bool isOwnLog = directory.ClusterId == enrollment.ClusterId;
-        if (jobs > 0 && !isOwnLog)
+        if (old.Jobs.Count > 0 && !isOwnLog)
         {
-            throw HoldsJobs(jobs);
+            throw HoldsJobs(old.Jobs.Count);
         }
 
         using X509Certificate2 certificate = X509Certificate2.CreateFromPem(enrollment.Certificate).CopyWithPrivateKey(key);
@@ -115,13 +122,15 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
 
         // A directory that knows its voters never founds a cluster of its own.
         string[] voters = [.. enrollment.Voters.Skip(1).Prepend(leader).Select(voter => $"{voter.Name} {voter.Address}")];
+        string? archive = null;
         if (isStale)
         {
-            directory.StartOver("it was a copy or out of date, and has joined as a new node", voters, keepsLog: jobs > 0);
+            const string Reason = "it was a copy or out of date, and has joined as a new node";
+            archive = directory.StartOver(Reason, voters, keepsLog: old.Holdings != Holdings.None);
         }
         else if (directory.HasLog && !isOwnLog)
         {
-            directory.StartOver("it has joined another cluster", voters, keepsLog: false);
+            archive = directory.StartOver("it has joined another cluster", voters, keepsLog: true);
         }
 
         directory.KnownVoters = voters;
@@ -135,7 +144,9 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
             }
         });
         string role = signingKey.Length > 0 ? "" : " as a compute-only node";
-        return $"{OwnAddresses.Of(options).Api} has joined the cluster of {inviter.Address}{role}.";
+        string contents = old.Holdings == Holdings.None ? "nothing" : OwnHoldings.Describe(old.Holdings);
+        string setAside = archive is null ? "" : $" Its old log, which holds {contents}, is set aside in {archive}.";
+        return $"{OwnAddresses.Of(options).Api} has joined the cluster of {inviter.Address}{role}.{setAside}";
     }
 
     private CliException HoldsJobs(int jobs) => new(

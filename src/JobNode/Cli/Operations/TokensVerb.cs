@@ -14,12 +14,15 @@ namespace JobNode.Cli.Operations;
 /// <summary><c>jobnode tokens</c>: the API tokens that the cluster stores.</summary>
 internal static class TokensVerb
 {
+    /// <summary>A repeat fails for lack of a token, and must not empty the file with the only one.</summary>
+    private const string FirstToken = "jobnode tokens add operator --scopes admin >>my-token";
+
     public static Verb Create() => new(
         "tokens",
         "Add, list and remove API tokens, for all nodes at once.",
-        "jobnode tokens add shop --scopes enqueue,pull >shop-token",
-        "jobnode tokens list",
-        "jobnode tokens remove shop")
+        FirstToken,
+        "jobnode tokens list --token-file my-token",
+        "jobnode tokens remove shop --token-file my-token")
     {
         CreateAdd(),
         CreateList(),
@@ -28,7 +31,11 @@ internal static class TokensVerb
 
     private static Verb CreateAdd()
     {
-        var verb = new Verb("add", "Create a token, and print it.", "jobnode tokens add shop --scopes enqueue,pull >shop-token");
+        var verb = new Verb(
+            "add",
+            "Create a token, and print it. The first needs the scope admin.",
+            FirstToken,
+            "jobnode tokens add shop --scopes enqueue,pull --token-file my-token");
         var client = new ClientFlags(verb);
         verb.DefineJson("Print the response of POST /tokens/{name}, a line of JSON.");
         return verb.WithApiAction(async (parsed, api, cancellation) =>

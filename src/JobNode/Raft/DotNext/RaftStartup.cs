@@ -2,6 +2,8 @@ using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Http;
 using JobNode.Raft.Applying;
+using JobNode.Security.Enrollment;
+using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -20,7 +22,8 @@ internal sealed class RaftStartup(
     VoterStorage voterStorage,
     DataDirectory directory,
     AddressBook addresses,
-    OwnAddresses self) : IHostedService
+    OwnAddresses self,
+    NodeOptions options) : IHostedService
 {
     private bool _isStarted;
 
@@ -67,8 +70,10 @@ internal sealed class RaftStartup(
             throw new IntegrityException($"{directory.SavedVoters} is missing");
         }
 
+        // After 'jobnode init', peers can join only once this node leads, so it must not wait for them.
+        bool startsAlone = !self.HasPeers || NodeCredentials.Of(options) is { IsFounding: true };
         bool hasBelonged = addresses.HasVoters || log.ClusterId.Length > 0;
-        if (jobs.IsRestored || (!self.HasPeers && !hasBelonged))
+        if (jobs.IsRestored || (startsAlone && !hasBelonged))
         {
             await voterStorage.SaveAsync(new VoterConfiguration(version: 0, [directory.VoterName!]));
         }

@@ -1,0 +1,20 @@
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Security;
+using JobNode.Transport;
+
+namespace JobNode.Health;
+
+/// <summary>Describes this node's addresses, and what keeps it and its peers apart.</summary>
+internal sealed class NetworkDescription(
+    OwnAddresses self, PeerAuthFailures authFailures, AbsentPeers absent, LoopbackCheck loopback)
+{
+    public void AddTo(Member member)
+    {
+        member.Address = self.Cluster;
+        member.ApiAddress = self.Api;
+        member.AuthFailures.Add(authFailures.Current);
+        member.AbsentPeers.Add(absent.Current);
+        member.LoopbackProblem = loopback.Problem ?? "";
+    }
+}
