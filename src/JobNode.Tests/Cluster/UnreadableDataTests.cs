@@ -59,7 +59,7 @@ public sealed class UnreadableDataTests
         await OfflineData.RecoverAsync(cluster.OptionsOf(2).DataDirectory, apply: true, default);
         await cluster.StartAsync(2);
 
-        await UntilSaysAsync(cluster, 2, "All is well");
+        await UntilSaysAsync(cluster, 2, "are not in the cluster, so only this node's disk holds the jobs");
         await cluster.EnqueueAsync(2);
         await ClusterUnderTest.UntilAsync(
             () => cluster.Get<PeerAuthFailures>(0).Current.Values.Any(reason => reason.Contains("another cluster")),
