@@ -6,6 +6,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Harness;
 using JobNode.Tests.Api;
+using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
@@ -20,6 +21,9 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     private const int MaxLogLines = 100;
     private const int MaxMemoryMb = 1024;
 
+    /// <summary>Begins each made-up part of a refused request.</summary>
+    private const string Marker = "MADEUP";
+
     /// <summary>The well-behaved client pulls nothing, so its jobs, with a quarter more before the siege, must fit its quota.
     /// </summary>
     private const int MaxJobsDuringSiege = 32_000;
@@ -33,6 +37,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Dictionary<string, string> _results = [];
     private int _lastAddress = 1;
+    private int _refusals;
 
     [Fact]
     public async Task Hostile_clients_neither_disturb_ordinary_ones_nor_fill_memory_and_logs()
@@ -60,6 +65,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
             RepeatAsync(address => FloodAsync(address, cluster.Api(1), Long, reads: true)),
             .. Enumerable.Range(0, 24).Select(_ => RepeatAsync(address => StallAsync(address, cluster.Api(0)))),
             .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(address => HoldAsync(address, cluster.Api(1)))),
+            RepeatAsync(address => SendRefusedAsync(address, cluster.Api(2))),
             SendGarbageAsync(cluster.Api(2)),
             SendGarbageAsync(cluster.ClusterAddresses[0]),
         ];
@@ -70,6 +76,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         await _stop.CancelAsync();
         await Task.WhenAll(siege);
         AssertNoResultLost(cluster);
+        await AssertRefusalsLeftNothingAsync(cluster);
 
         string[] log = cluster.ReadLog();
         output.WriteLine($"requests     {quiet.Count} at baseline, {first.Count + second.Count} under siege, none failed");
@@ -152,6 +159,17 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         }
     }
 
+    private async Task AssertRefusalsLeftNothingAsync(PublishedCluster cluster)
+    {
+        using var http = new HttpClient();
+        string metrics = await http.GetStringAsync($"http://{cluster.Api(2)}/metrics");
+        output.WriteLine($"refusals     {_refusals}, after which /metrics has {metrics.Length >> 10} KB");
+        Assert.NotEqual(0, _refusals);
+        Assert.DoesNotContain(Marker, metrics, StringComparison.OrdinalIgnoreCase);
+        Assert.DoesNotContain("otel_metric_overflow", metrics);
+        Assert.DoesNotContain(cluster.ReadLog(), line => line.Contains(Marker, StringComparison.OrdinalIgnoreCase));
+    }
+
     /// <summary>Repeats an attack from one address. Being disconnected is the expected result.</summary>
     private async Task RepeatAsync(Func<IPAddress, Task> attack)
     {
@@ -226,6 +244,30 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         {
             held.ForEach(stream => stream.Dispose());
         }
+    }
+
+    /// <summary>Varies the method, path, host and headers. The foreign origin keeps every job and setting safe.</summary>
+    private async Task SendRefusedAsync(IPAddress from, IPEndPoint to)
+    {
+        string[] endpoint = AnyOf([.. AccessTable.Endpoints]).Split(' ');
+        string method = AnyOf(endpoint[0], endpoint[0], "HEAD", "OPTIONS", MakeUp(), MakeUp());
+        string path = AnyOf(endpoint[1], endpoint[1], $"{endpoint[1]}?{MakeUp()}", $"/jobs/{MakeUp()}", $"/{MakeUp()}");
+        string header = AnyOf("Authorization", "Idempotency-Key", "User-Agent", "Jobnode-Caller", "Cookie", MakeUp());
+        string head = $"{method} {path} HTTP/{AnyOf("1.0", "1.1")}\r\nHost: {AnyOf($"{to}", MakeUp())}\r\n"
+            + $"Origin: http://{MakeUp()}\r\n{header}: {MakeUp()}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+        await using NetworkStream stream = await ConnectAsync(from, to);
+        await stream.WriteAsync(Encoding.ASCII.GetBytes(head), _stop.Token);
+        using var response = new StreamReader(stream);
+        if ((await response.ReadToEndAsync(_stop.Token)).StartsWith("HTTP/1.1 4", StringComparison.Ordinal))
+        {
+            _refusals++;
+        }
+
+        await RealTime.DelayAsync(5, _stop.Token);
+
+        static string AnyOf(params string[] choices) => choices[Random.Shared.Next(choices.Length)];
+
+        static string MakeUp() => $"{Marker}{Guid.NewGuid():N}".PadRight(Random.Shared.Next(6) == 0 ? 40_000 : 0, 'X');
     }
 
     private Task SendGarbageAsync(IPEndPoint to)

@@ -36,13 +36,16 @@ public sealed class TelemetryTests : IAsyncLifetime
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3, ExportWith("http/protobuf"));
         using var http = new HttpClient();
-        await http.GetAsync($"http://{cluster.Api(0)}/jobs/none");
+        string filler = new('z', 2_000);
+        http.DefaultRequestHeaders.Add("User-Agent", filler);
+        await http.GetAsync($"http://{cluster.Api(0)}/jobs/none{filler}");
         await ClusterUnderTest.UntilAsync(
             () => _traces.Any(trace => trace.Contains("/jobs/none")) && !_metrics.IsEmpty, "metrics and traces arrive");
 
         string trace = _traces.First(trace => trace.Contains("/jobs/none"));
         Assert.Contains("http.response.status_code", trace);
         Assert.Contains("service.instance.id", trace);
+        Assert.DoesNotContain(filler, trace);
         Assert.DoesNotContain("unknown_service", trace);
         Assert.DoesNotContain(_traces, trace => trace.Contains("cluster-consensus"));
     }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Collections.Frozen;
 using System.Diagnostics.Metrics;
 using System.Runtime.CompilerServices;
 using JobNode.Runtime;
@@ -8,6 +9,10 @@ namespace JobNode.Api;
 internal static class RequestMetrics
 {
     public const string CounterName = "jobnode.http_requests";
+
+    private static readonly FrozenSet<string> KnownMethods = FrozenSet.Create(
+        StringComparer.OrdinalIgnoreCase,
+        "CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "QUERY", "TRACE");
 
     private static readonly ConcurrentDictionary<(string Route, string Method, int Code), StrongBox<long>> Requests = new();
 
@@ -22,6 +27,12 @@ internal static class RequestMetrics
             .Select(problem => KeyValuePair.Create(problem, 0L)));
 
     public static long Total => Requests.Sum(requests => requests.Value.Value);
+
+    /// <summary>A method may be any text, so all unknown ones share the label that OpenTelemetry's conventions give them.
+    /// </summary>
+    public static string LabelOf(string method) => KnownMethods.TryGetValue(method, out string? known) ? known : "_OTHER";
+
+    public static string RouteOf(HttpContext http) => (http.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "other";
 
     public static void AddTo(Meter meter)
     {
@@ -52,9 +63,9 @@ internal static class RequestMetrics
             await Problems.WriteForStatusAsync(http);
         }
 
-        string route = (http.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "other";
+        string route = RouteOf(http);
         StrongBox<long> count =
-            Requests.GetOrAdd((route, http.Request.Method, http.Response.StatusCode), _ => new StrongBox<long>());
+            Requests.GetOrAdd((route, LabelOf(http.Request.Method), http.Response.StatusCode), _ => new StrongBox<long>());
         Interlocked.Increment(ref count.Value);
         Duration.Record(time.GetElapsedTime(startedAt).TotalSeconds, new KeyValuePair<string, object?>("route", route));
     }

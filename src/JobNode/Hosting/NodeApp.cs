@@ -115,6 +115,7 @@ internal static class NodeApp
     /// <summary>Routing comes before every check, so that each can go by the endpoint that will serve the request.</summary>
     private static void UseMiddleware(WebApplication app, OwnAddresses self)
     {
+        app.Use(new RefusalSeries().LimitAsync);
         app.Use(LeaderProxy.AcceptForwardedAsync);
         app.Use((http, next) =>
         {

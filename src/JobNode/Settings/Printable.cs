@@ -12,6 +12,19 @@ internal static partial class Printable
     /// </summary>
     public static string Of(string text) => ControlRegex().Replace(text.ReplaceLineEndings(" "), "\uFFFD");
 
+    /// <summary>Returns at most this many UTF-16 code units. A text that was cut ends with three dots.</summary>
+    public static string Truncate(string text, int maxLength)
+    {
+        const string Dots = "...";
+        if (text.Length <= maxLength)
+        {
+            return text;
+        }
+
+        int end = maxLength - Dots.Length;
+        return string.Concat(text.AsSpan(0, char.IsLowSurrogate(text[end]) ? end - 1 : end), Dots);
+    }
+
     /// <summary>Hides the user and password of an address. It may be malformed, so they extend to the last @.</summary>
     public static string WithoutPassword(string address) => UserInfoRegex().Replace(address, "${scheme}***@");
 

@@ -109,6 +109,7 @@ internal sealed class NodeMetrics : IDisposable
             OtlpHandler.Configure(services, variables, OtlpVariables.Traces);
             telemetry.WithTracing(traces => traces
                 .AddSource("Microsoft.AspNetCore")
+                .AddProcessor(new SpanTruncation())
                 .AddOtlpExporter(OtlpVariables.Traces, configure: null));
         }
     }
@@ -136,7 +137,8 @@ internal sealed class NodeMetrics : IDisposable
         }
 
         // Each of some 60 routes can answer with a dozen status codes.
-        return new MetricStreamConfiguration { CardinalityLimit = instrument.Name == RequestMetrics.CounterName ? 1_000 : 200 };
+        bool isByStatus = instrument.Name is RequestMetrics.CounterName or RefusalSeries.HistogramName;
+        return new MetricStreamConfiguration { CardinalityLimit = isByStatus ? 2_000 : 200 };
     }
 
     private static Measurement<int> Condition(string name, bool isActive) => new(isActive ? 1 : 0, Tag("condition", name));
