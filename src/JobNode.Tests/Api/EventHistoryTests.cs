@@ -36,6 +36,31 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
     }
 
     [Fact]
+    public void A_flood_of_requests_displaces_only_older_requests()
+    {
+        EventHistory history = Open();
+        HistoryEvent[] flood =
+            [.. Enumerable.Range(1, 600).Select(i => new HistoryEvent(Event(i, "", $"pause {i}")) { Kind = "request" })];
+        Add(history, Event(0, "c", "c is unreachable"));
+        Add(history, flood);
+        int version = history.Version;
+        Add(history, flood);
+
+        Assert.Equal(
+            ["c is unreachable", .. flood.TakeLast(EventHistory.MaxEvents - 1).Select(entry => entry.Text)], TextsOf(history));
+        Assert.Equal(version, history.Version);
+    }
+
+    [Fact]
+    public void An_event_that_no_node_would_write_is_too_large_to_keep()
+    {
+        EventHistory history = Open();
+        Add(history, Event(0, "", new string('a', 9_000)), Event(1, "", "b", by: new string('a', 100_000)));
+
+        Assert.Equal(9_000, Assert.Single(TextsOf(history)).Length);
+    }
+
+    [Fact]
     public void A_verdict_is_recorded_once_although_the_nodes_word_its_findings_differently()
     {
         EventHistory history = Open();

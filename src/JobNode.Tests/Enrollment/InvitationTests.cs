@@ -72,6 +72,16 @@ public sealed class InvitationTests
     }
 
     [Fact]
+    public void Guesses_from_countless_addresses_keep_no_newcomer_out()
+    {
+        var limit = new GuessLimit(new ManualClock());
+        int answered = Enumerable.Range(0, 2 * GuessLimit.MaxAddresses).Count(i => limit.TryAttempt($"{i}", isKnown: false));
+
+        Assert.True(limit.TryAttempt("newcomer", isKnown: true));
+        Assert.Equal(GuessLimit.MaxAddresses, answered);
+    }
+
+    [Fact]
     public async Task One_that_is_mistyped_revoked_expired_guessed_or_of_the_wrong_kind_enrolls_nobody()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);

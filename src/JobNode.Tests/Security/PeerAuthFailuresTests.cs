@@ -65,6 +65,21 @@ public sealed class PeerAuthFailuresTests : IDisposable
         Assert.Empty(_log.Lines);
     }
 
+    [Fact]
+    public void Strangers_neither_fill_the_table_nor_displace_a_peer()
+    {
+        var failures = new PeerAuthFailures(new ManualClock());
+        failures.Record("10.0.0.2:5001", "expired");
+        for (int stranger = 0; stranger < 100; stranger++)
+        {
+            failures.RecordInbound(new IPAddress(stranger), new string('a', 100_000));
+        }
+
+        Assert.Equal("expired", failures.Current["10.0.0.2:5001"]);
+        Assert.Equal(PeerAuthFailures.MaxEntries, failures.Current.Count);
+        Assert.Equal(PeerAuthFailures.MaxReasonLength, failures.Current.Values.Max(reason => reason.Length));
+    }
+
     public void Dispose()
     {
         _cluster.Dispose();

@@ -268,7 +268,7 @@ internal sealed class Certificates(
         if (rejection is not null)
         {
             _log.Write(caller, rejection);
-            authFailures.Record(PeerAuthFailures.NameOf((caller as IPEndPoint)?.Address), rejection);
+            authFailures.RecordInbound((caller as IPEndPoint)?.Address, rejection);
         }
 
         return rejection is null;

@@ -105,7 +105,7 @@ internal sealed class JoinToken
     {
         string reason = $"{prefix} join token. Use the same --join-token-file on all nodes.";
         _log.Write(http.Connection.RemoteIpAddress, reason);
-        _authFailures.Record(PeerAuthFailures.NameOf(http.Connection.RemoteIpAddress), reason);
+        _authFailures.RecordInbound(http.Connection.RemoteIpAddress, reason);
         http.Response.StatusCode = StatusCodes.Status403Forbidden;
     }
 }

@@ -14,12 +14,16 @@ namespace JobNode.Security;
 /// </summary>
 internal sealed class PeerAuthFailures(TimeProvider time)
 {
-    private const int MaxEntries = 32;
+    public const int MaxEntries = 32;
+
+    /// <summary>A reason may quote a stranger's certificate, and each heartbeat carries them all.</summary>
+    public const int MaxReasonLength = 1_024;
 
     /// <summary>Peers retry within a second, so an ongoing failure never expires.</summary>
     private static readonly TimeSpan Ttl = TimeSpan.FromSeconds(10);
 
-    private readonly ConcurrentDictionary<string, (string Reason, long At)> _failures = new();
+    /// <summary>It is also the lock of additions.</summary>
+    private readonly ConcurrentDictionary<string, (string Reason, long At, bool IsInbound)> _failures = new();
 
     /// <summary>
     /// The reasons, keyed by cluster address, or by IP address for inbound connections. Each is a clause about the peer, followed
@@ -43,16 +47,28 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             return;
         }
 
-        if (_failures.Count >= MaxEntries)
-        {
-            _failures.Clear();
-        }
-
-        _failures[node] = (reason, time.GetTimestamp());
+        Add(node, reason, isInbound: false);
     }
+
+    public void RecordInbound(IPAddress? caller, string reason) => Add(NameOf(caller), reason, isInbound: true);
 
     /// <summary>Records the authentication failures of requests sent through <paramref name="inner"/>.</summary>
     public HttpMessageHandler CreateHandler(Remedies remedies, HttpMessageHandler inner) => new Handler(this, remedies, inner);
+
+    /// <summary>Anybody can fail to connect, so inbound failures are evicted before those of the peers that this node calls.
+    /// </summary>
+    private void Add(string node, string reason, bool isInbound)
+    {
+        lock (_failures)
+        {
+            _failures[node] = (Printable.Truncate(reason, MaxReasonLength), time.GetTimestamp(), isInbound);
+            if (_failures.Count > MaxEntries)
+            {
+                _failures.TryRemove(_failures.MinBy(
+                    failure => (time.GetElapsedTime(failure.Value.At) < Ttl, !failure.Value.IsInbound, failure.Value.At)));
+            }
+        }
+    }
 
     /// <returns>Why authentication failed, or null if the peer may simply be down.</returns>
     private static string? FindReason(HttpRequestException error, string scheme, Remedies remedies) =>

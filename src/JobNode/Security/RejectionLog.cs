@@ -1,22 +1,43 @@
+using System.Net;
+using JobNode.Settings;
+
 namespace JobNode.Security;
 
-/// <summary>Logs rejected connections, at most once a minute so that a flood cannot fill the log.</summary>
+/// <summary>
+/// Logs rejected connections. A flood must not fill the log, nor one noisy machine hide another. So each minute has one message
+/// for each of a few machines, and the next message counts the rest.
+/// </summary>
 internal sealed partial class RejectionLog(ILogger logger, TimeProvider time)
 {
-    private long _quietUntil;
+    public const int MaxPerMinute = 4;
+
+    /// <summary>The machines that were logged in the current minute. It is also the lock of the fields below.</summary>
+    private readonly HashSet<object?> _logged = [];
+    private long _minuteBegan;
     private int _suppressed;
 
     public void Write(object? remote, string reason)
     {
-        long now = time.GetTimestamp();
-        if (now < Interlocked.Read(ref _quietUntil))
+        int suppressed;
+        lock (_logged)
         {
-            Interlocked.Increment(ref _suppressed);
-            return;
+            if (_logged.Count == 0 || time.GetElapsedTime(_minuteBegan) >= TimeSpan.FromMinutes(1))
+            {
+                _logged.Clear();
+                _minuteBegan = time.GetTimestamp();
+            }
+
+            if (_logged.Count == MaxPerMinute || !_logged.Add((remote as IPEndPoint)?.Address ?? remote))
+            {
+                _suppressed++;
+                return;
+            }
+
+            suppressed = _suppressed;
+            _suppressed = 0;
         }
 
-        Interlocked.Exchange(ref _quietUntil, now + (60 * time.TimestampFrequency));
-        int suppressed = Interlocked.Exchange(ref _suppressed, 0);
+        reason = Printable.Truncate(reason, PeerAuthFailures.MaxReasonLength);
         LogRefused(remote, suppressed == 0 ? reason : $"{reason} ({suppressed} more were rejected since the last message)");
     }
 

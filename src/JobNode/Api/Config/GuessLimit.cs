@@ -6,8 +6,8 @@ internal sealed class GuessLimit(TimeProvider time)
 {
     public const int MaxPerMinute = 10;
 
-    /// <summary>Beyond this many addresses, the others share one count.</summary>
-    private const int MaxAddresses = 10_000;
+    /// <summary>Beyond this many addresses, the others may present only known invitations.</summary>
+    public const int MaxAddresses = 10_000;
 
     /// <summary>The failures in the current minute, by address. It is also the lock of <see cref="_minuteBegan"/>.</summary>
     private readonly Dictionary<string, int> _failures = [];
@@ -26,11 +26,14 @@ internal sealed class GuessLimit(TimeProvider time)
                 _minuteBegan = time.GetTimestamp();
             }
 
-            string key = _failures.Count < MaxAddresses || _failures.ContainsKey(address) ? address : "";
-            int failures = _failures.GetValueOrDefault(key);
+            if (!_failures.TryGetValue(address, out int failures) && _failures.Count >= MaxAddresses)
+            {
+                return isKnown;
+            }
+
             if (failures < MaxPerMinute && !isKnown)
             {
-                _failures[key] = failures + 1;
+                _failures[address] = failures + 1;
             }
 
             return failures < MaxPerMinute;

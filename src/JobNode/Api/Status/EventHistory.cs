@@ -13,8 +13,12 @@ internal sealed partial class EventHistory
     public const int MaxEvents = 500;
     public const int MaxMinutes = 24 * 60;
 
+    /// <summary>This is twice the longest URL, whose filters an event may quote.</summary>
+    private const int MaxEventBytes = 2 * RequestLimits.MaxUrlBytes;
+    private const int MaxMinuteBytes = 256;
     private const int MaxClockSkewMs = 15_000;
     private const string LostKind = "lost";
+    private const string RequestKind = "request";
 
     private readonly string _file;
     private readonly TimeProvider _time;
@@ -56,12 +60,12 @@ internal sealed partial class EventHistory
         bool IsPlausible(long minute) => minute > 0 && minute < now + 60;
         lock (_lock)
         {
-            List<HistoryEvent> events =
-                Merge(_events.Concat(data.Events.Where(entry => IsPlausible(entry.TimeMs / 60_000))));
+            List<HistoryEvent> events = Merge(_events.Concat(
+                data.Events.Where(entry => IsPlausible(entry.TimeMs / 60_000) && entry.CalculateSize() <= MaxEventBytes)));
             bool hasChanged = !events.SequenceEqual(_events);
             _events = events;
             foreach (HistoryMinute minute in data.Minutes.Where(
-                minute => IsPlausible(minute.Minute) && double.IsFinite(minute.Rate)))
+                minute => IsPlausible(minute.Minute) && double.IsFinite(minute.Rate) && minute.CalculateSize() <= MaxMinuteBytes))
             {
                 // Prefer the sample that covers more nodes: the other may come from a node that was running alone.
                 if (!_minutes.TryGetValue(minute.Minute, out HistoryMinute? known) || minute.Nodes > known.Nodes)
@@ -144,7 +148,15 @@ internal sealed partial class EventHistory
             }
         }
 
-        return merged[Math.Max(0, merged.Count - MaxEvents)..];
+        return KeepLatest(merged);
+    }
+
+    /// <summary>Any client can cause events by its requests, so those displace other events only up to half of all.</summary>
+    private static List<HistoryEvent> KeepLatest(List<HistoryEvent> events)
+    {
+        HistoryEvent[] requests = [.. events.Where(entry => entry.Kind == RequestKind)];
+        int maxRequests = Math.Max(MaxEvents / 2, MaxEvents - (events.Count - requests.Length));
+        return [.. events.Except(requests.SkipLast(maxRequests)).TakeLast(MaxEvents)];
     }
 
     /// <summary>Returns what all observers of an event agree on.</summary>
