@@ -1,5 +1,7 @@
 using Google.Protobuf;
 using Grpc.Core;
+using JobNode.Api;
+using JobNode.Api.Proxying;
 using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Protocol;
@@ -9,6 +11,8 @@ using JobNode.Security;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Transport;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
 using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Enrollment;
@@ -44,6 +48,7 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
     {
         VoterConfiguration real = Nodes.Get<VoterSet>(Leader).Configuration;
         Member liar = Describe("0123456789abcdef");
+        liar.AwaitsPreparation = true;
         liar.Configuration = ByteString.CopyFrom(
             new VoterConfiguration(real.Version + 1, [new Uri(NameOf(Leader)), new Uri(liar.VoterName)]).Bytes.Span);
         using AsyncDuplexStreamingCall<FromRunner, FromLeader> work = CallFromWorker(Leader).Work();
@@ -56,7 +61,8 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
             () => (known = Nodes.Get<ClusterMonitor>(Leader).Nodes.FirstOrDefault(node => node.Member.Zone == "second")) != null,
             "the leader has both heartbeats");
         Assert.Equal(real.Names, Nodes.Get<VoterSet>(Leader).Names);
-        Assert.True(known!.Member is { ComputeOnly: true, IsVoter: false, Configuration.IsEmpty: true });
+        Assert.True(
+            known!.Member is { ComputeOnly: true, IsVoter: false, Configuration.IsEmpty: true, AwaitsPreparation: false });
     }
 
     [Theory]
@@ -84,9 +90,18 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
     [Fact]
     public async Task It_cannot_enroll_as_a_voter_or_log_what_would_halt_one()
     {
-        await Assert.ThrowsAsync<RpcException>(
-            () => CallFromWorker(Leader).RenewAsync(new EnrollRequest { Node = IdOf(Follower) }).ResponseAsync);
-        Command[] commands = [new(), new() { Release = "a", Protocol = LogProtocol.Current + 1 }, new() { JumpMs = 1L << 40 }];
+        var own = new EnrollRequest { Node = IdOf(Worker), Address = AddressOf(Worker) };
+        EnrollRequest[] renewals = [new(own) { Node = IdOf(Follower) }, new(own) { ApiAddress = new string('a', 100_000) }];
+        await Assert.AllAsync(
+            renewals, lie => Assert.ThrowsAsync<RpcException>(() => CallFromWorker(Leader).RenewAsync(lie).ResponseAsync));
+        Command[] commands =
+        [
+            new(),
+            new() { Release = IdOf(Worker) },
+            new() { Release = "probe", Protocol = LogProtocol.Current + 1 },
+            new() { JumpMs = 1L << 40 },
+            new() { Cancel = ByteString.CopyFrom(1, 2, 3) },
+        ];
         foreach (Command command in commands)
         {
             using AsyncDuplexStreamingCall<Proposals, Outcomes> proposals = CallFromWorker(Leader).Propose();
@@ -100,7 +115,7 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
     public async Task A_voter_greets_it_but_sends_it_nothing_that_is_meant_for_a_voter()
     {
         GreetReply? reply = await Nodes.Get<LeaderDiscovery>(Follower).GreetAsync(AddressOf(Worker), default);
-        Assert.Equal((IdOf(Worker), AddressOf(Leader)), (reply?.Node, reply?.Leader));
+        Assert.Equal((IdOf(Worker), AddressOf(Leader)), (reply?.Node, reply?.LeaderHint));
         Assert.NotEmpty(reply!.Voters);
 
         RpcException refusal = await Assert.ThrowsAsync<RpcException>(
@@ -126,9 +141,52 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
         };
 
         Assert.Equal(honest, claims.Limit(liar));
+        Assert.Equal("", claims.Limit(new GreetReply(honest) { Leader = "b:1" }).Leader);
+        Assert.Null(claims.Limit(new GreetReply(honest) { Leader = "no address" }).LeaderHint);
         Assert.Throws<RpcException>(() => claims.Limit(new GreetReply(honest) { VoterName = NameOf(Leader) }));
         Assert.Throws<RpcException>(() => claims.Limit(new GreetReply(honest) { VoterName = "no URI" }));
         Assert.Equal(honest.Address, Nodes.Get<ComputeOnlyClaims>(Worker).Limit(liar).Duplicate);
+    }
+
+    [Fact]
+    public async Task Its_hint_leads_to_the_leader()
+    {
+        // A second discovery for the worker knows no leader yet, and has nobody to ask but that compute-only node.
+        using var empty = new DataDirectory(Path.Combine(fixture.Cluster.Home, "empty"));
+        empty.ResolveVoterName(new Uri("https://127.0.0.1:1/"));
+        var self = new OwnAddresses("", "", "", [AddressOf(Worker)]);
+        var discovery = ActivatorUtilities.CreateInstance<LeaderDiscovery>(
+            Nodes.Get<IServiceProvider>(Worker), self, new AddressBook(empty, self), empty);
+
+        await discovery.ProbeAsync(except: null, default);
+
+        Assert.Equal(AddressOf(Leader), discovery.Current);
+    }
+
+    [Fact]
+    public void Its_claims_to_a_voters_address_leave_room_for_a_voter_that_moves()
+    {
+        using var moves = ActivatorUtilities.CreateInstance<MoveVerifier>(Nodes.Get<IServiceProvider>(Follower));
+        string voter = new Uri(NameOf(Leader)).Authority;
+        for (int i = 0; i < 100; i++)
+        {
+            moves.Add($"made-up-{i}", AddressOf(Leader));
+        }
+
+        moves.Add(voter, AddressOf(Worker));
+
+        Assert.True(moves.IsUnderTest(voter, AddressOf(Worker)));
+    }
+
+    [Fact]
+    public void The_name_of_a_client_that_it_forwards_is_cut()
+    {
+        var http = new DefaultHttpContext();
+        http.Request.Headers["Jobnode-Caller"] = new string('a', 100_000);
+
+        LeaderProxy.AcceptForwarded(http, "/senders");
+
+        Assert.Equal(ComputeOnlyCommands.MaxClientLength, Caller.Of(http).Name.Length);
     }
 
     private static Member Describe(string id) => new()

@@ -23,6 +23,22 @@ public sealed class AddressBookTests : IDisposable
     }
 
     [Fact]
+    public void A_full_book_forgets_the_workers_and_keeps_the_voters()
+    {
+        AddressBook addresses = Open("10.0.0.1:5001");
+        addresses.Learn("node-2", "10.0.0.2:5001");
+        addresses.LearnVoters(["node-2"]);
+        for (int i = 0; i <= AddressBook.MaxEntries; i++)
+        {
+            addresses.Learn($"worker-{i}", $"host-{i}:5001");
+        }
+
+        Assert.Null(addresses.Find("worker-0"));
+        Assert.NotNull(addresses.Find($"worker-{AddressBook.MaxEntries}"));
+        Assert.Equal(("10.0.0.1:5001", "10.0.0.2:5001"), (addresses.Find(Self), addresses.Find("node-2")));
+    }
+
+    [Fact]
     public void A_voter_that_takes_over_an_address_displaces_its_previous_holder()
     {
         AddressBook addresses = Open("10.0.0.1:5001");

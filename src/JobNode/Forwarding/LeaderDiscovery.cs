@@ -31,6 +31,8 @@ internal sealed class LeaderDiscovery(
     TimeProvider time,
     IHostApplicationLifetime host) : IFaultSource
 {
+    public const int MaxUnreachable = 256;
+
     private const string NoLeader = "There is no leader: a majority of the voters must be running. GET /status lists them.";
 
     /// <summary>How long a suspected leader is ignored while peers are probed. Raft keeps reporting a dead leader until the next
@@ -190,7 +192,7 @@ internal sealed class LeaderDiscovery(
         await foreach (Task<(string, GreetReply?)> completed in Task.WhenEach(replies).WithCancellation(token))
         {
             (string address, GreetReply? reply) = await completed;
-            if (reply is null || identity.IsForeign(reply) || reply.Leader == except)
+            if (reply is null || identity.IsForeign(reply) || (reply.LeaderHint ?? reply.Leader) == except)
             {
                 continue;
             }
@@ -223,15 +225,16 @@ internal sealed class LeaderDiscovery(
     /// address.</summary>
     private async Task<bool> TryFollowAsync(GreetReply source, CancellationToken token)
     {
-        if (source.Leader.Length == 0)
+        string leader = source.LeaderHint ?? source.Leader;
+        if (leader.Length == 0)
         {
             return false;
         }
 
         GreetReply? witness = source;
-        if (source.Leader != source.Address)
+        if (leader != source.Address)
         {
-            witness = await GreetAsync(source.Leader, token);
+            witness = await GreetAsync(leader, token);
         }
 
         // An unreachable leader is adopted too, so that this node can report being partitioned from it. The word of a standalone
@@ -241,7 +244,8 @@ internal sealed class LeaderDiscovery(
             witness = source;
         }
 
-        if (witness is null || (witness.Leader != source.Leader && witness.Leader != witness.Address) || !MayFollow)
+        // A compute-only node is never a witness, since its reply has only a hint.
+        if (witness is null || (witness.Leader != leader && witness.Leader != witness.Address) || !MayFollow)
         {
             return false;
         }
@@ -266,7 +270,7 @@ internal sealed class LeaderDiscovery(
         // The leader may not answer at the address that it advertises.
         bool isLeader = witness.Leader == witness.Address;
         string? known = isLeader ? addresses.Find(VoterName.Of(witness.VoterName, witness.Address)) : null;
-        _discovered = known ?? source.Leader;
+        _discovered = known ?? leader;
         return true;
     }
 
@@ -289,7 +293,7 @@ internal sealed class LeaderDiscovery(
     {
         if (!self.IsUsable && !await learner.TryDialAsync(address, token))
         {
-            _unreachable[address] = true;
+            MarkUnreachable(address);
             return null;
         }
 
@@ -305,21 +309,21 @@ internal sealed class LeaderDiscovery(
         try
         {
             GreetReply reply =
-                await greeter.GreetAsync(network.ClientOf(address), network.UriOf(address), request, timeout.Token);
+                await network.CallAsync(address, rpc => greeter.GreetAsync(rpc, network.UriOf(address), request, timeout.Token));
             if (identity.IsForeign(reply))
             {
-                _unreachable[address] = true;
+                MarkUnreachable(address);
                 authFailures.Record(address, ClusterIdentity.ForeignReason);
             }
             else if (reply.IsHalted)
             {
-                _unreachable[address] = true;
+                MarkUnreachable(address);
                 authFailures.Record(address, $"it has halted. {reply.NotReadyReason}");
             }
             else if (address != self.Cluster && reply.Address == self.Cluster && reply.Node == directory.NodeId)
             {
                 // Whichever node was expected there, the address leads back to this one.
-                _unreachable[address] = true;
+                MarkUnreachable(address);
             }
             else
             {
@@ -337,8 +341,20 @@ internal sealed class LeaderDiscovery(
         }
         catch (RpcException) when (!token.IsCancellationRequested)
         {
-            _unreachable[address] = true;
+            MarkUnreachable(address);
             return null;
+        }
+    }
+
+    /// <summary>Other nodes can name any number of addresses. Only those of voters and peers are probed again.</summary>
+    private void MarkUnreachable(string address)
+    {
+        if (_unreachable.TryAdd(address, true) && _unreachable.Count > MaxUnreachable)
+        {
+            foreach (string other in _unreachable.Keys.Except([address, .. addresses.LastVoterAddresses, .. self.Peers]))
+            {
+                _unreachable.TryRemove(other, out _);
+            }
         }
     }
 

@@ -53,7 +53,7 @@ internal sealed class CommitProber(
         try
         {
             // Every version understands this command, and it does nothing: no node has this ID.
-            await router.SendAsync(new Command { Release = "probe" }, token);
+            await router.SendAsync(new Command { Release = ComputeOnlyCommands.Probe }, token);
         }
         catch (Exception error) when (error is NoQuorumException or OperationCanceledException)
         {

@@ -8,6 +8,7 @@ using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
 using JobNode.Scheduler;
@@ -23,6 +24,7 @@ namespace JobNode.Hosting;
 /// </summary>
 internal sealed class NodesService(
     RaftNode raft,
+    VoterSet voters,
     Proposer proposer,
     GreetingHandler greetings,
     VoterSeeder seeder,
@@ -72,13 +74,13 @@ internal sealed class NodesService(
         await CommandStreamServer.ServeAsync(ProposeAsync, requestStream, responseStream, linked);
 
         Task<IReadOnlyList<Outcome>> ProposeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
-            commands.Any(IsForLeader)
-                ? throw new RpcException(new Status(StatusCode.PermissionDenied, "Only the leader proposes such a command."))
+            commands.Any(IsRefused)
+                ? throw new RpcException(new Status(StatusCode.PermissionDenied, "This node may not propose such a command."))
                 : proposer.ProposeAsync(commands, token);
 
         // Only the leader changes the config, for a caller whose token it has checked.
-        bool IsForLeader(Command command) =>
-            command.ChangeRules is not null || (isComputeOnly && ComputeOnlyClaims.IsReserved(command));
+        bool IsRefused(Command command) =>
+            command.ChangeRules is not null || (isComputeOnly && !ComputeOnlyCommands.Allows(command, voters.Protocol));
     }
 
     /// <summary>Serves a runner's stream until it disconnects or this node loses leadership.</summary>

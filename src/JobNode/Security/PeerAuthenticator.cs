@@ -141,8 +141,12 @@ internal sealed class PeerAuthenticator(
         KeepAlivePingDelay = TimeSpan.FromSeconds(1),
         KeepAlivePingTimeout = TimeSpan.FromSeconds(2),
         PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
-        UseProxy = false,
         SslOptions = certificates.ClientOptions ?? new(),
+        UseProxy = false,
+
+        // A peer must not send this node elsewhere with its credentials, or make it store anything.
+        AllowAutoRedirect = false,
+        UseCookies = false,
     };
 
     private async Task<Handshake> HandshakeAsync(Uri node, Peer peer, TokenFile tokens)

@@ -10,6 +10,9 @@ namespace JobNode.Transport;
 /// </summary>
 internal sealed class AddressBook
 {
+    /// <summary>Workers come and go under new names. Beyond this many, they are forgotten until they next call.</summary>
+    public const int MaxEntries = 16_384;
+
     private readonly DataDirectory _directory;
     private readonly BackgroundWriter? _writer;
     private readonly OwnAddresses _own;
@@ -192,6 +195,12 @@ internal sealed class AddressBook
     {
         lock (_lock)
         {
+            if (Math.Max(_addresses.Count, _names.Count) >= MaxEntries)
+            {
+                _addresses = _addresses.Where(node => node.Key == _self || IsVoter(node.Key)).ToImmutableDictionary();
+                _names = _names.IntersectBy(_addresses.Values, holder => holder.Key).ToImmutableDictionary();
+            }
+
             // The previous holder of this address has either moved, and will announce where, or lost its data. This node's own
             // address is never reassigned: a newly elected leader may still list a voter that used to be here.
             _addresses = _addresses.SetItem(name, address);

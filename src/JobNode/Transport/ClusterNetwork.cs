@@ -22,6 +22,12 @@ internal sealed class ClusterNetwork(
     /// <summary>The largest gRPC message that a node accepts.</summary>
     public const int MaxRequestBytes = 64 << 20;
 
+    /// <summary>See <see cref="CallAsync"/>.</summary>
+    public const int MaxSharedChannels = 256;
+
+    /// <summary>A compute-only node answers only greetings and spot checks, the latter with 66 bytes for each job.</summary>
+    private const int MaxComputeOnlyReplyBytes = 1 << 20;
+
     private static readonly TimeSpan BulkIdleTimeout = TimeSpan.FromSeconds(5);
 
     private readonly ConcurrentDictionary<(string Address, bool AcceptsComputeOnly), GrpcChannel> _channels = new();
@@ -51,6 +57,23 @@ internal sealed class ClusterNetwork(
     public Nodes.NodesClient ClientOf(string address, bool acceptsComputeOnly = false) =>
         new(_channels.GetOrAdd((address, acceptsComputeOnly), _ => OpenChannel(UriOf(address), acceptsComputeOnly)));
 
+    /// <summary>
+    /// Calls an address that another node may have made up. A shared channel is kept for good, so once there are too many, only
+    /// voters get new ones. Any other call then has a connection of its own.
+    /// </summary>
+    public async Task<T> CallAsync<T>(string address, Func<Nodes.NodesClient, Task<T>> call, bool acceptsComputeOnly = false)
+    {
+        if (_channels.ContainsKey((address, acceptsComputeOnly))
+            || _channels.Count < MaxSharedChannels
+            || addresses.LastVoterAddresses.Contains(address))
+        {
+            return await call(ClientOf(address, acceptsComputeOnly));
+        }
+
+        using GrpcChannel channel = OpenChannel(UriOf(address), acceptsComputeOnly);
+        return await call(new Nodes.NodesClient(channel));
+    }
+
     /// <summary>Creates a channel that is not shared. The caller disposes of it.</summary>
     /// <param name="node">Its target.</param>
     /// <param name="acceptsComputeOnly">Whether a compute-only node may answer there.</param>
@@ -64,8 +87,11 @@ internal sealed class ClusterNetwork(
             // gRPC's default backoff of up to two minutes would keep a restarted node out.
             InitialReconnectBackoff = TimeSpan.FromMilliseconds(50),
             MaxReconnectBackoff = TimeSpan.FromMilliseconds(500),
-            MaxReceiveMessageSize = null,
+            MaxReceiveMessageSize = acceptsComputeOnly ? MaxComputeOnlyReplyBytes : null,
             MaxSendMessageSize = null,
+
+            // No node compresses its replies, and a small one could expand a thousandfold.
+            CompressionProviders = [],
         });
 
     /// <summary>Directs a request to the current address of a voter.</summary>

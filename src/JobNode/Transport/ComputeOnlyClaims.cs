@@ -1,6 +1,4 @@
-using Google.Protobuf;
 using Grpc.Core;
-using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -13,14 +11,18 @@ namespace JobNode.Transport;
 /// those parts count that a worker has reason to send.
 /// </summary>
 internal sealed class ComputeOnlyClaims(
-    AddressBook addresses, ClusterIdentity identity, DataDirectory directory, NodeOptions options)
+    AddressBook addresses, ClusterIdentity identity, DataDirectory directory, OwnAddresses self, NodeOptions options)
 {
+    /// <summary>This fits the longest DNS name, with a scheme and a port.</summary>
+    private const int MaxNameLength = 300;
+
     /// <summary>A greeting under a voter's name is answered like one that names no caller.</summary>
     public GreetRequest Limit(GreetRequest request)
     {
         // A callback looks for a rival cluster, which only a voter can speak for.
         var limited = new GreetRequest { IsCallback = true };
-        if (MayUseName(node: "", request.VoterName, request.Address))
+        if (IsWellFormed(node: "", request.VoterName, request.Address)
+            && MayUseName(node: "", request.VoterName, request.Address))
         {
             limited.Address = request.Address;
             limited.VoterName = request.VoterName;
@@ -32,10 +34,17 @@ internal sealed class ComputeOnlyClaims(
 
     /// <summary>The leader and the voters that the reply names stay, as hints: the caller greets them before it believes it.
     /// </summary>
-    /// <exception cref="RpcException">The node has a voter's name.</exception>
+    /// <exception cref="RpcException">The node has a voter's name, or this voter's address.</exception>
     public GreetReply Limit(GreetReply reply)
     {
         RequireOwnName(reply.Node, reply.VoterName, reply.Address);
+
+        // A node exits if another one answers with its address.
+        if (reply.Address == self.Cluster && addresses.IsVoter(directory.VoterName!.Authority) && !options.ComputeOnly)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, "A compute-only node claims this voter's address."));
+        }
+
         return new GreetReply
         {
             Node = reply.Node,
@@ -46,9 +55,9 @@ internal sealed class ComputeOnlyClaims(
             Condition = reply.Condition,
             NotReadyReason = reply.NotReadyReason,
             IsHalted = reply.IsHalted,
-            Leader = reply.Leader == reply.Address ? "" : reply.Leader,
-            Voters = { identity.IsForeign(reply.ClusterId) ? [] : reply.Voters },
-            Duplicate = options.ComputeOnly ? reply.Duplicate : "",
+            LeaderHint = IsAddress(reply.Leader) ? reply.Leader : null,
+            Voters = { identity.IsForeign(reply.ClusterId) ? [] : reply.Voters.Where(voter => IsAddress(voter.Address)) },
+            Duplicate = options.ComputeOnly && IsAddress(reply.Duplicate) ? reply.Duplicate : "",
         };
     }
 
@@ -56,22 +65,31 @@ internal sealed class ComputeOnlyClaims(
     public EnrollRequest Limit(EnrollRequest request)
     {
         RequireOwnName(request.Node, voterName: "", request.Address);
-        return request;
+        return IsWord(request.ApiAddress) ? request : throw Malformed();
     }
 
     /// <summary>The stream ends with an <see cref="RpcException"/> if the node has a voter's name.</summary>
-    public IAsyncStreamReader<FromRunner> Limit(IAsyncStreamReader<FromRunner> stream) => new Heartbeats(this, stream);
+    public IAsyncStreamReader<FromRunner> Limit(IAsyncStreamReader<FromRunner> stream) =>
+        new ComputeOnlyHeartbeats(stream, node => RequireOwnName(node.Id, node.VoterName, node.Address));
 
-    /// <summary>Whether only a leader has reason to propose a command, or no voter of this version could apply it.</summary>
-    public static bool IsReserved(Command command) => command.Protocol > JobStateMachine.Protocol || command.KindCase
-        is Command.KindOneofCase.None
-        or Command.KindOneofCase.Complete or Command.KindOneofCase.Checkpoint or Command.KindOneofCase.Recall
-        or Command.KindOneofCase.Expire or Command.KindOneofCase.EvictCancelled or Command.KindOneofCase.Bury
-        or Command.KindOneofCase.ExpireTombstones or Command.KindOneofCase.RewindClock or Command.KindOneofCase.JumpMs
-        or Command.KindOneofCase.NameClients or Command.KindOneofCase.UseFairLimits;
+    private static bool IsWord(string text) =>
+        text.Length <= MaxNameLength && !text.Any(c => char.IsWhiteSpace(c) || char.IsControl(c));
+
+    private static bool IsAddress(string text) => IsWord(text) && AddressBook.IsAddress(text);
+
+    private static bool IsWellFormed(string node, string voterName, string address) =>
+        IsWord(node) && IsWord(voterName) && IsAddress(address);
+
+    private static RpcException Malformed() =>
+        new(new Status(StatusCode.InvalidArgument, "This node's ID or address is malformed. Check its --advertise."));
 
     private void RequireOwnName(string node, string voterName, string address)
     {
+        if (!IsWellFormed(node, voterName, address))
+        {
+            throw Malformed();
+        }
+
         if (!MayUseName(node, voterName, address))
         {
             throw new RpcException(new Status(
@@ -94,35 +112,5 @@ internal sealed class ComputeOnlyClaims(
         }
 
         bool IsTaken(string name) => addresses.IsVoter(name) || (name == directory.VoterName!.Authority && !options.ComputeOnly);
-    }
-
-    private sealed class Heartbeats(ComputeOnlyClaims claims, IAsyncStreamReader<FromRunner> stream)
-        : IAsyncStreamReader<FromRunner>
-    {
-        private bool _isFirst = true;
-
-        public FromRunner Current => stream.Current;
-
-        public async Task<bool> MoveNext(CancellationToken cancellationToken)
-        {
-            if (!await stream.MoveNext(cancellationToken))
-            {
-                return false;
-            }
-
-            if (Current.Node is { } node)
-            {
-                claims.RequireOwnName(node.Id, node.VoterName, node.Address);
-                node.ComputeOnly = true;
-                node.IsLeader = false;
-                node.Configuration = ByteString.Empty;
-
-                // A removed voter says this when it connects. It gets no session, and is told to start over.
-                node.IsVoter &= _isFirst;
-            }
-
-            _isFirst = false;
-            return true;
-        }
     }
 }

@@ -17,6 +17,9 @@ internal sealed class MoveVerifier(
     /// <summary>Claims are repeated with every heartbeat, so one that finds no room is only delayed.</summary>
     private const int MaxClaims = 64;
 
+    /// <summary>A worker can make up names, which must not keep a voter from moving.</summary>
+    private const int MaxClaimsOfWorkers = MaxClaims / 2;
+
     private const string Remedy =
         "Open each such address to all voters, or restart its voter with an --advertise that all reach. "
         + Remedies.KeepPortsOpen;
@@ -34,7 +37,7 @@ internal sealed class MoveVerifier(
     private readonly Dictionary<Claim, (long First, long Last)> _open = [];
     private readonly Channel<Claim> _new = Channel.CreateUnbounded<Claim>();
 
-    /// <summary>The address at which each node has last passed a test.</summary>
+    /// <summary>The address at which each voter has last passed a test.</summary>
     private readonly Dictionary<string, string> _answered = [];
 
     /// <summary>Names the voters that keep advertising an address at which they do not answer; otherwise null.</summary>
@@ -115,7 +118,7 @@ internal sealed class MoveVerifier(
         {
             _open[claim] = (made.First, now);
         }
-        else if (_open.Count < MaxClaims)
+        else if (_open.Count < (addresses.IsVoter(claim.Name) ? MaxClaims : MaxClaimsOfWorkers))
         {
             _open[claim] = (now, now);
             _new.Writer.TryWrite(claim);
@@ -140,8 +143,9 @@ internal sealed class MoveVerifier(
             if (reply?.Address == claim.Address && VoterName.Of(reply.VoterName, reply.Address) == claim.Name)
             {
                 addresses.Learn(claim.Name, claim.Address);
-                lock (_lock)
+                if (addresses.IsVoter(claim.Name))
                 {
+                    using Lock.Scope scope = _lock.EnterScope();
                     _answered[claim.Name] = claim.Address;
                 }
 

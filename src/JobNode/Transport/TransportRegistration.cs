@@ -41,13 +41,19 @@ internal static class TransportRegistration
         var hooks = services.GetRequiredService<NetworkHooks>();
         var remedies = Remedies.Of(services.GetRequiredService<NodeOptions>());
         var network = new ClusterNetwork(
-            acceptsComputeOnly => authFailures.CreateHandler(
-                remedies,
-                revocation.CreateHandler(identity.CreateHandler(authenticator.CreateHandler(hooks.Http, acceptsComputeOnly)))),
+            CreateHandler,
             services.GetRequiredService<OwnAddresses>(),
             services.GetRequiredService<AddressBook>(),
             services.GetRequiredKeyedService<TimeProvider>(FailureClockAttribute.ServiceKey));
         services.GetRequiredService<JoinToken>().Rotated += network.Reconnect;
         return network;
+
+        HttpMessageHandler CreateHandler(bool acceptsComputeOnly)
+        {
+            HttpMessageHandler handler = identity.CreateHandler(authenticator.CreateHandler(hooks.Http, acceptsComputeOnly));
+
+            // A compute-only node cannot speak for the cluster, so its word revokes nobody.
+            return authFailures.CreateHandler(remedies, acceptsComputeOnly ? handler : revocation.CreateHandler(handler));
+        }
     }
 }

@@ -79,7 +79,7 @@ internal sealed partial class CheapChainChecks(
             node is { IsUnreachable: false, Quarantine: "", Id.Length: > 0 } && node.Id != directory.NodeId;
     }
 
-    /// <returns>Null if the witness is unreachable, or too old.</returns>
+    /// <returns>Null if the witness is unreachable or too old, or its reply is malformed.</returns>
     private async Task<Answer[]?> AskAsync(Member witness, IReadOnlyList<Job> sample)
     {
         if (time.GetElapsedTime(0).Ticks < Volatile.Read(ref _backoffEnd))
@@ -90,8 +90,16 @@ internal sealed partial class CheapChainChecks(
         using TimeoutTokenSource timeout = network.CreateCallTimeout(CancellationToken.None);
         try
         {
-            RecomputeReply reply = await network.ClientOf(witness.Address, acceptsComputeOnly: true)
-                .RecomputeAsync(new RecomputeRequest { Chains = { sample } }, cancellationToken: timeout.Token);
+            var request = new RecomputeRequest { Chains = { sample } };
+            RecomputeReply reply = await network.CallAsync(
+                witness.Address,
+                rpc => rpc.RecomputeAsync(request, cancellationToken: timeout.Token).ResponseAsync,
+                acceptsComputeOnly: true);
+            if (reply.Results.Count != sample.Count || reply.Results.Any(result => result.Length != Digest512.SizeBytes))
+            {
+                return null;
+            }
+
             return [.. reply.Results.Select(result => new Answer(witness, Digest512.From(result.Span), IsLocal: false))];
         }
         catch (Exception error) when (error is OperationCanceledException || ClusterNetwork.IsTransportError(error))

@@ -69,6 +69,7 @@ internal sealed class LeaderProxy(
         Caller node = Caller.Of(http);
         string escapedName = http.Request.Headers[CallerHeader].ToString();
         string name = escapedName.Length > 0 ? Uri.UnescapeDataString(escapedName) : node.Name;
+        name = Printable.Truncate(name, ComputeOnlyCommands.MaxClientLength);
         bool isLocalUser = http.Request.Headers.ContainsKey(LocalUserHeader);
         http.Features.Set(node with { IsForwarded = true, IsLocalUser = isLocalUser, Name = name });
         http.Request.Path = rest;

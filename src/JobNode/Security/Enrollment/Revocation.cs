@@ -14,7 +14,7 @@ internal sealed class Revocation(KnownConfig config, NodeLifetime lifetime, Node
 
     private volatile bool _isRevoked;
 
-    /// <summary>Whether another node has told this one that it is revoked.</summary>
+    /// <summary>Whether a node that may vote has told this one that it is revoked.</summary>
     public bool IsRevoked => _isRevoked;
 
     /// <summary>Cluster port middleware.</summary>
