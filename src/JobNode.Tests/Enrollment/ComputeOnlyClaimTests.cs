@@ -158,7 +158,13 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
         var discovery = ActivatorUtilities.CreateInstance<LeaderDiscovery>(
             Nodes.Get<IServiceProvider>(Worker), self, new AddressBook(empty, self), empty);
 
-        await discovery.ProbeAsync(except: null, default);
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                await discovery.ProbeAsync(except: null, default);
+                return discovery.Current is not null;
+            },
+            () => "the hint is followed");
 
         Assert.Equal(AddressOf(Leader), discovery.Current);
     }

@@ -75,8 +75,8 @@ public sealed class ComputeOnlyReplyTests : IAsyncLifetime
         Nodes.NodesClient worker = Get<ClusterNetwork>().ClientOf(Address, acceptsComputeOnly: true);
 
         Assert.Null(await GreetAsync());
-        await Assert.ThrowsAsync<RpcException>(() => worker.RecomputeAsync(new()).ResponseAsync);
-        await Assert.ThrowsAsync<RpcException>(() => worker.RecomputeAsync(new()).ResponseAsync);
+        await CallMockAsync(() => Assert.ThrowsAsync<RpcException>(() => worker.RecomputeAsync(new()).ResponseAsync));
+        await CallMockAsync(() => Assert.ThrowsAsync<RpcException>(() => worker.RecomputeAsync(new()).ResponseAsync));
 
         Assert.Null(Get<NodeLifetime>().HaltReason);
         Assert.Equal(["/jobnode.Nodes/Greet", "/jobnode.Nodes/Recompute"], _received.Distinct());
@@ -118,10 +118,8 @@ public sealed class ComputeOnlyReplyTests : IAsyncLifetime
         foreach (RecomputeReply reply in (RecomputeReply[])[new(), new() { Results = { ByteString.Empty } }])
         {
             _answer = ReplyWith(reply);
-            Assert.True(await Get<CheapChainChecks>().CheckAsync([chain]));
+            Assert.True(await CallMockAsync(() => Get<CheapChainChecks>().CheckAsync([chain])));
         }
-
-        Assert.Contains("/jobnode.Nodes/Recompute", _received);
     }
 
     [Fact]
@@ -161,18 +159,20 @@ public sealed class ComputeOnlyReplyTests : IAsyncLifetime
         await http.Response.Body.WriteAsync(frame);
     };
 
+    private Task<GreetReply?> GreetAsync() => CallMockAsync(() => Get<LeaderDiscovery>().GreetAsync(Address, default));
+
     /// <summary>On a busy machine, a connection may time out before the mock sees a request.</summary>
-    private async Task<GreetReply?> GreetAsync()
+    private async Task<T> CallMockAsync<T>(Func<Task<T>> call)
     {
         int before = _received.Count;
-        GreetReply? reply = null;
+        T reply = default!;
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
-                reply = await Get<LeaderDiscovery>().GreetAsync(Address, default);
+                reply = await call();
                 return _received.Count > before;
             },
-            () => "the mock is greeted");
+            () => "the mock is called");
         return reply;
     }
 
