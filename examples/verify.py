@@ -9,8 +9,10 @@ The exit code is 0 if the proof is right, 1 if its chain was computed and differ
 from __future__ import annotations
 
 import hashlib
+import io
 import re
 import sys
+from collections.abc import Iterator
 from multiprocessing import Pool
 from typing import NamedTuple, NoReturn
 
@@ -37,24 +39,27 @@ def unreadable(line: int, reason: str) -> NoReturn:
     give_up(f"Cannot verify: line {line} of the proof: {reason}. Check the arguments, or download the proof again.")
 
 
-def read_lines(path: str) -> list[tuple[int, str]]:
+def read_lines(path: str) -> Iterator[tuple[int, str]]:
     """Accepts what editors and shells make of a text: UTF-16, a byte order mark, other line ends and other white space."""
     with open(path, "rb") as file:
         raw = file.read()
     encoding = "utf-16-le" if raw[:1] == b"\xff" or raw[1:2] == b"\0" else "utf-16-be" if raw[:1] in (b"\xfe", b"\0") else "utf-8"
-    lines = raw.decode(encoding, "replace").lstrip("\ufeff").splitlines()
-    return [(number, " ".join(line.split())) for number, line in enumerate(lines, 1) if line.strip()]
+    # The wrong file may have millions of lines or words, so they are split on demand.
+    text = io.TextIOWrapper(io.BytesIO(raw), encoding, "replace")
+    lines = (line.lstrip("\ufeff") for part in text for line in part.splitlines())
+    return ((number, " ".join(line.split(maxsplit=3))) for number, line in enumerate(lines, 1) if line.strip())
 
 
 def read(path: str) -> tuple[str, list[Point]]:
     """Returns the proof's function, and its points."""
-    (header_line, header), *lines = read_lines(path) or [(1, "")]
+    lines = read_lines(path)
+    header_line, header = next(lines, (1, ""))
     function = FUNCTIONS.get(header) or unreadable(header_line, "not a proof of SHA-512 or SHA-256, or of another version")
     points: list[Point] = []
     for number, line in lines:
         parts = LINE.fullmatch(line)
         if not parts:
-            unreadable(number, "not a position and a digest" + (", or cut off" if number == lines[-1][0] else ""))
+            unreadable(number, "not a position and a digest" + (", or cut off" if next(lines, None) is None else ""))
         if len(parts[2]) != 2 * hashlib.new(function).digest_size:
             unreadable(number if points else header_line, f"the digest is not one of {function}")
         if int(parts[1]) <= points[-1].position if points else parts[1] != "1":

@@ -9,6 +9,16 @@ public sealed class DigestListTests
     /// <summary>The first has only decimal digits, so it could pass for a line number.</summary>
     private static readonly string[] Digests = [new('1', 64), new('a', 64), new('B', 64), new('c', 64), new('d', 64)];
 
+    [Fact]
+    public void The_wrong_file_is_rejected_without_parsing_its_lines()
+    {
+        string text = string.Concat(Enumerable.Repeat("x\n", 1_000_000));
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        Assert.Contains("no digests found", Assert.Throws<ProofException>(() => new DigestList(text, 1)).Message);
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, text.Length);
+        Assert.Contains("more than 1000000", Assert.Throws<ProofException>(() => new DigestList(text + Digests[0], 1)).Message);
+    }
+
     [Theory]
     [InlineData("{0}\n{1}\n{2}\n", "1-3")]
     [InlineData("{0}\r\n{1}\r\n{2}", "1-3")]

@@ -40,6 +40,20 @@ public sealed class ChainProofTests
     public void Malformed_proofs_are_rejected(string text, string error) =>
         Assert.Equal(error, FindError(text.Replace("{0}", $"{HashFunction.Sha512.Hash([])}", StringComparison.Ordinal), [], 5));
 
+    [Theory]
+    [InlineData("", "x\n")]
+    [InlineData("", "\n")]
+    [InlineData("", "x ")]
+    [InlineData("jobnode-proof 1 sha512\n", "x\n")]
+    [InlineData("jobnode-proof 1 sha512\n", "x ")]
+    public void The_wrong_file_is_rejected_without_splitting_all_of_it(string start, string repeated)
+    {
+        string text = start + string.Concat(Enumerable.Repeat(repeated, 500_000));
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        Assert.Throws<ProofException>(() => ChainProof.Parse(text));
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, text.Length);
+    }
+
     [Fact]
     public void A_proof_of_another_result_is_rejected_before_any_work()
     {

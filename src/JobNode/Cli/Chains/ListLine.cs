@@ -11,6 +11,9 @@ internal sealed partial class ListLine
 {
     private const RegexOptions Options = RegexOptions.ExplicitCapture;
 
+    /// <summary>Four times the digests that fit into <see cref="FileLimit.DigestList"/>. Each line costs memory.</summary>
+    private const int MaxLines = 1_000_000;
+
     private static readonly string[] InputWords =
         ["input", "seed", "start", "starting", "initial", "first", "genesis", "block", "beacon"];
 
@@ -34,7 +37,7 @@ internal sealed partial class ListLine
         Index = index;
         Number = number;
         _text = text;
-        _hexWords = FindHexWords(text);
+        _hexWords = [.. FindHexWords(text)];
         Group[] digests = Array.FindAll(_hexWords, word => HashFunction.OfDigest(word.Value) is not null);
         Group? hex = digests.Concat(_hexWords).FirstOrDefault();
         HasDigest = digests.Length > 0;
@@ -57,7 +60,7 @@ internal sealed partial class ListLine
             _label = _label[..^2];
         }
 
-        Words = string.Join(' ', WordRegex().Matches(_label).Select(word => word.Value)).ToLowerInvariant();
+        Words = string.Join(' ', FindWords(_label)).ToLowerInvariant();
         LabelNumbers = FindNumbers(_label).Count();
         Numbers = Function is null ? [] : [.. FindNumbers($"{_label} {text[(hex!.Index + hex.Length)..].Split('#')[0]}")];
     }
@@ -108,7 +111,7 @@ internal sealed partial class ListLine
     public bool NamesResult => Names(ResultWords);
 
     /// <summary>Whether the label does not rule out that this is the chain's result.</summary>
-    public bool MayBeResult => Words.Length == 0 || Words.Split(' ').Intersect(ResultWords).Any();
+    public bool MayBeResult => Words.Length == 0 || FindWords(Words).Intersect(ResultWords).Any();
 
     /// <summary>Whether this is a comment, or a digest after nothing but a number, or a name and a colon.</summary>
     public bool IsPlain => PlainRegex().IsMatch(_text);
@@ -117,12 +120,35 @@ internal sealed partial class ListLine
     public bool IsFileChecksum => FileChecksumRegex().IsMatch(_text);
 
     /// <summary>Omits blank lines and comments, but not a comment with a digest, which may hide a point.</summary>
-    public static ListLine[] Split(string text) =>
-    [
-        .. ColorCodeRegex().Replace(text, "").ReplaceLineEndings("\n").Split('\n', StringSplitOptions.TrimEntries).Index()
-            .Where(line => line.Item.Length > 0 && (line.Item[0] != '#' || FindHexWords(line.Item).Length > 0))
-            .Select((line, index) => new ListLine(index, line.Index + 1, line.Item)),
-    ];
+    /// <returns>No lines if nothing in the text resembles a digest. The wrong file may have millions.</returns>
+    /// <exception cref="Hashing.Chains.ProofException">The text has too many lines.</exception>
+    public static ListLine[] Split(string text)
+    {
+        text = ColorCodeRegex().Replace(text, "");
+        if (!FindHexWords(text).Any())
+        {
+            return [];
+        }
+
+        List<(int Number, string Text)> lines = [];
+        int number = 0;
+        foreach (ReadOnlySpan<char> untrimmed in text.AsSpan().EnumerateLines())
+        {
+            number++;
+            string line = untrimmed.Trim().ToString();
+            if (line.Length > 0 && (line[0] != '#' || FindHexWords(line).Any()))
+            {
+                lines.Add((number, line));
+            }
+
+            if (lines.Count > MaxLines)
+            {
+                throw DigestList.Reject(null, $"more than {MaxLines} lines", "Copy the digests into a file of their own.");
+            }
+        }
+
+        return [.. lines.Select((line, index) => new ListLine(index, line.Number, line.Text))];
+    }
 
     /// <summary>Says why a line with a hex word is not a point of this function, or of any.</summary>
     public string DescribeDefect(HashFunction? expected) => _hexWords switch
@@ -135,20 +161,28 @@ internal sealed partial class ListLine
 
     private bool Names(string[] meaning)
     {
-        string[] words = [.. Words.Split(' ').Except(NeutralWords)];
+        string[] words = [.. FindWords(Words).Except(NeutralWords)];
         return words.Length > 0 && words.All(meaning.Contains);
     }
 
     /// <summary>Tolerates a few other letters, so that a mistyped digest is not taken for prose.</summary>
-    private static Group[] FindHexWords(string text) =>
-    [
-        .. LongWordRegex().Matches(text).Select(match => match.Groups["hex"])
-            .Where(word => word.Value.Count(char.IsAsciiHexDigit) >= 0.8 * word.Length),
-    ];
+    private static IEnumerable<Group> FindHexWords(string text) => FindAll(LongWordRegex(), text)
+        .Select(match => match.Groups["hex"]).Where(word => word.Value.Count(char.IsAsciiHexDigit) >= 0.8 * word.Length);
 
-    private static IEnumerable<Int128> FindNumbers(string text) => NumberRegex().Matches(text)
+    private static IEnumerable<string> FindWords(string text) => FindAll(WordRegex(), text).Select(word => word.Value);
+
+    private static IEnumerable<Int128> FindNumbers(string text) => FindAll(NumberRegex(), text)
         .Select(match => match.Groups["whole"]).Where(whole => whole.Success)
         .Select(whole => Int128.Parse(whole.Value, CultureInfo.InvariantCulture));
+
+    /// <summary>Regex.Matches would keep every match, and a line of the wrong file may have millions.</summary>
+    private static IEnumerable<Match> FindAll(Regex regex, string text)
+    {
+        for (Match match = regex.Match(text); match.Success; match = match.NextMatch())
+        {
+            yield return match;
+        }
+    }
 
     [GeneratedRegex("(0[xX])?(?<hex>[0-9A-Za-z]{24,})", Options, InputParser.RegexTimeoutMs)]
     private static partial Regex LongWordRegex();

@@ -43,7 +43,7 @@ internal sealed class SumReport(ParseResult parsed, SumFlags flags, string listP
     {
         if (flags.Warns)
         {
-            parsed.WriteNotices(list.Malformed.ConvertAll(line => $"{ListName}: {line}: improperly formatted checksum line"));
+            parsed.WriteNotices(list.Malformed.Select(line => $"{ListName}: {line}: improperly formatted checksum line"));
         }
 
         if (list.Lines.Count == 0)

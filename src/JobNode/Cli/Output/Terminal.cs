@@ -78,19 +78,19 @@ internal static class Terminal
         }
 
         /// <summary>Prints a message for each of many things. A terminal gets only the first few, and a count.</summary>
-        public void WriteNotices(IReadOnlyList<string> messages)
+        public void WriteNotices(IEnumerable<string> messages)
         {
             const int MaxOnTerminal = 20;
-            bool isTooMany = messages.Count > MaxOnTerminal + 1 && IsTerminal(parsed.Error);
-            int shown = isTooMany ? MaxOnTerminal : messages.Count;
-            for (int i = 0; i < shown; i++)
+            int count = messages.Count();
+            bool isTooMany = count > MaxOnTerminal + 1 && IsTerminal(parsed.Error);
+            foreach (string message in messages.Take(isTooMany ? MaxOnTerminal : count))
             {
-                parsed.WriteNotice(messages[i]);
+                parsed.WriteNotice(message);
             }
 
-            if (shown < messages.Count)
+            if (isTooMany)
             {
-                parsed.WriteNotice($"and {messages.Count - shown} more. To list them all, add 2>FILE.");
+                parsed.WriteNotice($"and {count - MaxOnTerminal} more. To list them all, add 2>FILE.");
             }
         }
 

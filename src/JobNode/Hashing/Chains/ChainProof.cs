@@ -51,17 +51,12 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
     /// <exception cref="ProofException">The text is malformed.</exception>
     public static ChainProof Parse(string text, HashFunction? expected = null)
     {
-        (int Number, string[] Words)[] lines =
-        [
-            .. text.ReplaceLineEndings("\n").Split('\n')
-                .Select((line, i) => (Number: i + 1, Words: line.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)))
-                .Where(line => line.Words.Length > 0),
-        ];
+        IEnumerable<(int Number, string[] Words)> lines = ReadLines(text.ReplaceLineEndings("\n"));
         (int headerLine, string[] header) = lines.FirstOrDefault((1, []));
         HashFunction function = HashFunction.All.FirstOrDefault(each => HeaderOf(each) == string.Join(' ', header))
             ?? throw new ProofException(
                 headerLine, $"not a proof of {HashFunction.Titles}, or of another version", DownloadAdvice);
-        string first = lines.Length > 1 ? lines[1].Words[^1] : "";
+        string first = lines.Skip(1).Select(line => line.Words[^1]).FirstOrDefault("");
         string advice = expected is null ? DownloadAdvice : "Check --hash, --result and the job ID.";
         expected ??= HashFunction.OfDigest(first);
         if (expected is not null && expected != function)
@@ -76,7 +71,8 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
                 || !ulong.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out ulong position)
                 || !function.TryParse(hex, out Digest512 digest))
             {
-                bool isCutOff = number == lines[^1].Number && words.Length <= 2 && string.Concat(words).All(char.IsAsciiHexDigit);
+                bool isLast = lines.All(line => line.Number <= number);
+                bool isCutOff = isLast && words.Length <= 2 && string.Concat(words).All(char.IsAsciiHexDigit);
                 throw new ProofException(
                     number, isCutOff ? "the last line is cut off" : "not a position and a digest", DownloadAdvice);
             }
@@ -141,4 +137,41 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
     /// <summary>Names the point at this index, whose digest was computed and differs.</summary>
     public string DescribeMismatch(int index) => $"line {points[index].Number} of the {noun}: "
         + (index == 0 ? "this chain does not start with the data" : "wrong digest, or the one before it");
+
+    /// <summary>Yields the lines that are not blank. The wrong file may have millions, so each is split on demand.</summary>
+    private static IEnumerable<(int Number, string[] Words)> ReadLines(string text)
+    {
+        int number = 0;
+        int start = 0;
+        while (start < text.Length)
+        {
+            number++;
+            int lineFeed = text.IndexOf('\n', start);
+            int end = lineFeed < 0 ? text.Length : lineFeed;
+            if (!text.AsSpan(start..end).IsWhiteSpace())
+            {
+                yield return (number, ReadFirstWords(text.AsSpan(start..end)));
+            }
+
+            start = end + 1;
+        }
+    }
+
+    private static string[] ReadFirstWords(ReadOnlySpan<char> line)
+    {
+        // One more than any line of a proof has.
+        const int MaxWords = 4;
+        List<string> words = [];
+
+        // Without separators, this splits at white space.
+        foreach (Range word in line.SplitAny(ReadOnlySpan<char>.Empty))
+        {
+            if (words.Count < MaxWords && !line[word].IsEmpty)
+            {
+                words.Add(line[word].ToString());
+            }
+        }
+
+        return [.. words];
+    }
 }
