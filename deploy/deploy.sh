@@ -4,7 +4,8 @@
 # Names are the parameters of deploy/cloudformation.yaml. On update, omitted parameters keep their values.
 # Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz; 'deployed' keeps the cluster's), TOKEN (API token; default:
 # the first admin token in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions, quotas,
-# routes and version), BACKUP=no (update without saving a backup first), and the variables of deploy/account.sh.
+# routes and version), BACKUP=no (update without saving a backup first), REQUIRE_TOKEN=yes (refuse every request without a
+# token, from now on), and the variables of deploy/account.sh.
 # See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
 
@@ -41,6 +42,9 @@ for parameter in "$@"; do
         fail "'$parameter' is not a setting. Write Name=Value with one of these names: ${names//$'\n'/, }."
     parameters+=("$parameter")
 done
+
+# A typo must not leave the cluster open.
+[[ ${REQUIRE_TOKEN:-no} =~ ^(yes|no)$ ]] || fail "REQUIRE_TOKEN must be yes or no, not '$REQUIRE_TOKEN'."
 
 explain_status() {
     case $(deployed StackStatus) in
@@ -83,13 +87,15 @@ was_open=''
 [ -z "$existing" ] || ! changes SsmPath || was_open=yes
 if [ -n "$path" ]; then
     prepare_secrets
+elif [ "${REQUIRE_TOKEN:-}" = yes ]; then
+    fail "a cluster with an empty SsmPath has no tokens. For REQUIRE_TOKEN=yes, add SsmPath=/jobnode/$stack."
 else
     echo "Warning: this cluster has no tokens, so anyone in $(parameter AllowedCidr) can cancel jobs. To change that, run" \
         "deploy.sh SsmPath=/jobnode/$stack." >&2
 fi
 
 # Nodes reload their tokens only every 15 minutes, but the security group opens at once.
-if [ -n "$(deployed SsmPath)" ] && is_public "$(parameter AllowedCidr)" && ! is_public "$(deployed AllowedCidr)"; then
+if [ -n "$(deployed SsmPath)" ] && ends_anonymous_access; then
     push_secrets
 fi
 

@@ -40,11 +40,17 @@ prepare_secrets() {
     fi
     if ! has_secret api-tokens; then
         echo "$(openssl rand -hex 32) admin deploy" >"$work/api-tokens"
-        is_public "$(parameter AllowedCidr)" || echo "* enqueue,pull" >>"$work/api-tokens"
+        ends_anonymous_access || echo "* enqueue,pull" >>"$work/api-tokens"
         write_secret api-tokens
-    elif is_public "$(parameter AllowedCidr)" && { [ -z "$(deployed SsmPath)" ] || ! is_public "$(deployed AllowedCidr)"; }; then
+    elif ends_anonymous_access; then
         require_tokens
     fi
+}
+
+# Whether the user asks for that, or this run admits strangers. On a cluster that is already public, the user's choice stays.
+ends_anonymous_access() {
+    [ "${REQUIRE_TOKEN:-}" != yes ] || return 0
+    is_public "$(parameter AllowedCidr)" && { [ -z "$(deployed SsmPath)" ] || ! is_public "$(deployed AllowedCidr)"; }
 }
 
 has_secret() { [[ $found$'\t' = *"$path/$1"[[:space:]]* ]]; }
@@ -87,14 +93,14 @@ needs_renewal() {
         [[ $(openssl x509 -noout -text -in "$work/node.pem") != *"Authority Key Identifier"* ]]
 }
 
-# Removes anonymous access before the security group admits strangers.
 require_tokens() {
-    local tokens
+    local tokens reason='you set REQUIRE_TOKEN=yes'
+    [ "${REQUIRE_TOKEN:-}" = yes ] || reason="strangers can reach $(parameter AllowedCidr)"
     tokens=$(read_secret api-tokens)
     grep -q "$anonymous" <<<"$tokens" || return 0
     grep -v "$anonymous" <<<"$tokens" >"$work/api-tokens" || echo "$(openssl rand -hex 32) admin deploy" >"$work/api-tokens"
     write_secret api-tokens
-    echo "Every request now needs a token, because strangers can reach $(parameter AllowedCidr). To allow anonymous calls" \
+    echo "Every request now needs a token, because $reason. To allow anonymous calls" \
         "anyway, add the line '* enqueue,pull' to the parameter $path/api-tokens again." >&2
 }
 

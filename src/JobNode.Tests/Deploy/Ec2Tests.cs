@@ -418,6 +418,30 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains($"JOBNODE_TOKEN={Admin} ", File.ReadAllText($"{_directory}/.aws/jobnode-eu-central-1/env"));
     }
 
+    [Theory]
+    [InlineData("", "api-tokens")]
+    [InlineData($"deploy/deploy.sh >/dev/null; {Deployed}", "push")]
+    public async Task A_token_can_be_required_of_a_new_or_running_cluster(string before, string lastChange)
+    {
+        Shell run = await RunAsync($"{before} REQUIRE_TOKEN=yes deploy/deploy.sh");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.DoesNotContain("*", File.ReadAllText($"{_directory}/api-tokens"));
+        Assert.Equal(lastChange, ReadChangesToSecrets()[^1]);
+        Assert.Contains("Authorization: Bearer $TOKEN", run.Output);
+    }
+
+    [Theory]
+    [InlineData("REQUIRE_TOKEN=true deploy/deploy.sh", "must be yes or no")]
+    [InlineData("REQUIRE_TOKEN=yes deploy/deploy.sh SsmPath=", "has no tokens")]
+    public async Task A_token_is_never_required_in_vain(string command, string error)
+    {
+        Shell run = await RunAsync(command);
+
+        Assert.Contains(error, run.Output);
+        Assert.DoesNotContain("cloudformation deploy", File.ReadAllText(Calls));
+    }
+
     [Fact]
     public async Task A_token_that_the_user_sets_is_used_although_only_the_cluster_knows_it()
     {
