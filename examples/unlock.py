@@ -7,6 +7,7 @@ Usage: python3 examples/unlock.py LOCK              from the beginning
 import hashlib
 import hmac
 import json
+import re
 import sys
 from typing import Any
 
@@ -20,11 +21,32 @@ def xor(text: bytes, key: bytes) -> bytes:
     return bytes(a ^ b for a, b in zip(text, key))
 
 
+def find_lock(text: str) -> Any:
+    """Skips any text around the lock, such as the messages of a command under nohup. A lock has no inner braces."""
+    if (whole := try_parse(text)) is not None:
+        return whole
+    objects = (try_parse(match[0]) for match in re.finditer(r"\{[^{}]*\}", text) if "jobnode-lock 1" in match[0])
+    locks = {lock["sum"]: lock for lock in objects if lock and "sum" in lock}
+    if len(locks) > 1:
+        sys.exit("This file has several locks. Copy one, from { to }, into a file of its own.")
+    if not locks:
+        raise ValueError("no lock")
+    return locks.popitem()[1]
+
+
+def try_parse(text: str) -> Any:
+    try:
+        return json.loads(text)
+    except ValueError:
+        return None
+
+
 def read(path: str) -> tuple[dict[str, Any], bytes]:
     """Returns the lock, and the digest of its public fields, to which the secret's key stream and tag are bound."""
-    # Given bytes, json detects UTF-16 and a byte order mark, which editors and shells may add.
     with open(path, "rb") as file:
-        lock = json.load(file)
+        raw = file.read()
+    # Editors and shells may add a byte order mark, or convert to UTF-16.
+    lock = find_lock(raw.decode(json.detect_encoding(raw), "replace"))
     if not isinstance(lock, dict) or lock.get("format") != "jobnode-lock 1" or lock.get("function") != "sha512":
         sys.exit("This file is not a lock, or its format is unsupported.")
     numbers = len(lock["check"]).to_bytes(8, "big") + lock["iterations"].to_bytes(8, "big")

@@ -46,6 +46,17 @@ public sealed class TimeLockTests
     [InlineData("null")]
     public void Other_files_are_not_mistaken_for_locks(string text) => AssertRejected("this is not a lock", text);
 
+    [Theory]
+    [InlineData("nohup: ignoring input\njobnode: creating this lock takes about 2 s.\nLOCK")]
+    [InlineData("} {a} {\"jobnode-lock 1\"} {\nLOCK\njobnode: {b}")]
+    [InlineData("LOCK\nLOCK")]
+    public void Text_around_a_lock_is_skipped(string text) =>
+        Assert.Equal(TimeLock.Parse(Good).Sum, TimeLock.Parse(text.Replace("LOCK", Good)).Sum);
+
+    [Fact]
+    public void Neither_of_two_locks_in_a_file_is_chosen() =>
+        AssertRejected("this file has several locks", Good + Vectors.Read("locks/one-chain-empty-secret.json"));
+
     [Fact]
     public void Truncated_locks_and_newer_formats_are_rejected()
     {

@@ -86,6 +86,19 @@ public sealed class ExampleTests
         Assert.Equal(secret, (await RunAsync("examples/unlock.py", checkpoint)).Output);
     }
 
+    [Fact]
+    public async Task Text_around_a_lock_is_skipped_unless_it_is_another_lock()
+    {
+        string path = Path.GetTempFileName();
+        await File.WriteAllTextAsync(path, "jobnode: {a} {\n" + Vectors.Read("locks/good.json") + "jobnode: }\n");
+        (string secret, _) = await RunAsync("examples/unlock.py", path);
+        await File.AppendAllTextAsync(path, Vectors.Read("locks/one-chain-empty-secret.json"));
+        (_, string errors) = await RunAsync("examples/unlock.py", path);
+        File.Delete(path);
+        Assert.Equal(Vectors.ReadJson("locks.json").Get<string>("secret"), secret);
+        Assert.Contains("several locks", errors);
+    }
+
     [Theory]
     [InlineData("damaged", "corrupt")]
     [InlineData("forged-next", "Chain 4 has a wrong end")]

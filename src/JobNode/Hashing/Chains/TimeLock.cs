@@ -76,19 +76,11 @@ internal sealed record TimeLock(
         return full with { Sum = full.ComputeChecksum() };
     }
 
-    /// <exception cref="InvalidDataException">The file is corrupt or is not a lock.</exception>
-    public static TimeLock Parse(string json)
+    /// <param name="text">A lock, perhaps with other text around it, such as the messages of a command under nohup.</param>
+    /// <exception cref="InvalidDataException">The file is corrupt, or does not hold exactly one lock.</exception>
+    public static TimeLock Parse(string text)
     {
-        TimeLock? parsed = null;
-        try
-        {
-            parsed = JsonSerializer.Deserialize(json, LockJson.Default.TimeLock);
-        }
-        catch (JsonException)
-        {
-            // Malformed or truncated JSON is reported below.
-        }
-
+        TimeLock? parsed = TryDeserialize(text) ?? FindWithin(text);
         if (parsed is not { Format: FormatName } || parsed.Function != ChainFunction.Name)
         {
             throw new InvalidDataException("this is not a lock file, or it is truncated, or it needs a newer jobnode.");
@@ -124,6 +116,45 @@ internal sealed record TimeLock(
         }
 
         return XorKeystream(ciphertext, end, context);
+    }
+
+    /// <summary>A lock has no braces but its outer ones.</summary>
+    private static TimeLock? FindWithin(string text)
+    {
+        TimeLock? found = null;
+        foreach (Range range in text.AsSpan().Split('}'))
+        {
+            ReadOnlySpan<char> part = text.AsSpan(range);
+            int start = part.LastIndexOf('{');
+            bool isObject = start >= 0 && range.End.Value < text.Length;
+            if (!isObject || !part.Contains(FormatName, StringComparison.Ordinal)
+                || TryDeserialize($"{part[start..]}}}") is not { } next)
+            {
+                continue;
+            }
+
+            // nohup appends to nohup.out, and opening the wrong lock may take weeks.
+            if (found is not null && found.Sum != next.Sum)
+            {
+                throw new InvalidDataException("this file has several locks. Copy one, from { to }, into a file of its own.");
+            }
+
+            found = next;
+        }
+
+        return found;
+    }
+
+    private static TimeLock? TryDeserialize(string json)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(json, LockJson.Default.TimeLock);
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
     }
 
     private bool IsIntact()
