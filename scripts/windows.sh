@@ -145,6 +145,11 @@ scenario_commands() {
     head -c 1000 dummy >secret
     windows lock secret --for 1s >locked
     expect "lock and unlock return the secret" cmp secret <(windows unlock locked)
+    windows lock secret --for 1s -o '.\lock.json'
+    : >unlocked
+    windows unlock lock.json -o unlocked
+    expect "lock and unlock write their own files" cmp secret unlocked
+    expect "a lock is not replaced" says 1 'already exists' lock secret --for 1s -o lock.json
     expect "burnin tests each core" says 0 Right burnin --for 1s
 }
 

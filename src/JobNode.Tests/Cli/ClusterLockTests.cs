@@ -1,8 +1,9 @@
 using System.Text.Json;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
-using JobNode.Hashing.Diagnostics;
 using JobNode.Jobs;
+using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;
@@ -44,7 +45,22 @@ public sealed class ClusterLockTests : IDisposable
         AssertOpens(run);
         Assert.Equal((2 * Chains) + 1 + 2 + 1 + 1, _jobs.Count);
         Assert.Contains("can open the lock at once", run.Errors);
+        Assert.Contains("Opening it takes 1 s at 20 million iterations per second", run.Errors);
         Assert.Contains("3 results differed", run.Errors);
+    }
+
+    [Fact]
+    [BinaryTest]
+    public async Task A_lock_under_nohup_has_no_notice_but_that_of_a_miscalculation_and_still_opens()
+    {
+        _onJob = (index, job) => job.IsWrong = index == 3;
+        await using FakeNode node = await StartAsync();
+
+        string file = await Shell.RunAsync(
+            $"cd {_directory}; nohup '{Needs.Binary()}' {Command} --node {node.Address} >lock 2>&1; cat lock");
+
+        Assert.Matches(@"^jobnode: two results .*\njobnode: 1 result differed .*\n\{", file);
+        AssertOpens(new CliRun(0, file, "", Served: null));
     }
 
     [Fact]
@@ -82,9 +98,30 @@ public sealed class ClusterLockTests : IDisposable
 
         CliRun run = await node.RunAsync($"{Command} --node {node.Address}");
         AssertOpens(run);
+        Assert.Contains("can still open the lock. To start over, delete", run.Errors);
         Assert.Contains("resuming at 75", run.Errors);
         Assert.True(File.Exists($"{Progress}.new"));
         Assert.Equal((2 * Chains) + 1, _jobs.Count);
+    }
+
+    [Fact]
+    public async Task A_file_that_appears_meanwhile_stays_and_costs_no_work_and_a_written_lock_needs_no_cluster()
+    {
+        _onJob = (_, _) => File.WriteAllText($"{_directory}/taken", "another lock");
+        await using FakeNode node = await StartAsync();
+
+        CliRun failed = await node.RunAsync($"{Command} -o {_directory}/taken");
+        Assert.Equal((1, "another lock"), (failed.Code, await File.ReadAllTextAsync($"{_directory}/taken")));
+        Assert.Contains("repeat the command with --progress-file", failed.Errors);
+
+        string finished = await File.ReadAllTextAsync(Progress);
+        Assert.Equal(0, (await node.RunAsync($"{Command} -o {_directory}/lock")).Code);
+        await File.WriteAllTextAsync(Progress, finished);
+        node.Calls.Clear();
+
+        CliRun run = await node.RunAsync($"{Command} -o {_directory}/lock");
+        AssertOpens(run with { Output = await File.ReadAllTextAsync($"{_directory}/lock") });
+        Assert.Equal((2 * Chains, 0), (_jobs.Count, node.Calls.Count));
     }
 
     [Fact]
@@ -109,13 +146,10 @@ public sealed class ClusterLockTests : IDisposable
         Assert.Contains(error, run.Errors);
     }
 
-    /// <summary>The saved progress is that of a local lock with one iteration left.</summary>
     [Fact]
     public async Task No_variable_sends_a_lock_to_a_cluster_or_breaks_a_local_one()
     {
-        var local = new LockBuilder([BurnIn.SeedOf(1, TimeLock.ChainFunction)], 20_000_000, copies: 1);
-        local.Pieces[0] = local.Pieces[0] with { Done = local.Iterations - 1 };
-        await File.WriteAllTextAsync(Progress, $"{local}");
+        await File.WriteAllTextAsync(Progress, OutputFlagTests.NearlyFinishedProgress());
 
         CliRun run = await CliRun.OfAsync(
             Command.Replace("--cluster", ""), ("JOBNODE_CLUSTER", "yes"), ("JOBNODE_NODE", "no such://address"));

@@ -96,6 +96,7 @@ public sealed partial class PromiseTests
             name => option.GetCompletions(CompletionContext.Empty).Select(value => $" {value.Label}").Prepend("")
                 .Select(value => $"flag {path} {name}{value}")));
         IEnumerable<string> variables = command.Options.Where(option => option is not HelpOption)
+            .Where(option => command is not Verb verb || verb.HasVariable(option))
             .Select(option => $"variable JOBNODE_{option.Name.TrimStart('-').Replace('-', '_').ToUpperInvariant()}");
         return command.Aliases.Select(name => path[..(path.LastIndexOf(' ') + 1)] + name).Prepend(path)
             .Select(verb => $"verb {verb}")

@@ -123,7 +123,7 @@ internal static partial class ReferenceCommands
     private static string[] RowOf(Option flag) =>
     [
         Code([.. flag.Aliases, UsageOf(flag)]),
-        flag.Parents.OfType<Verb>().Any(verb => verb.OptIn == flag) ? "" : Code(Variables.NameOf(flag)),
+        flag.Parents.OfType<Verb>().Any(verb => !verb.HasVariable(flag)) ? "" : Code(Variables.NameOf(flag)),
         flag.Required ? "required" : Prose(Default().Match(flag.Description!).Groups["value"].Value),
         Prose(Default().Replace(flag.Description!, "")),
     ];

@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using Google.Protobuf;
 using JobNode.Api.Status;
+using JobNode.Hashing.Chains;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security.Enrollment;
@@ -30,6 +31,8 @@ internal static class DiskWorkloads
         ["recover"] = () => new Recover(),
         ["restore"] = () => new Restore(),
         ["backup"] = () => new Backup(),
+        ["time lock"] = () => new LockOutput(),
+        ["redirection"] = () => new Redirection(),
         ["log of 0.2"] = () => new LegacyLogConversion(),
     };
 
@@ -371,6 +374,56 @@ internal static class DiskWorkloads
 
         public override async Task CheckAsync(string root) => Assert.Contains(
             await File.ReadAllTextAsync($"{root}/jobs.backup"), (string[])["the new one", _isSaved ? "the new one" : "old"]);
+    }
+
+    private sealed class LockOutput : DiskWorkload
+    {
+        private bool _isSaved;
+
+        public override string Acknowledged => _isSaved ? "saved" : "nothing";
+
+        public override async Task PrepareAsync(string root)
+        {
+            Directory.CreateDirectory($"{root}/home");
+            await File.WriteAllTextAsync($"{root}/key", "the secret");
+            await File.WriteAllTextAsync($"{root}/home/progress", OutputFlagTests.NearlyFinishedProgress());
+        }
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            CliRun run = await CliRun.OfAsync($"lock {root}/key --for 1s --progress-file {root}/home/progress -o {root}/lock");
+            _isSaved = run.Code == 0;
+            Assert.Equal(disk.HasPower, _isSaved);
+        }
+
+        public override async Task CheckAsync(string root)
+        {
+            bool hasProgress = File.Exists($"{root}/home/progress");
+            Assert.False(_isSaved && hasProgress);
+            if (!hasProgress || File.Exists($"{root}/lock"))
+            {
+                Assert.Equal(1, TimeLock.Parse(await File.ReadAllTextAsync($"{root}/lock")).Chains);
+            }
+        }
+    }
+
+    /// <summary>A shell creates the file that a command prints to.</summary>
+    private sealed class Redirection : DiskWorkload
+    {
+        private bool _isSaved;
+
+        public override string Acknowledged => _isSaved ? "saved" : "nothing";
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            await File.WriteAllTextAsync($"{root}/printed", "a lock");
+            await using FileStream file = File.OpenRead($"{root}/printed");
+            DurableFile.Persist(file.SafeFileHandle, file.Name);
+            _isSaved = true;
+        }
+
+        public override async Task CheckAsync(string root) =>
+            Assert.True(!_isSaved || await File.ReadAllTextAsync($"{root}/printed") == "a lock");
     }
 
     /// <summary>Version 0.2 lost power while overwriting its last entry. Its log is checked and then converted.</summary>

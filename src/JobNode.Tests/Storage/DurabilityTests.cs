@@ -41,13 +41,18 @@ public sealed partial class DurabilityTests
         { "NodeCredentials.EndFounding Directory", "", "credentials" },
         { "DataVerbs.SaveAsync File", "", "backup" },
         { "DataVerbs.SaveAsync Directory", "", "backup" },
+        { "OutputFile.WriteTemp File", "", "time lock" },
+        { "OutputFile.Write Directory", "", "time lock" },
+        { "ProgressFile.DeleteDurably Directory", "", "time lock" },
+        { "DurableFile.Persist File", "", "redirection" },
+        { "DurableFile.Persist Directory", "", "redirection" },
         { "LegacyLog.ConvertAsync Directory", "", "log of 0.2" },
         { "LegacyLog.TruncateOverwritten File", "", "log of 0.2" },
         { "LegacyLog.TruncateOverwritten Directory", "", "log of 0.2" },
     };
 
     public static IEnumerable<TheoryDataRow<string>> Workloads => DiskWorkloads.All.Keys.Select(name =>
-        name is "votes and entries" or "log of 0.2"
+        name is "votes and entries" or "log of 0.2" or "time lock"
             ? new TheoryDataRow<string>(name).InSystemSuite()
             : new TheoryDataRow<string>(name));
 
@@ -131,6 +136,9 @@ public sealed partial class DurabilityTests
 
         // Nothing is lost without this one, which only keeps a later sync short.
         Assert.True(found.Remove("SnapshotFile.SyncInSteps File"));
+
+        // This one only finds out early whether a later one can work.
+        Assert.True(found.Remove("OutputFile.Check Directory"));
         Assert.Equal(Syncs.Select(row => row.Data.Item1).Distinct().Order(), found.Order());
     }
 

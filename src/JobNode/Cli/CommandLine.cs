@@ -77,14 +77,11 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     private async Task<int> RunVerbAsync(ParsedArguments arguments, CancellationToken cancellation)
     {
         ParseResult parsed = arguments.Result;
-        foreach (string warning in LegacyNames.FindWarnings(parsed, Variables))
+        bool runsCommand = parsed.Action == parsed.CommandResult.Command.Action;
+        bool hidesNotices = runsCommand && WouldNoticesSpoilOutput(parsed);
+        if (!hidesNotices)
         {
-            await WriteMessageAsync(warning);
-        }
-
-        if (Variables.FindUnknown(parsed) is { } unknown)
-        {
-            await WriteMessageAsync(unknown);
+            await WarnOfNamesAsync(parsed);
         }
 
         // These come first: a flag that took the place of a value or an argument makes the parser blame the real argument.
@@ -103,6 +100,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             Answers = Answers,
             StateFolders = StateFolders,
             UsedVariables = [.. arguments.UsedVariables.Select(used => used.Name)],
+            HidesNotices = hidesNotices,
             EnableDefaultExceptionHandler = false,
             ProcessTerminationTimeout = null,
         };
@@ -123,6 +121,29 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
                 error.Code,
                 $"{error.Explanation.TrimEnd('.')}{period} The variable {name} is set to {value}: change it, or run "
                 + $"'{Shell.UnsetCommand(name)}'.");
+        }
+    }
+
+    /// <summary>Under nohup, standard error goes to the file that standard output is redirected to.</summary>
+    private bool WouldNoticesSpoilOutput(ParseResult parsed)
+    {
+        FileSystem files = FileSystem.Current;
+        bool printsFile = parsed.CommandResult.Command is Verb { Output: not null } && parsed.OutputPath is null;
+        return printsFile
+            && Output == Console.Out
+            && files.Stat(StandardStream.Output).IsSameRegularFile(files.Stat(StandardStream.Error));
+    }
+
+    private async Task WarnOfNamesAsync(ParseResult parsed)
+    {
+        foreach (string warning in LegacyNames.FindWarnings(parsed, Variables))
+        {
+            await WriteMessageAsync(warning);
+        }
+
+        if (Variables.FindUnknown(parsed) is { } unknown)
+        {
+            await WriteMessageAsync(unknown);
         }
     }
 

@@ -73,8 +73,10 @@ internal sealed partial class Variables
         }
     }
 
-    private static IEnumerable<Option> AllOptions(Command command) =>
-        command.Options.Concat(command.Subcommands.SelectMany(AllOptions));
+    /// <summary>Returns only the flags that have a variable.</summary>
+    private static IEnumerable<Option> AllOptions(Command command) => command.Options
+        .Where(option => command is not Verb verb || verb.HasVariable(option))
+        .Concat(command.Subcommands.SelectMany(AllOptions));
 
     // Service links: Kubernetes and Docker inject these variables for a service or container named "jobnode" or "jobnode-a".
     [GeneratedRegex(

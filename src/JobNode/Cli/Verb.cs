@@ -23,6 +23,12 @@ internal sealed class Verb(string name, string description, params string[] exam
     /// </summary>
     public Option<bool>? OptIn { get; private set; }
 
+    /// <summary>
+    /// The flag <c>--output</c>; null unless the command has it. No variable sets it, since that would leave a script's
+    /// redirection empty.
+    /// </summary>
+    public Option<string?>? Output { get; private set; }
+
     /// <summary>Adds a flag, and returns it for the action to read. The help lists flags in this order.</summary>
     public Option<T> Define<T>(Option<T> flag)
     {
@@ -39,6 +45,8 @@ internal sealed class Verb(string name, string description, params string[] exam
     public void DefineJson(string description = "Print a line of JSON: {\"detail\"}.") =>
         Json = Define(Flags.Switch("--json", description));
 
+    public void DefineOutput(string description) => Output = Define(Flags.Path("--output", "FILE", description).Alias("-o"));
+
     /// <summary>Adds the <see cref="OptIn"/> switch, and the connection flags.</summary>
     public Option<bool> DefineOptIn(Option<bool> flag)
     {
@@ -47,9 +55,14 @@ internal sealed class Verb(string name, string description, params string[] exam
         return flag;
     }
 
+    public bool HasVariable(Option flag) => flag != OptIn && flag != Output;
+
     /// <summary>Whether a flag that the command line lacks is taken from its variable.</summary>
-    public bool ReadsVariable(Option flag, ParseResult parsed) =>
-        OptIn is null || (flag != OptIn && (!Connection!.All.Contains(flag) || parsed.GetResult(OptIn) is { Implicit: false }));
+    public bool ReadsVariable(Option flag, ParseResult parsed)
+    {
+        bool staysLocal = OptIn is not null && parsed.GetResult(OptIn) is not { Implicit: false };
+        return HasVariable(flag) && !(staysLocal && Connection!.All.Contains(flag));
+    }
 
     /// <summary>Adds the connection flags and passes a client to the action.</summary>
     public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task<int>> action)
@@ -97,6 +110,9 @@ internal sealed class VerbInvocation(TimeProvider time, Variables variables) : I
 
     /// <summary>The names of the environment variables that supplied a flag.</summary>
     public IReadOnlyList<string> UsedVariables { get; init; } = [];
+
+    /// <summary>Whether notices are dropped, because they would end up in a lock, a secret or a proof.</summary>
+    public bool HidesNotices { get; init; }
 
     /// <summary>The progress bar, while one is shown that can be erased.</summary>
     public BarWriter? Bar { get; set; }

@@ -15,4 +15,8 @@ internal enum FileType
 /// even if its modification time is preserved.
 /// </summary>
 internal readonly record struct FileStatus(
-    FileType Type, long Size, FileOwner Owner, ulong Device, ulong Inode, long ModifiedAt, long ChangedAt);
+    FileType Type, long Size, FileOwner Owner, ulong Device, ulong Inode, long ModifiedAt, long ChangedAt)
+{
+    public bool IsSameRegularFile(FileStatus other) =>
+        Type == FileType.Regular && other.Type == Type && other.Device == Device && other.Inode == Inode;
+}

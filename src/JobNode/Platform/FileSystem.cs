@@ -24,6 +24,9 @@ internal abstract class FileSystem
     /// <inheritdoc cref="Stat(byte[], bool)"/>
     public FileStatus Stat(string path) => Stat(Encoding.UTF8.GetBytes(path));
 
+    /// <summary>The status of the file that a standard stream is redirected to. The type of a pipe may be unknown.</summary>
+    public virtual FileStatus Stat(StandardStream stream) => Resolve(stream) is { } path ? Stat(path) : default;
+
     /// <summary>The type is unknown on a system where standard input has no path.</summary>
     public FileStatus StatStandardInput() => Stat("/dev/stdin");
 

@@ -15,11 +15,11 @@ internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
         "a secret to lock",
         TimeLock.MaxSecretBytes,
         "Encrypt the file, and lock the key: age-keygen -o key.txt; age -e -i key.txt -o FILE.age FILE; "
-        + "jobnode lock key.txt --for 30d --progress-file lock.progress >lock.new");
+        + "jobnode lock key.txt --for 30d -o lock.json");
 
     /// <summary>A lock takes under 200 bytes per chain, and has up to <see cref="ClusterLockState.MaxChains"/>.</summary>
     public static FileLimit Lock { get; } =
-        new("a lock", 8 << 20, "Specify the file that 'jobnode lock' printed, not the one that its secret encrypts");
+        new("a lock", 8 << 20, "Specify the file that 'jobnode lock' wrote, not the one that its secret encrypts");
 
     public static FileLimit Progress { get; } =
         new("a file of saved progress", 16 << 20, "Move it away to start from the beginning");

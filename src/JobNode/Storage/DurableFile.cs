@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using JobNode.Client.Platform;
 using JobNode.Platform;
 using Microsoft.Win32.SafeHandles;
 
@@ -104,6 +105,26 @@ internal static class DurableFile
 
     public static void WriteText(string path, string text, string tempSuffix = TempSuffix) =>
         Write(path, stream => stream.Write(System.Text.Encoding.UTF8.GetBytes(text)), tempSuffix: tempSuffix);
+
+    /// <summary>Syncs a file that another process has created, and its name, as far as this process is able to.</summary>
+    /// <param name="file">A regular file.</param>
+    /// <param name="path">Its full path, if that is known.</param>
+    public static void Persist(SafeFileHandle file, string? path)
+    {
+        try
+        {
+            Sync(file, path ?? "the file");
+        }
+        catch (SyncFailedException error) when (error.IsUnsupported)
+        {
+            return;
+        }
+
+        if (Path.GetDirectoryName(path) is { } directory && UserFiles.MayRead(directory))
+        {
+            SyncDirectory(directory);
+        }
+    }
 
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
     public static void Sync(FileStream file, [CallerMemberName] string caller = "")

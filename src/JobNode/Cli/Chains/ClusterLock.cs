@@ -80,7 +80,8 @@ internal sealed class ClusterLock
         await _batch.CleanUpAsync(cancelsRest: await ReadBatchAsync(cancellation) is { Pending: > 0 }, cancellation);
         if (_mismatches > 0)
         {
-            _parsed.WriteNotice($"{HumanFormat.Count(_mismatches, "result")} differed from the previous one, and each such chain "
+            _parsed.WriteWarning(
+                $"{HumanFormat.Count(_mismatches, "result")} differed from the previous one, and each such chain "
                 + "was computed until two agreed. If a node is wrong twice alike and is not quarantined, the lock cannot be "
                 + "opened. So test the nodes with 'jobnode burnin' before you delete the secret.");
         }
@@ -199,7 +200,7 @@ internal sealed class ClusterLock
         _mismatches += agrees ? 0 : 1;
         if (!agrees && _mismatches == 1)
         {
-            _parsed.WriteNotice($"two results of chain {chain + 1} differ, so a node miscalculates. Computing it again.");
+            _parsed.WriteWarning($"two results of chain {chain + 1} differ, so a node miscalculates. Computing it again.");
         }
 
         if (_comparisons >= MinComparisons && _mismatches > 0.9 * _comparisons)
@@ -228,8 +229,8 @@ internal sealed class ClusterLock
         (ClusterStatus status, _) = await _retries.RunAsync(() => _api.GetStatusAsync(cancellation), cancellation);
         if (_state.AddQuarantines(QuarantinesOf(status)))
         {
-            _parsed.WriteNotice("a node was quarantined for wrong results. It may have worked on any chain, so each must now be "
-                + "confirmed by a job that is sent after this.");
+            _parsed.WriteWarning("a node was quarantined for wrong results. It may have worked on any chain, so each must now "
+                + "be confirmed by a job that is sent after this.");
         }
     }
 

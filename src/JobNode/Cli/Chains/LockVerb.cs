@@ -3,6 +3,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Platform;
@@ -20,16 +21,18 @@ internal static class LockVerb
     /// <summary>On a cluster, a lock has as many chains of at least this length as it may, so that any fleet has work.</summary>
     private const double MinClusterIterations = 4e6;
 
-    /// <summary>Suggest --progress-file for work that takes longer than this.</summary>
+    /// <summary>Suggest --output for work that takes longer than this.</summary>
     private const double ResumeHintSeconds = 600;
+
+    private const string ProgressAdvice = "Choose another place with --progress-file.";
 
     public static Verb Create()
     {
         var verb = new Verb(
             "lock",
             "Time-lock a secret: opening it takes sequential work.",
-            "jobnode lock key.txt --for 1h --progress-file lock.progress >lock.new",
-            "jobnode lock key.txt --for 30d --cluster --progress-file p >lock.new",
+            "jobnode lock key.txt --for 1h -o lock.json",
+            "jobnode lock key.txt --for 30d --cluster -o lock.json",
             "age -e -i key.txt -o big.age big.zip   # a whole file; then lock key.txt");
         Argument<string> file = verb.Define(new Argument<string>("FILE")
         {
@@ -39,26 +42,60 @@ internal static class LockVerb
         Option<TimeSpan?> duration = verb.Define(
             Flags.Duration("--for", "The time to open the lock at 20 million iterations per second.", needsUnit: true)
             .Required());
+        verb.DefineOutput("Write the lock to this new or empty file, and resume if repeated (default: standard output).");
         Option<string?> progressFile = verb.Define(Flags.Path(
-            "--progress-file", "FILE", "Save progress here, and resume from it. Anyone who can read it can open the lock."));
+            "--progress-file",
+            "FILE",
+            "Save progress here, and resume from it. Anyone who can read it can open the lock. With --output, it is otherwise "
+            + "saved in the user's data directory."));
         Option<bool> twice = verb.Define(
             Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."));
         Option<bool> cluster = verb.DefineOptIn(Flags.Switch(
             "--cluster",
             "Compute every chain twice on the cluster. Whoever can read its jobs, journals or backups can open the lock at once. "
-            + "This needs --progress-file, and no variable sets it."));
+            + "This needs --output or --progress-file, and no variable sets it."));
         return verb.WithAction(async (parsed, cancellation) =>
         {
             TimeSpan time = parsed.GetRequiredValue(duration)!.Value;
-            ProgressFile? progress = parsed.GetValue(progressFile) is { } path ? new ProgressFile(path, parsed) : null;
-            bool usesCluster = parsed.GetValue(cluster);
+            var output = OutputFile.Of(parsed);
+            ProgressFile? progress = ChooseProgressFile(parsed, parsed.GetValue(progressFile), output);
             Validate(parsed, verb, time, hasProgressFile: progress is not null);
             byte[] secret = await ReadSecretAsync(parsed, parsed.GetPath(file), cancellation);
-            TimeLock created = usesCluster
+
+            // Two locks from the same progress would share a key stream, which reveals their secrets without any work.
+            using IDisposable? claim = progress?.Claim(ProgressAdvice);
+            if (output is not null && await TryFinishWrittenAsync(parsed, secret, time, output, progress!, cancellation))
+            {
+                return;
+            }
+
+            output?.Check();
+            TimeLock created = parsed.GetValue(cluster)
                 ? await CreateOnClusterAsync(parsed, secret, time, progress!, cancellation)
                 : await CreateLocallyAsync(parsed, secret, time, progress, copies: parsed.GetValue(twice) ? 2 : 1, cancellation);
-            await PrintAsync(parsed, created, progress);
+            if (output is null)
+            {
+                Print(parsed, created, progress);
+            }
+            else
+            {
+                Write(output, created, progress!);
+            }
+
+            progress?.DeleteDurably();
         });
+    }
+
+    /// <summary>The progress opens the lock, so it is not kept beside the output, whose folder may be shared.</summary>
+    private static ProgressFile? ChooseProgressFile(ParseResult parsed, string? path, OutputFile? output)
+    {
+        if (path is not null)
+        {
+            output?.RequireOtherThan(path);
+            return new ProgressFile(path, parsed);
+        }
+
+        return output is null ? null : ProgressFile.OfUser($"lock-{(ulong)TextKey.Of(output.FullPath):x16}", parsed);
     }
 
     private static void Validate(ParseResult parsed, Verb verb, TimeSpan duration, bool hasProgressFile)
@@ -72,7 +109,7 @@ internal static class LockVerb
         if (usesCluster && !hasProgressFile)
         {
             throw new CliException(
-                ExitCode.Usage, "--cluster needs --progress-file FILE: without it, an interruption would lose all the work.");
+                ExitCode.Usage, "--cluster needs --progress-file FILE or -o FILE, so that an interruption loses no work.");
         }
 
         if (!usesCluster && Array.Find(verb.Connection!.All, parsed.IsTyped) is { } unused)
@@ -81,21 +118,81 @@ internal static class LockVerb
         }
     }
 
-    private static async Task PrintAsync(ParseResult parsed, TimeLock created, ProgressFile? progressFile)
+    /// <returns>False unless there is a <see cref="WrittenLock"/>.</returns>
+    private static async Task<bool> TryFinishWrittenAsync(
+        ParseResult parsed,
+        byte[] secret,
+        TimeSpan duration,
+        OutputFile output,
+        ProgressFile progressFile,
+        CancellationToken cancellation)
+    {
+        if (WrittenLock.Find(output, progressFile) is not { } written)
+        {
+            return false;
+        }
+
+        byte[] locked = await written.ReadSecretAsync(parsed, cancellation);
+        output.Persist();
+        progressFile.DeleteDurably();
+        parsed.WriteNotice($"{output.Name} was already written. Deleted its progress, {progressFile.FilePath}.");
+        if (!locked.SequenceEqual(secret))
+        {
+            throw output.Refuse("is the lock of another secret");
+        }
+
+        if (written.Lock.Iterations != IterationsPerChain(duration, written.Lock.Chains))
+        {
+            throw output.Refuse("is a lock with a different --for");
+        }
+
+        return true;
+    }
+
+    private static void Print(ParseResult parsed, TimeLock created, ProgressFile? progressFile)
     {
         string json = created.ToJson();
         try
         {
-            parsed.WriteOrThrow(Encoding.ASCII.GetBytes(json + "\n"));
-            progressFile?.Delete();
+            parsed.WriteDurably(Encoding.ASCII.GetBytes(json + "\n"));
         }
         catch (IOException error)
         {
             // The lock may have taken days to compute, so fall back to stderr.
-            await parsed.Error.WriteLineAsync(json);
-            throw new IOException($"the lock could not be written, so it is printed here: {error.Message}", error);
+            parsed.Error.WriteLine(json);
+            string advice = progressFile is null ? "" : $" Once you have saved it, delete {progressFile.FilePath}.";
+            throw new IOException(
+                $"the lock could not be written, so it is printed here: {error.Message.TrimEnd('.')}.{advice}", error);
         }
     }
+
+    private static void Write(OutputFile output, TimeLock created, ProgressFile progressFile)
+    {
+        try
+        {
+            output.Write(Encoding.ASCII.GetBytes(created.ToJson() + "\n"));
+        }
+        catch (CliException error)
+        {
+            throw new CliException($"{error.Message} To keep the work that is done, repeat the command with "
+                + Shell.Flag("--progress-file", progressFile.FilePath));
+        }
+    }
+
+    private static void BeginSaving(ParseResult parsed, ProgressFile progressFile, string state)
+    {
+        progressFile.SaveInitial(state, ProgressAdvice);
+        if (parsed.OutputPath is not null)
+        {
+            parsed.WriteNotice($"saving progress in {progressFile.FilePath} until the lock is written. Whoever can read that "
+                + "file can open the lock. If interrupted, repeat the command to resume.");
+        }
+    }
+
+    private static string DescribeOpening(TimeSpan duration, LocalHasher hasher) =>
+        $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
+        + $"{HumanFormat.Duration(TotalIterations(duration) / hasher.ChainIterationsPerSecond)} on this machine, and less on a "
+        + "faster core";
 
     private static async Task<TimeLock> CreateOnClusterAsync(
         ParseResult parsed, byte[] secret, TimeSpan duration, ProgressFile progressFile, CancellationToken cancellation)
@@ -114,16 +211,25 @@ internal static class LockVerb
         await PieceBatch.RequireAccessAsync(parsed, api, cancellation);
         (ClusterStatus status, _) = await Retries.ForWait(parsed).RunAsync(() => api.GetStatusAsync(cancellation), cancellation);
         string clusterId = status.ClusterId ?? "";
-        if (state is { ClusterId.Length: > 0 } && state.ClusterId != clusterId && !ConnectionFlags.HasNodeFlag(parsed))
+        if (state is { ClusterId.Length: > 0 } && state.ClusterId != clusterId)
         {
-            throw new CliException($"{progressFile.FilePath} was begun on another cluster than that of {api.Node}, and whoever "
-                + "can read a lock's jobs can open it. Specify the cluster to continue on with --node.");
+            string risk = $"{progressFile.FilePath} was begun on another cluster than that of {api.Node}. Whoever can read the "
+                + "first cluster's jobs, journals or backups can still open the lock. To start over, delete that file while no "
+                + "command uses it.";
+            if (!ConnectionFlags.HasNodeFlag(parsed))
+            {
+                throw new CliException($"{risk} To continue, specify the cluster with --node.");
+            }
+
+            parsed.WriteNotice(risk);
         }
 
         int count = (int)Math.Clamp(TotalIterations(duration) / MinClusterIterations, MinChains, ClusterLockState.MaxChains);
         state ??= new(CreateStarts(count), IterationsPerChain(duration, count), ClusterLock.QuarantinesOf(status));
         state.ClusterId = clusterId;
-        progressFile.SaveInitial($"{state}", "Choose another --progress-file.");
+        BeginSaving(parsed, progressFile, $"{state}");
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
+        parsed.WriteNotice($"a cluster speeds up only a lock's creation. Opening it takes {DescribeOpening(duration, hasher)}.");
         await new ClusterLock(parsed, api, state, progressFile).RunAsync(status, cancellation);
         return TimeLock.Create(secret, state.Starts, state.Ends, state.Iterations);
     }
@@ -147,17 +253,20 @@ internal static class LockVerb
             state = CreateState(duration, copies, hasher.TotalLanes);
         }
 
-        progressFile?.SaveInitial($"{state}", "Choose another --progress-file.");
+        if (progressFile is not null)
+        {
+            BeginSaving(parsed, progressFile, $"{state}");
+        }
+
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
         bool suggestsResuming = progressFile is null && seconds > ResumeHintSeconds;
-        string hint = suggestsResuming ? " Use --progress-file to make this resumable." : "";
+        string hint = suggestsResuming ? " Use --output to make this resumable." : "";
         parsed.WriteNotice(
             $"creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
-            + $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
-            + $"{HumanFormat.Duration(totalIterations / copies / hasher.ChainIterationsPerSecond)} on this machine, and "
-            + $"less on a faster core.{hint}");
+            + $"{DescribeOpening(duration, hasher)}.{hint}");
         Digest512[] ends = await ComputeAsync(state, copies, hasher, progressFile, parsed, cancellation);
+        progressFile?.Save($"{state}");
         return TimeLock.Create(secret, state.Starts, ends, state.Iterations);
     }
 

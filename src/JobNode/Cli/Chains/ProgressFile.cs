@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
+using JobNode.Platform;
 using JobNode.Settings;
 using JobNode.Storage;
 
@@ -27,6 +28,27 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
             Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.DoNotVerify);
         string directory = Path.Join(data, "jobnode");
         return new ProgressFile(Path.Join(directory, name), parsed) { _directory = directory };
+    }
+
+    /// <summary>Keeps other commands from this progress, until the result is disposed or the process dies.</summary>
+    /// <remarks>Each save replaces the file, so the file lock is held on another one beside it.</remarks>
+    public IDisposable Claim(string advice)
+    {
+        try
+        {
+            CreateDirectory();
+            return File.OpenHandle(
+                $"{path}.jobnode-busy", FileMode.OpenOrCreate, FileAccess.Write, FileShare.None, FileOptions.DeleteOnClose);
+        }
+        catch (IOException error) when (FileSystem.Current.IsLocked(error))
+        {
+            string flag = _directory is null ? "--progress-file" : "--output";
+            throw new CliException($"another command is using {path}. Wait for it, or choose another {flag}.");
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            throw new CliException($"cannot save progress to {path}: {error.Message.TrimEnd('.')}. {advice}");
+        }
     }
 
     /// <summary>Returns null if no progress is saved yet.</summary>
@@ -72,10 +94,25 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
 
     public void Delete()
     {
-        // File.Delete fails if the directory does not exist.
-        if (File.Exists(path))
+        // A kill may have left the temporary file. File.Delete fails if the directory does not exist.
+        foreach (string file in new[] { path + TempSuffix, path }.Where(File.Exists))
         {
-            File.Delete(path);
+            File.Delete(file);
+        }
+    }
+
+    /// <summary>For progress that opens a lock, and so must not return after a power failure.</summary>
+    public void DeleteDurably()
+    {
+        Delete();
+        DurableFile.SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
+    }
+
+    private void CreateDirectory()
+    {
+        if (_directory is not null)
+        {
+            DurableFile.CreateDirectory(_directory);
         }
     }
 
@@ -85,11 +122,7 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         _savedAt = parsed.Time.GetTimestamp();
         try
         {
-            if (_directory is not null)
-            {
-                Directory.CreateDirectory(_directory);
-            }
-
+            CreateDirectory();
             DurableFile.WriteText(path, state, TempSuffix);
             return null;
         }

@@ -3,10 +3,12 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Client;
+using JobNode.Hashing.Chains;
+using JobNode.Settings;
 
 namespace JobNode.Cli.Chains;
 
-/// <summary><c>jobnode proof</c>: prints a job's proof.</summary>
+/// <summary><c>jobnode proof</c>: prints or saves a job's proof.</summary>
 internal static class ProofVerb
 {
     public static Verb Create()
@@ -14,11 +16,13 @@ internal static class ProofVerb
         var verb = new Verb(
             "proof",
             "Print the proof of a job that was sent with --proof.",
-            "jobnode proof 5f3a9c0e71b2 >proof.txt",
-            "jobnode proof 5f3a9c0e71b2 --partial >proof.txt   # while it runs");
+            "jobnode proof 5f3a9c0e71b2 -o proof.txt",
+            "jobnode proof 5f3a9c0e71b2 --partial -o proof.txt   # while it runs");
         Argument<string> id = verb.Define(new Argument<string>("ID") { Description = "The job ID, whole or short." });
         Option<bool> partial = verb.Define(
             Flags.Switch("--partial", "If the job is unfinished, print a proof of the iterations that it has done so far."));
+        verb.DefineOutput("Write the proof to this file. It replaces only an empty file, or a proof of the same chain that is "
+            + "not longer (default: standard output).");
         return verb.WithApiAction((parsed, api, cancellation) =>
             RunAsync(parsed, api, parsed.GetRequiredValue(id), parsed.GetValue(partial), cancellation));
     }
@@ -26,12 +30,66 @@ internal static class ProofVerb
     private static async Task RunAsync(
         ParseResult parsed, ApiClient api, string id, bool mayBePartial, CancellationToken cancellation)
     {
+        var output = OutputFile.Of(parsed);
+        output?.Check(checkReplacement: () => ReadSaved(output));
+        byte[] content = await FetchAsync(parsed, api, id, mayBePartial, cancellation);
+        if (output is null)
+        {
+            parsed.WriteDurably(content);
+            return;
+        }
+
+        try
+        {
+            var proof = ChainProof.Parse(TextFile.Decode(content));
+            output.Write(content, checkReplacement: () => RequireSuperseded(output, proof));
+        }
+        catch (ProofException error)
+        {
+            throw new CliException($"{api.Node} has sent no usable proof ({error.Message}). Check --node, or upgrade jobnode.");
+        }
+    }
+
+    private static ChainProof ReadSaved(OutputFile output)
+    {
+        try
+        {
+            return ChainProof.Parse(TextFile.Read(output.FullPath, FileLimit.Proof));
+        }
+        catch (Exception error) when (error is ProofException or FileTooLargeException)
+        {
+            throw output.Refuse("already exists and is not an intact proof");
+        }
+    }
+
+    private static void RequireSuperseded(OutputFile output, ChainProof proof)
+    {
+        ChainProof saved = ReadSaved(output);
+        if (saved.Function != proof.Function || saved.Points[0].Digest != proof.Points[0].Digest)
+        {
+            throw output.Refuse("is the proof of another chain");
+        }
+
+        if (saved.Iterations > proof.Iterations)
+        {
+            throw output.Refuse($"proves {saved.Iterations} iterations, and the job only {proof.Iterations}");
+        }
+
+        if (saved.FindDisputedPiece(proof) is not null)
+        {
+            throw output.Refuse("contradicts the job's proof, and only 'jobnode verify' can tell which is right");
+        }
+    }
+
+    private static async Task<byte[]> FetchAsync(
+        ParseResult parsed, ApiClient api, string id, bool mayBePartial, CancellationToken cancellation)
+    {
         await api.ConnectAsync(cancellation);
         id = await parsed.RetryAsync(() => ShortIds.ExpandAsync(api, id, cancellation), cancellation);
         string path = $"/jobs/{Uri.EscapeDataString(id)}/proof{(mayBePartial ? "?partial=true" : "")}";
         try
         {
-            parsed.WriteOrThrow(await parsed.RetryAsync(DownloadAsync, cancellation));
+            return await parsed.RetryAsync(DownloadAsync, cancellation);
         }
         catch (JobNodeException failure) when (failure.Kind == "not-completed")
         {

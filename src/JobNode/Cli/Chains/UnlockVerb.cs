@@ -1,4 +1,6 @@
 using System.CommandLine;
+using System.Text;
+using System.Text.Unicode;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
@@ -19,15 +21,18 @@ internal static class UnlockVerb
         var verb = new Verb(
             "unlock",
             "Open a time lock, resuming if it was interrupted.",
-            "jobnode unlock lock.json >key.new && mv key.new unlocked-key.txt");
+            "jobnode unlock lock.json -o unlocked-key.txt");
         Argument<string> file = verb.Define(
             new Argument<string>("FILE") { Description = "A lock from 'jobnode lock'; - is standard input." });
+        verb.DefineOutput("Write the secret to this new or empty file, which only you can read (default: standard output).");
         return verb.WithAction((parsed, cancellation) => RunAsync(parsed, parsed.GetPath(file), cancellation));
     }
 
     private static async Task RunAsync(ParseResult parsed, string path, CancellationToken cancellation)
     {
         var progressFile = new ProgressFile($"{path}.place", parsed);
+        var output = OutputFile.Of(parsed, isSecret: true);
+        output?.RequireOtherThan(progressFile.FilePath);
         var timeLock = TimeLock.Parse(
             await Task.Run(() => TextFile.Read(path, FileLimit.Lock), cancellation).WaitAsync(cancellation));
         var state = new UnlockState(timeLock);
@@ -37,9 +42,61 @@ internal static class UnlockVerb
                 $"{path}.place is corrupt, or belongs to another lock. Move it away to open {path} from the beginning.");
         }
 
-        progressFile.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
+        // An earlier command may have been killed between writing the secret and deleting the progress.
+        if (output is not null && state.FindSecret() is { } known && output.HoldsSecret(known))
+        {
+            output.Persist();
+            progressFile.DeleteDurably();
+            return;
+        }
 
-        parsed.WarnIfShellCorrupts(StandardStream.Output);
+        output?.Check();
+        progressFile.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
+        if (output is null)
+        {
+            parsed.WarnIfShellCorrupts(StandardStream.Output);
+        }
+
+        byte[] secret = await ComputeAsync(parsed, path, timeLock, state, progressFile, cancellation);
+        progressFile.Save($"{state}");
+        if (output is null)
+        {
+            Print(parsed, secret, progressFile);
+        }
+        else
+        {
+            output.Write(secret);
+            progressFile.DeleteDurably();
+        }
+    }
+
+    private static void Print(ParseResult parsed, byte[] secret, ProgressFile progressFile)
+    {
+        parsed.WriteDurably(secret);
+        if (!Terminal.IsTerminal(parsed.Out) || IsText(secret))
+        {
+            progressFile.DeleteDurably();
+            return;
+        }
+
+        parsed.Error.WriteLine();
+        parsed.WriteNotice($"the secret is binary, and a terminal cannot show it. The work is kept in {progressFile.FilePath}: "
+            + "to save the secret, repeat the command with -o FILE.");
+    }
+
+    /// <summary>Whether it can be copied from a terminal. A lone carriage return would hide the text before it.</summary>
+    internal static bool IsText(byte[] secret) => Utf8.IsValid(secret)
+        && Encoding.UTF8.GetString(secret).Replace("\r\n", "\n", StringComparison.Ordinal)
+            .All(c => c is '\n' or '\t' || !char.IsControl(c));
+
+    private static async Task<byte[]> ComputeAsync(
+        ParseResult parsed,
+        string path,
+        TimeLock timeLock,
+        UnlockState state,
+        ProgressFile progressFile,
+        CancellationToken cancellation)
+    {
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         double totalIterations = (double)timeLock.Chains * timeLock.Iterations;
         double seconds = Math.Min(MaxEtaSeconds, (1 - state.Progress) * totalIterations / hasher.ChainIterationsPerSecond);
@@ -48,14 +105,12 @@ internal static class UnlockVerb
             + $"{DateTime.Now.AddSeconds(seconds):yyyy-MM-dd 'at' HH:mm}. If interrupted, run it again to resume.");
         try
         {
-            parsed.WriteOrThrow(await parsed.WithProgressAsync(path, totalIterations, OpenAsync, showEta: false));
+            return await parsed.WithProgressAsync(path, totalIterations, OpenAsync, showEta: false);
         }
         catch (OperationCanceledException)
         {
             throw progressFile.SaveOnInterrupt($"{state}", state.Progress);
         }
-
-        progressFile.Delete();
 
         async Task<byte[]> OpenAsync(ProgressTask progress)
         {

@@ -8,6 +8,8 @@ using JobNode.Client.Api;
 using JobNode.Client.Platform;
 using JobNode.Platform;
 using JobNode.Settings;
+using JobNode.Storage;
+using Microsoft.Win32.SafeHandles;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -54,6 +56,12 @@ internal static class Terminal
 
         public bool AsJson => parsed.CommandResult.Command is Verb { Json: { } json } && parsed.GetValue(json);
 
+        /// <summary>The value of <c>--output</c>; null for standard output.</summary>
+        public string? OutputPath =>
+            parsed.CommandResult.Command is Verb { Output: { } flag } && parsed.GetValue(flag) is { } path and not "-"
+                ? path
+                : null;
+
         private VerbInvocation Invocation => (VerbInvocation)parsed.InvocationConfiguration;
 
         public bool IsFromVariable(Option flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
@@ -63,6 +71,15 @@ internal static class Terminal
 
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
         public void WriteNotice(string message)
+        {
+            if (!parsed.Invocation.HidesNotices)
+            {
+                parsed.WriteWarning(message);
+            }
+        }
+
+        /// <summary>Prints a notice that the user must get, even if it ends up in the command's output.</summary>
+        public void WriteWarning(string message)
         {
             string erase = parsed.Invocation.Bar is null ? "" : BarWriter.Erase;
             parsed.Error.WriteLine(erase + Format(parsed.Error, $"jobnode: {message}"));
@@ -124,6 +141,19 @@ internal static class Terminal
             else
             {
                 parsed.Out.Write(Encoding.UTF8.GetString(bytes));
+            }
+        }
+
+        /// <summary>Like WriteOrThrow, but also syncs standard output if it is a file.</summary>
+        public void WriteDurably(ReadOnlySpan<byte> bytes)
+        {
+            parsed.WriteOrThrow(bytes);
+            FileSystem files = FileSystem.Current;
+            if (parsed.Out == Console.Out && files.Stat(StandardStream.Output).Type == FileType.Regular)
+            {
+                string? path = files.Resolve(StandardStream.Output) is { } resolved ? Encoding.UTF8.GetString(resolved) : null;
+                using SafeFileHandle file = files.Open(StandardStream.Output);
+                DurableFile.Persist(file, path);
             }
         }
 

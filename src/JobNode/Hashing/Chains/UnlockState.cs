@@ -21,6 +21,11 @@ internal sealed class UnlockState(TimeLock timeLock)
     /// <summary>The fraction of the total work completed, from 0 to 1.</summary>
     public double Progress => (_chain - 1 + ((double)Remaining.Done / timeLock.Iterations)) / timeLock.Chains;
 
+    /// <summary>Returns null unless the last chain has been computed to its end.</summary>
+    /// <exception cref="InvalidDataException">The secret fails authentication.</exception>
+    public byte[]? FindSecret() =>
+        timeLock.IsValidEnd(timeLock.Chains, Remaining.Digest) ? timeLock.Decrypt(Remaining.Digest) : null;
+
     /// <summary>Returns null if the text is malformed or belongs to a different lock.</summary>
     public static UnlockState? Parse(string text, TimeLock timeLock)
     {
@@ -72,6 +77,7 @@ internal sealed class UnlockState(TimeLock timeLock)
 
         if (isValid && _chain == timeLock.Chains)
         {
+            Remaining = Remaining with { Digest = end, Done = timeLock.Iterations };
             return timeLock.Decrypt(end);
         }
 

@@ -40,6 +40,9 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
     public override FileStatus Stat(byte[] path, bool followsLinks = true) =>
         Stat(CurrentDirectory, [.. path, 0], followsLinks ? 0 : NoFollow);
 
+    /// <summary>This also finds a file that has no name, or whose directory is out of reach.</summary>
+    public override FileStatus Stat(StandardStream stream) => Stat((int)stream, [0], EmptyPath);
+
     /// <summary>.NET would return the time of the last change.</summary>
     public override DateTime? FindCreationTime(string directory)
     {

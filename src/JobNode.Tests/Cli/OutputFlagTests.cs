@@ -1,0 +1,222 @@
+using System.Text;
+using JobNode.Cli.Chains;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Diagnostics;
+using JobNode.Tests.Deploy;
+using JobNode.Tests.Hashing;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary>Tests where <c>lock</c>, <c>unlock</c> and <c>proof</c> write, with <c>--output</c> and without.</summary>
+public sealed class OutputFlagTests : IDisposable
+{
+    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    public OutputFlagTests()
+    {
+        File.WriteAllText($"{_directory}/key", "the secret");
+        File.WriteAllText(Progress, NearlyFinishedProgress());
+        File.WriteAllText($"{_directory}/lock", CreateShortLock("the secret"u8).ToJson());
+    }
+
+    private string Output => $"{_directory}/out";
+
+    private string Progress => $"{_directory}/progress";
+
+    private string LockCommand => $"lock {_directory}/key --for 1s --progress-file {Progress} -o {Output}";
+
+    private string UnlockCommand => $"unlock {_directory}/lock -o {Output}";
+
+    private string Files => string.Join(' ', Directory.GetFiles(_directory).Select(Path.GetFileName).Order());
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    [Fact]
+    public async Task A_lock_replaces_an_empty_file_and_what_a_kill_has_left_but_no_lock()
+    {
+        await File.WriteAllTextAsync(Output, "");
+        await File.WriteAllTextAsync($"{Output}.{Guid.NewGuid():N}.jobnode-output", "half a lock");
+        await File.WriteAllTextAsync($"{Progress}.jobnode-busy", "");
+
+        CliRun run = await CliRun.OfAsync(LockCommand);
+        string written = await File.ReadAllTextAsync(Output);
+        CliRun again = await CliRun.OfAsync(LockCommand);
+
+        Assert.Equal((0, "", 1), (run.Code, run.Output, TimeLock.Parse(written).Chains));
+        Assert.Contains("already exists", again.Errors);
+        Assert.Equal((1, written, "key lock out"), (again.Code, await File.ReadAllTextAsync(Output), Files));
+    }
+
+    [Theory]
+    [InlineData("key", "already exists")]
+    [InlineData("lock", "already exists")]
+    [InlineData("missing/out", "its directory is missing")]
+    [InlineData("", "is a directory")]
+    [InlineData("link", "is a directory, link")]
+    [InlineData("LONG", "cannot write")]
+    public async Task A_bad_destination_fails_before_any_work(string name, string error)
+    {
+        Needs.Unix();
+        File.CreateSymbolicLink($"{_directory}/link", "nowhere");
+        string path = $"{_directory}/{name.Replace("LONG", new string('a', 300))}";
+        await using FakeNode node = await FakeNode.StartAsync(_ => "");
+
+        foreach (string command in new[] { LockCommand, UnlockCommand, $"proof {FakeNode.NewId} -o {Output}" })
+        {
+            CliRun run = await node.RunAsync(command.Replace(Output, path));
+            Assert.Equal(1, run.Code);
+            Assert.Contains(error, run.Errors);
+        }
+
+        Assert.Empty(node.Calls);
+        Assert.Equal(("key link lock progress", NearlyFinishedProgress()), (Files, await File.ReadAllTextAsync(Progress)));
+    }
+
+    [Fact]
+    public async Task The_output_cannot_be_the_progress_file()
+    {
+        Assert.Equal(2, (await CliRun.OfAsync(LockCommand.Replace(Progress, $"{_directory}/./out"))).Code);
+        Assert.Equal(2, (await CliRun.OfAsync(UnlockCommand.Replace(Output, $"{_directory}/lock.place"))).Code);
+    }
+
+    [Theory]
+    [InlineData("the secret", "1s", 0, "was already written")]
+    [InlineData("the Secret", "1s", 1, "another secret")]
+    [InlineData("the secret", "9d", 1, "different --for")]
+    public async Task A_repeat_deletes_the_progress_of_a_written_lock(string secret, string time, int code, string message)
+    {
+        await CliRun.OfAsync(LockCommand);
+        string written = await File.ReadAllTextAsync(Output);
+        await File.WriteAllTextAsync(Progress, NearlyFinishedProgress());
+        await File.WriteAllTextAsync($"{_directory}/key", secret);
+
+        CliRun run = await CliRun.OfAsync(LockCommand.Replace("--for 1s", $"--for {time}"));
+
+        Assert.Contains(message, run.Errors);
+        Assert.Equal((code, written, "key lock out"), (run.Code, await File.ReadAllTextAsync(Output), Files));
+    }
+
+    [Theory]
+    [InlineData("the secret", 0, "key lock out progress")]
+    [InlineData("the Secret", 1, "key lock lock.place out progress")]
+    public async Task A_repeat_deletes_the_progress_of_a_written_secret(string written, int code, string files)
+    {
+        var state = new UnlockState(CreateShortLock("the secret"u8));
+        state.CompleteChain([Vectors.Compute(state.Remaining)]);
+        await File.WriteAllTextAsync($"{_directory}/lock.place", $"{state}");
+        await File.WriteAllTextAsync(Output, written);
+
+        Assert.Equal((code, files), ((await CliRun.OfAsync(UnlockCommand)).Code, Files));
+    }
+
+    [Fact]
+    public async Task Only_its_owner_can_read_a_secret_even_if_it_replaces_a_public_file()
+    {
+        Needs.Unix();
+        await File.WriteAllTextAsync(Output, "");
+        File.SetUnixFileMode(Output, Private | UnixFileMode.OtherRead);
+
+        CliRun run = await CliRun.OfAsync(UnlockCommand);
+
+        Assert.Equal((0, "", "key lock out progress"), (run.Code, run.Output, Files));
+        Assert.Equal(("the secret", Private), (await File.ReadAllTextAsync(Output), File.GetUnixFileMode(Output)));
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("-o -")]
+    public async Task No_variable_takes_a_secret_away_from_standard_output(string flag)
+    {
+        CliRun run = await CliRun.OfAsync($"unlock {_directory}/lock {flag}", ("JOBNODE_OUTPUT", Output));
+
+        Assert.Equal(("the secret", "key lock progress"), (run.Output, Files));
+        Assert.Contains("ignored unknown variables: JOBNODE_OUTPUT", run.Errors);
+    }
+
+    /// <summary>"1a 5b" has a digest of all a's at position 1, and one of all b's at 5.</summary>
+    [Theory]
+    [InlineData("1a 5b", "1a 5b", "")]
+    [InlineData("1a 5b", "1a 4c 9d", "")]
+    [InlineData("1a 5b", "1a 4c", "proves 5 iterations, and the job only 4")]
+    [InlineData("1a 5b", "1c 9d", "another chain")]
+    [InlineData("1a 5b", "1a 5c 9d", "contradicts")]
+    [InlineData("1a 5x", "1a 9d", "not an intact proof")]
+    [InlineData("1a 5b", "1a 9x", "no usable proof")]
+    public async Task A_proof_replaces_only_one_of_the_same_chain_that_is_not_longer(string saved, string sent, string error)
+    {
+        static string ProofOf(string points) => "jobnode-proof 1 sha256\n"
+            + string.Concat(points.Split(' ').Select(point => $"{point[0]} {new string(point[1], 64)}\n"));
+        Needs.Unix();
+        await File.WriteAllTextAsync(Output, ProofOf(saved));
+        File.SetUnixFileMode(Output, Private);
+        await using FakeNode node = await FakeNode.StartAsync(_ => ProofOf(sent));
+
+        CliRun run = await node.RunAsync($"proof {FakeNode.NewId} --partial -o {Output}");
+
+        Assert.Contains(error, run.Errors);
+        Assert.Equal(error == "" ? (0, ProofOf(sent)) : (1, ProofOf(saved)), (run.Code, await File.ReadAllTextAsync(Output)));
+        Assert.Equal((Private, "key lock out progress"), (File.GetUnixFileMode(Output), Files));
+    }
+
+    [Theory]
+    [InlineData("pass\tword\r\nsecond line\n", true)]
+    [InlineData("\u00c3\u00a9", true)]
+    [InlineData("\u00e9", false)]
+    [InlineData("a\0", false)]
+    [InlineData("hidden\rvisible", false)]
+    public void A_secret_is_text_if_a_terminal_shows_all_of_it(string bytes, bool isText) =>
+        Assert.Equal(isText, UnlockVerb.IsText(Encoding.Latin1.GetBytes(bytes)));
+
+    [Fact]
+    [SystemTest("script")]
+    [BinaryTest]
+    public async Task The_progress_stays_if_a_binary_secret_has_gone_to_a_terminal()
+    {
+        await File.WriteAllTextAsync($"{_directory}/binary", CreateShortLock([0, 0xff]).ToJson());
+
+        await RunBinaryAsync("""
+            script -qec '"$jobnode" unlock lock; "$jobnode" unlock binary' /dev/null
+            test -s binary.place
+            "$jobnode" unlock binary -o out
+            """);
+
+        Assert.Equal([0, 0xff], await File.ReadAllBytesAsync(Output));
+        Assert.Equal("binary key lock out progress", Files);
+    }
+
+    [Fact]
+    [SystemTest("strace")]
+    [BinaryTest]
+    public async Task A_file_behind_both_streams_is_synced_first_and_gets_errors_but_no_notices()
+    {
+        string calls = await RunBinaryAsync("""
+            export JOBNODE_UNKNOWN=1
+            strace -f -y -o calls -e trace=fsync,/unlink "$jobnode" lock key --for 1s --place progress >out 2>&1
+            "$jobnode" unlock lock >opened 2>&1
+            cmp key opened
+            "$jobnode" unlock key >error 2>&1 || grep -q 'not a lock' error
+            "$jobnode" unlock lock -o error 2>error || grep -q 'messages are redirected' error
+            cat calls
+            """);
+
+        Assert.StartsWith("{", await File.ReadAllTextAsync(Output));
+        Assert.Matches(@"fsync\(1<(?s:.*)unlink.*/progress""", calls);
+    }
+
+    /// <summary>The progress of a lock for 1 s, with one iteration left.</summary>
+    internal static string NearlyFinishedProgress()
+    {
+        var builder = new LockBuilder([BurnIn.SeedOf(1, TimeLock.ChainFunction)], 20_000_000, copies: 1);
+        builder.Pieces[0] = builder.Pieces[0] with { Done = builder.Iterations - 1 };
+        return $"{builder}";
+    }
+
+    private static TimeLock CreateShortLock(ReadOnlySpan<byte> secret) =>
+        TimeLock.Create(secret, [default], [Vectors.Compute(TimeLock.CreatePiece(default, 0, 3))], iterations: 3);
+
+    private Task<string> RunBinaryAsync(string script) =>
+        Shell.RunAsync($"cd '{_directory}'; export jobnode='{Needs.Binary()}'\n{script}");
+}
