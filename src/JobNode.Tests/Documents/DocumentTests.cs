@@ -163,7 +163,7 @@ public sealed partial class DocumentTests
     private static partial Regex Spans();
 
     /// <summary>Excludes comments, file names, and the user name after sudo -u.</summary>
-    [GeneratedRegex(@"(?<!#.*|-u |[\w./-])jobnode (?<line>[a-z](\$\(cat [\w.]+\)|[^;|&)#>])*)", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"(?<!#.*|-u |[\w./-])jobnode (?<line>[a-z](\$\([\w .+%]+\)|[^;|&)#>])*)", RegexOptions.ExplicitCapture)]
     private static partial Regex Invocations();
 
     [GeneratedRegex(@"\$\w+|\$\(.*?\)")]

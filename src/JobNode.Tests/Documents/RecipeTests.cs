@@ -29,16 +29,50 @@ public sealed partial class RecipeTests : IDisposable
 
         await RunAsync(cluster, $$"""
             echo "the secret" >key.txt
-            setsid bash -c '{{create}}' & command=$!
+            setsid nohup {{create.TrimEnd()}} >nohup.out 2>&1 & command=$!
             until jobnode jobs --state pulled | grep -q chain; do kill -0 $command; sleep 0.05; done
             kill -9 -- -$command
             jobnode pull --all >/dev/null
             """);
         cluster.Kill(cluster.Leader);
-        string output = await RunAsync(cluster, $"{create}{FindBlock("locks.md", "jobnode unlock")}cat unlocked-key.txt");
+        string open = FindBlock("locks.md", "jobnode unlock");
+        string output = await RunAsync(cluster, $$"""
+            {{create}}
+            {{Refused(create, "already exists")}}
+            nohup {{open.TrimEnd()}} >nohup.out 2>&1 & command=$!
+            until [ -s lock.json.place ]; do kill -0 $command; sleep 0.01; done
+            kill -9 $command && ! wait $command
+            nohup {{open.TrimEnd()}} >nohup.out 2>&1
+            {{Refused(open, "already exists")}}
+            cat unlocked-key.txt
+            """);
 
         Assert.EndsWith("\nthe secret\n", output);
-        Assert.False(File.Exists($"{_directory}/lock.progress"));
+        Assert.Empty(Directory.GetFiles($"{_directory}/jobnode"));
+    }
+
+    [Fact]
+    public async Task A_local_lock_has_its_progress_to_itself_and_continues_after_a_kill()
+    {
+        string create = FindBlock("locks.md", "--for 1h").Replace("1h", "1s").TrimEnd();
+
+        string output = await RunAsync($$"""
+            echo "the secret" >key.txt && ln -s . link
+            nohup {{create}} >nohup.out 2>&1 & command=$!
+            trap 'kill -9 $command' EXIT
+            until progress=$(grep -so "$PWD/jobnode/lock-[0-9a-f]*" nohup.out); do kill -0 $command; done
+            kill -STOP $command
+            {{Refused(create.Replace("lock.json", "link/lock.json"), "another command is using")}}
+            trap - EXIT
+            kill -9 $command && ! wait $command
+            start=$(sed -n '2s/ .*//p' "$progress")
+            nohup {{create}} >nohup.out 2>&1
+            {{Refused(create, "already exists")}}
+            grep -c "$start" lock.json
+            """);
+
+        Assert.Matches(@"(^|\n)1\n$", output);
+        Assert.Empty(Directory.GetFiles($"{_directory}/jobnode"));
     }
 
     [Fact]
@@ -46,10 +80,18 @@ public sealed partial class RecipeTests : IDisposable
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
         string prove = FindBlock("elapsed-time.md", "--partial");
+        string start = FindBlock("elapsed-time.md", "jobnode enqueue");
         await RunAsync(cluster, $"""
-            mkdir photos && echo sunset >photos/1.jpg && echo harbor >photos/2.jpg
-            {FindBlock("elapsed-time.md", "jobnode enqueue")}
-            {prove}
+            mkdir disk && ln -s disk photos
+            {Refused(start, "has no files")}
+            echo sunset >photos/1.jpg && echo harbor >photos/2.jpg
+            nohup bash -c '{start}' >nohup.out 2>&1
+            id=$(cat archive.id)
+            bash -c '{start}'
+            touch photos/3.jpg
+            {Refused(start, "archive.sums")}
+            test "$id" = "$(cat archive.id)"
+            nohup {prove.TrimEnd()} >nohup.out 2>&1
             ! jobnode proof "$(cat archive.id)" 2>refusal && grep -q -- --partial refusal
             """);
         cluster.Kill(cluster.Leader);
@@ -60,6 +102,7 @@ public sealed partial class RecipeTests : IDisposable
             jobnode pause "$(cat archive.id)"
             until {prove.TrimEnd()} && [ "$(wc -l <archive.proof)" -gt 2 ]; do sleep 0.1; done
             export JOBNODE_NODE=127.0.0.1:{FreePorts.Take(1)[0]}
+            {Refused(prove, "127.0.0.1")}
             {FindBlock("elapsed-time.md", "jobnode verify")}
             python3 '{Repository.PathOf("examples/verify.py")}' archive.sums archive.proof
             jobnode verify archive.sums archive.proof --iterations 1e18 || echo "exit code $?"
@@ -69,19 +112,26 @@ public sealed partial class RecipeTests : IDisposable
         Assert.EndsWith("exit code 2\n", output);
     }
 
+    /// <summary>Returns a script that fails unless the block fails with this message.</summary>
+    private static string Refused(string block, string message) =>
+        $"if bash -c '{block}' 2>refusal || ! grep -q '{message}' refusal; then cat refusal; exit 1; fi";
+
+    /// <summary>Leaves the date out of file names, since a test may run at midnight.</summary>
     private static string FindBlock(string page, string text) => Blocks()
         .Matches(File.ReadAllText(Repository.PathOf($"docs/{page}")))
-        .Select(block => block.Groups["code"].Value)
+        .Select(block => block.Groups["code"].Value.Replace("-$(date +%F)", ""))
         .First(code => code.Contains(text));
 
     [GeneratedRegex(@"^```sh\n(?<code>(.*\n)*?)```", RegexOptions.Multiline | RegexOptions.ExplicitCapture)]
     private static partial Regex Blocks();
 
-    private Task<string> RunAsync(PublishedCluster cluster, string script) => Shell.RunAsync($"""
+    private Task<string> RunAsync(PublishedCluster cluster, string script) =>
+        RunAsync($"export JOBNODE_NODE={string.Join(',', cluster.Urls.Select(url => url.Authority))}\n{script}");
+
+    private Task<string> RunAsync(string script) => Shell.RunAsync($"""
         cd '{_directory}'
         mkdir -p bin && ln -sf '{Needs.Binary()}' bin/jobnode
         export PATH="$PWD/bin:$PATH" XDG_DATA_HOME="$PWD"
-        export JOBNODE_NODE={string.Join(',', cluster.Urls.Select(url => url.Authority))}
         {script}
         """);
 }
