@@ -18,7 +18,7 @@ public sealed class SortedJobsTests
             DispatchedJob job = jobs.Add(new JobRecord { Id = number, Sequence = number, Iterations = iterations });
             if (random.Next(3) == 0)
             {
-                job.Restart();
+                job.RestartBefore("faulty");
             }
 
             job.MakeReady();

@@ -11,7 +11,7 @@ namespace JobNode.Scheduler;
 internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
 {
     private readonly (Digest512 Digest, ulong Done) _origin = (pending.Digest, pending.Done);
-    private string[] _computedBy = [];
+    private Contributor? _lastContributor;
     private ulong _doneWhenAssigned;
     private ReadyQueue? _readyQueue;
 
@@ -172,29 +172,44 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
             ClientQueues.AddUnsaved(this, done - Done);
         }
 
+        // Most short jobs are reported only once. They allocate nothing, because their runner has started from the origin.
+        bool isOnlyReport = done == Iterations && Done == InitialDone;
+        if (!isOnlyReport && FindContributor(by.Member.Id) is null)
+        {
+            _lastContributor = new Contributor(by.Member.Id, Digest, Done, _lastContributor);
+        }
+
         Digest = digest;
         Done = done;
         if (done == Iterations)
         {
             Enter(Stage.Finished, by);
         }
-        else if (!_computedBy.Contains(by.Member.Id))
-        {
-            _computedBy = [.. _computedBy, by.Member.Id];
-        }
     }
 
     /// <summary>Whether the node holds the job or has computed any part of it.</summary>
-    public bool DependsOn(string node) => Runner?.Member.Id == node || _computedBy.Contains(node);
+    public bool DependsOn(string node) => Runner?.Member.Id == node || FindContributor(node) is not null;
 
-    /// <summary>Rolls a withdrawn job back to the state in which this leader loaded it.</summary>
-    public void Restart()
+    /// <summary>
+    /// Rolls a withdrawn job back to where the node first took it under this leader. If the node has reported nothing, the job
+    /// keeps its progress.
+    /// </summary>
+    public void RestartBefore(string node)
     {
         ChainId = JobId.Create(DateTimeOffset.UnixEpoch);
-        Digest = _origin.Digest;
-        Done = _origin.Done;
+        if (FindContributor(node) is { } contributor)
+        {
+            Digest = contributor.StartDigest;
+            Done = contributor.StartDone;
+            _lastContributor = contributor.Previous;
+        }
+        else if (Done == Iterations)
+        {
+            Digest = _origin.Digest;
+            Done = _origin.Done;
+        }
+
         Checkpointed = Done;
-        _computedBy = [];
     }
 
     /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
@@ -207,6 +222,17 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
 
     /// <summary>Returns the current progress as a message, under either <see cref="Id"/> or <see cref="ChainId"/>.</summary>
     public ChainState ToMessage(JobId id) => new ChainPiece(Digest, Done, Iterations, Function.Kind).ToMessage(id);
+
+    private Contributor? FindContributor(string node)
+    {
+        Contributor? contributor = _lastContributor;
+        while (contributor is not null && contributor.Node != node)
+        {
+            contributor = contributor.Previous;
+        }
+
+        return contributor;
+    }
 
     /// <summary>Every change of the stage passes through here, so the job is in exactly the collections of its stage.</summary>
     private void Enter(Stage stage, RunnerState? runner)
@@ -237,6 +263,12 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
             runner!.Revoked.Add(this);
         }
     }
+
+    /// <summary>
+    /// A node that has computed a part of the chain, and the state before its first report. That state depends only on the
+    /// origin and on the previous contributors.
+    /// </summary>
+    private sealed record Contributor(string Node, Digest512 StartDigest, ulong StartDone, Contributor? Previous);
 }
 
 /// <summary>Where a <see cref="DispatchedJob"/> is.</summary>

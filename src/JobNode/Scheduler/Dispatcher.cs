@@ -238,9 +238,10 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         {
             Accept(piece);
         }
-        else if (SpotChecks.IsCurrent(piece))
+        else if (Jobs.Find(piece.Job.Id) is { } job && job.DependsOn(piece.By.Member.Id))
         {
-            Restart(piece.Job);
+            // The ruling has convicted only the witness, but nobody has confirmed the piece.
+            RestartBefore(piece.By.Member.Id, job);
         }
     }
 
@@ -268,8 +269,8 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
     private bool IsQuarantined(string node) => _quarantined.Contains(node) || _convicted.Contains(node);
 
     /// <summary>
-    /// Revokes the jobs and spot checks of newly quarantined nodes. Every chain that they have contributed to is rolled back to
-    /// the state in which this leader loaded it.
+    /// Revokes the jobs and spot checks of newly quarantined nodes. Every chain that one has contributed to is rolled back to
+    /// where that node first took it.
     /// </summary>
     private void OnQuarantineChanged(string[] added)
     {
@@ -279,7 +280,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
             DispatchedJob[] suspect = [.. Jobs.All.Where(job => job.DependsOn(node))];
             HashSet<JobId> ids = [.. suspect.Select(job => job.Id)];
             _decisions.Results.RemoveAll(result => result.By.Member.Id == node || ids.Contains(result.Id));
-            Array.ForEach(suspect, Restart);
+            Array.ForEach(suspect, job => RestartBefore(node, job));
             Runners.FindAll(runner => runner.Member.Id == node).ForEach(ReassignChecks);
         }
     }
@@ -465,8 +466,6 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
 
     private void Evict(DispatchedJob job)
     {
-        Jobs.Remove(job);
-        _checkpoints.Forget(job);
         bool isChecked = SpotChecks.Forget(job);
         if (job.Stage == Stage.Finished && (isChecked || job.ChainId != job.Id))
         {
@@ -474,20 +473,35 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
             job.Runner!.Outbox.Acknowledge(job.ChainId);
         }
 
+        Unload(job);
+    }
+
+    private void Unload(DispatchedJob job)
+    {
+        Jobs.Remove(job);
+        _checkpoints.Forget(job);
         TellRunnerToDrop(job);
         job.Withdraw();
     }
 
-    private void Restart(DispatchedJob job)
+    private void RestartBefore(string node, DispatchedJob job)
     {
         if (job.Stage == Stage.Finished)
         {
             job.Runner!.Outbox.Drop(job.ChainId);
         }
 
-        Evict(job);
-        Jobs.Restart(job);
+        Unload(job);
+        Jobs.RestartBefore(node, job);
+        SpotChecks.OnRestarted(job);
+
+        // The log may be ahead of this point or behind it. It ignores the command that leads the wrong way.
         _decisions.Commands.Add(new Command { Recall = job.ToMessage(job.Id) });
+        if (job.Done > job.InitialDone)
+        {
+            _decisions.Commands.Add(job.Checkpoint());
+        }
+
         job.MakeReady();
     }
 

@@ -59,6 +59,16 @@ internal sealed class SpotChecks(Func<double> fraction, Random random, IReadOnly
     /// <summary>False once the piece's job has been canceled or restarted.</summary>
     public bool IsCurrent(ComputedPiece piece) => ReferenceEquals(_samples.GetValueOrDefault(piece.Job).Piece, piece);
 
+    /// <summary>Voids a check in progress. A piece that has survived the rollback stays in the draw for the next one.</summary>
+    public void OnRestarted(DispatchedJob job)
+    {
+        if (_samples.Remove(job, out (ComputedPiece Piece, int Pieces) sample) && sample.Piece.Chain.Done < job.Done)
+        {
+            // IsCurrent tells the copy from the original.
+            _samples[job] = (sample.Piece with { }, sample.Pieces);
+        }
+    }
+
     /// <returns>Whether the job was to be checked.</returns>
     public bool Forget(DispatchedJob job) => _samples.Remove(job);
 

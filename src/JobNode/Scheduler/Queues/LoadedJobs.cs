@@ -76,9 +76,9 @@ internal sealed class LoadedJobs
     }
 
     /// <summary>Re-adds a removed job, rolled back and with a new <see cref="DispatchedJob.ChainId"/>.</summary>
-    public void Restart(DispatchedJob job)
+    public void RestartBefore(string node, DispatchedJob job)
     {
-        job.Restart();
+        job.RestartBefore(node);
         _jobs.Add(job.Id, job);
         _jobs.Add(job.ChainId, job);
     }
