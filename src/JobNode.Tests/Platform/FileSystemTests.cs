@@ -35,8 +35,26 @@ public sealed class FileSystemTests : IDisposable
         Create(".hidden");
         Create("ü/a");
         List<string> names = [];
-        Files.List(Bytes(_root), (name, _) => names.Add(Encoding.UTF8.GetString(name)));
+        Files.List(Bytes(_root), (name, _) =>
+        {
+            names.Add(Encoding.UTF8.GetString(name));
+            return true;
+        });
         Assert.Equal([".hidden", "ü"], names.Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
+    public void A_listing_stops_when_its_callback_says_so()
+    {
+        Create("a");
+        Create("b");
+        int entries = 0;
+        Files.List(Bytes(_root), (_, _) =>
+        {
+            entries++;
+            return false;
+        });
+        Assert.Equal(1, entries);
     }
 
     [Fact]

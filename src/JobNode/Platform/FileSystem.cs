@@ -36,9 +36,11 @@ internal abstract class FileSystem
     /// <summary>The same for the file that a standard stream is redirected to.</summary>
     public abstract byte[]? Resolve(StandardStream stream);
 
-    /// <summary>Reports the name and type of each entry of a directory. The type may be unknown.</summary>
+    /// <summary>
+    /// Reports the name and type of each entry of a directory, until the callback returns false. The type may be unknown.
+    /// </summary>
     /// <exception cref="IOException">It cannot be read.</exception>
-    public virtual void List(byte[] directory, Action<ReadOnlySpan<byte>, FileType> onEntry)
+    public virtual void List(byte[] directory, Func<ReadOnlySpan<byte>, FileType, bool> onEntry)
     {
         try
         {
@@ -46,7 +48,10 @@ internal abstract class FileSystem
             var info = new DirectoryInfo(Encoding.UTF8.GetString(directory));
             foreach (FileSystemInfo entry in info.EnumerateFileSystemInfos("*", all))
             {
-                onEntry(Encoding.UTF8.GetBytes(entry.Name), TypeOf(entry));
+                if (!onEntry(Encoding.UTF8.GetBytes(entry.Name), TypeOf(entry)))
+                {
+                    return;
+                }
             }
         }
         catch (UnauthorizedAccessException error)

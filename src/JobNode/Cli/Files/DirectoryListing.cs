@@ -27,6 +27,7 @@ internal sealed class DirectoryListing
             _entries.Add(new Entry(_names.Count, name.Length, type));
             _names.AddRange(name);
             _names.AddRange(type == FileType.Directory ? "/\0"u8 : "\0"u8);
+            return true;
         });
 
         // The padding lets the sort read a whole key at the end of the last name.

@@ -56,7 +56,7 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
     public override byte[]? Resolve(StandardStream stream) =>
         Resolve(Encoding.UTF8.GetBytes($"{Libc.Descriptors}/{(int)stream}"));
 
-    public override void List(byte[] directory, Action<ReadOnlySpan<byte>, FileType> onEntry)
+    public override void List(byte[] directory, Func<ReadOnlySpan<byte>, FileType, bool> onEntry)
     {
         // These are the offsets in struct dirent, on every 64-bit architecture.
         const int TypeOffset = 18;
@@ -72,9 +72,10 @@ internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
             for (byte* entry = ReadDirectoryStream(stream); entry is not null; entry = ReadDirectoryStream(stream))
             {
                 ReadOnlySpan<byte> name = MemoryMarshal.CreateReadOnlySpanFromNullTerminated(entry + NameOffset);
-                if (!name.SequenceEqual("."u8) && !name.SequenceEqual(".."u8))
+                bool isChild = !name.SequenceEqual("."u8) && !name.SequenceEqual(".."u8);
+                if (isChild && !onEntry(name, (FileType)entry[TypeOffset]))
                 {
-                    onEntry(name, (FileType)entry[TypeOffset]);
+                    return;
                 }
             }
 

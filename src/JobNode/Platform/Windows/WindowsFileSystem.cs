@@ -72,7 +72,7 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
         return Win32.GetFileType(file) == Win32.DiskFile && FindPath(file) is { } path ? ToBytes(path) : null;
     }
 
-    public override void List(byte[] directory, Action<ReadOnlySpan<byte>, FileType> onEntry) =>
+    public override void List(byte[] directory, Func<ReadOnlySpan<byte>, FileType, bool> onEntry) =>
         base.List(RequireExactName(directory), onEntry);
 
     public override SafeFileHandle OpenRead(byte[] path)
