@@ -2602,6 +2602,11 @@ function toRegExp(pattern) {
   return new RegExp(`^${escaped.replaceAll("*", ".*").replaceAll("?", ".")}$`, "su");
 }
 
+/** @param {string} name */
+function extensionOf(name) {
+  return name.match(/\.[^.]+$/)?.[0] ?? "";
+}
+
 /**
  * Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it. Paths are
  * strings with one character per byte, because file names need not be UTF-8.
@@ -2610,7 +2615,7 @@ function toRegExp(pattern) {
  * @param {(string | URL | Uint8Array)[]} paths @param {string[]} exclude
  */
 async function listFiles(paths, exclude) {
-  const [{ readdir, realpath, stat }, { fstatSync, statSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
+  const [{ opendir, readdir, realpath, stat }, { fstatSync, statSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
     await Promise.all([load("fs/promises"), load("fs"), load("path"), load("url")]);
   /** @param {string} raw */
   const bytesOf = raw => Buffer.from(raw, "latin1");
@@ -2633,7 +2638,10 @@ async function listFiles(paths, exclude) {
   const errors = [];
   /** @type {string[]} */
   const links = [];
-  const files = [], roots = [];
+  /** @type {string[]} */
+  const roots = [];
+  /** @type {[string, string][]} */
+  const files = [];
   const excludes = exclude.map(pattern => ({ pattern, regExp: toRegExp(pattern), isUsed: false }));
   /** @param {string} raw */
   function isExcluded(raw) {
@@ -2664,13 +2672,31 @@ async function listFiles(paths, exclude) {
   async function findWildcard(all) {
     const given = new Set(all), prefix = all[0].slice(0, all[0].lastIndexOf(sep) + 1);
     const names = (await readdir(bytesOf(`${prefix}.`), "latin1").catch(() => [])).filter(name => !name.startsWith("."));
-    for (const suffix of ["", ...all[0].slice(prefix.length).match(/\.[^.]+$/) ?? []]) {
+    for (const suffix of ["", extensionOf(all[0].slice(prefix.length))]) {
       const matches = names.filter(name => name.endsWith(suffix)).map(name => prefix + name);
       const others = matches.filter(path => !given.has(path));
       if (matches.length - others.length === given.size && others.every(isOutput)) {
         return [`${asPrefix(await resolved(`${prefix}.`))}*${suffix}`];
       }
     }
+  }
+  /** The cluster counts one file as its wildcards. Returns the preference that says which of them match other entries. */
+  async function findOtherMatches() {
+    if (roots.length !== 1 || files.length !== 1) return "";
+    const prefix = asPrefix(dirname(roots[0])), ownName = basename(roots[0]), extension = extensionOf(ownName);
+    let preference = "";
+    try {
+      for await (const { name } of await opendir(bytesOf(prefix), { encoding: "latin1" })) {
+        const found = name.endsWith(extension) ? "others-with-extension" : "others-in-directory";
+        if (found === preference || name === ownName || name.startsWith(".") || isOutput(prefix + name)) continue;
+        if (found === "others-with-extension") return found;
+        preference = found;
+      }
+    } catch {
+      // No wildcard could have been expanded there.
+      return "others-with-extension";
+    }
+    return preference;
   }
   const all = paths.map(path => Buffer.from(typeof path === "string" || ArrayBuffer.isView(path) ? path : fileURLToPath(path))
     .toString("latin1"));
@@ -2693,7 +2719,7 @@ async function listFiles(paths, exclude) {
   const unused = excludes.filter(each => !each.isUsed).map(each => each.pattern);
   if (unused.length > 0) warn(`exclude matches nothing: ${enumerate(unused)}.`);
   const wildcard = roots.length > 1 ? await findWildcard(all) : undefined;
-  return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots) };
+  return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots), findOtherMatches };
 }
 
 // ---- handlers.mjs: Running the handlers of `process`. ----
@@ -2882,9 +2908,9 @@ class SenderLease {
     this.#renewer?.postMessage({ ...this.#connection.getTarget(), method: "PUT", path: `/senders?${renewal}`, everyMs: 3000 });
   }
 
-  /** Says that every job has been sent, and returns what that has changed. @param {Deadline} [limit] */
-  async finish(limit) {
-    const report = this.#isRegistered ? await this.#send("DELETE", {}, limit) : {};
+  /** Says that every job has been sent, and returns what that has changed. @param {Deadline} [limit] @param {string} [prefer] */
+  async finish(limit, prefer) {
+    const report = this.#isRegistered ? await this.#send("DELETE", {}, limit, prefer) : {};
     this.#isRegistered = false;
     return report;
   }
@@ -2908,9 +2934,9 @@ class SenderLease {
     return this.#send(method, query, new Deadline({ at: performance.now() + 2000 })).then(() => true, () => false);
   }
 
-  /** @param {string} method @param {Record<string, unknown>} query @param {Deadline} [limit] */
-  #send(method, query, limit) {
-    const settings = { limit, isUpkeep: method === "PUT" };
+  /** @param {string} method @param {Record<string, unknown>} query @param {Deadline} [limit] @param {string} [prefer] */
+  #send(method, query, limit, prefer) {
+    const settings = { limit, prefer, isUpkeep: method === "PUT" };
     return this.#connection.call(method, "/senders", { batch: this.#batch, ...this.origin, ...query }, settings);
   }
 }
@@ -3351,11 +3377,12 @@ class Cluster {
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
-    const { files, errors, source, listSource } =
+    const { files, errors, source, listSource, findOtherMatches } =
       await listFiles(isOne ? [/** @type {Input} */ (paths)] : [...paths], patterns);
     if (replace && !(batch && source)) throw new TypeError("replace needs a batch, and at least one path to send to it.");
     if (batch && files.length + errors.length === 0) warn(`there are no files to send, so batch ${batch} stays as it is.`);
     if (!source) return [];
+    const otherMatches = batch ? await findOtherMatches() : "";
     const submission = new Submission(this.#connection, settingsOf(iterations, options));
     const sender = new SenderLease(this.#connection, batch, source);
     submission.unreadable = errors;
@@ -3371,7 +3398,7 @@ class Cluster {
       isAllSent = true;
       // Up to 0.17, a wildcard's sender was named after its paths.
       if (batch && listSource !== source) await this.#connection.call("DELETE", "/senders", { batch, source: listSource });
-      reportRun(await sender.finish(), batch);
+      reportRun(await sender.finish(undefined, otherMatches), batch);
       return submission.accepted;
     } catch (error) {
       throw new EnqueueError(error, submission.ids, errors, isAllSent);

@@ -1316,6 +1316,11 @@ class _LoginLookup:
 
 # ---- files.py: Listing the files of a folder. ----
 
+def _extension_of(name: bytes) -> bytes:
+    match = re.search(rb"\.[^.]+\Z", name)
+    return match[0] if match else b""
+
+
 class _InputFiles:
     """Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it.
 
@@ -1332,13 +1337,32 @@ class _InputFiles:
         for descriptor in 1, 2:
             with contextlib.suppress(OSError):
                 self._outputs.append(os.fstat(descriptor))
-        roots = list(map(self._add, paths))
+        self._roots = roots = list(map(self._add, paths))
         self.list_source = _to_source(roots)
         self.source = _to_source(len(roots) > 1 and self._find_wildcard(paths) or roots)
         if links := [_escape(link) for link in sorted(self._links)]:
             _warn(f"skipped {_count(len(links), 'symbolic link')}: {_enumerate(links)}.")
         if unused := [pattern for pattern in self._excludes if pattern not in self._used_excludes]:
             _warn(f"exclude matches nothing: {_enumerate(unused)}.")
+
+    def find_other_matches(self) -> str:
+        """The cluster counts one file as its wildcards. Returns the preference that says which of them match other entries."""
+        if len(self._roots) != 1 or len(self.files) != 1:
+            return ""
+        directory, name = os.path.split(self._roots[0])
+        extension, preference = _extension_of(name), ""
+        try:
+            with os.scandir(directory) as entries:
+                for entry in entries:
+                    if entry.name == name or entry.name.startswith(b".") or self._is_output(entry):
+                        continue
+                    if entry.name.endswith(extension):
+                        return "others-with-extension"
+                    preference = "others-in-directory"
+        except OSError:
+            # No wildcard could have been expanded there.
+            return "others-with-extension"
+        return preference
 
     def _add(self, given: bytes) -> bytes:
         """Adds a file or a directory, and returns the path that stands for it in the source."""
@@ -1362,7 +1386,7 @@ class _InputFiles:
         with contextlib.suppress(OSError), os.scandir(prefix + b".") as entries:
             listed = [prefix + entry.name for entry in entries
                       if not entry.name.startswith(b".") and (prefix + entry.name in given or not self._is_output(entry))]
-            for suffix in b"", *re.findall(rb"\.[^.]+\Z", name):
+            for suffix in b"", _extension_of(name):
                 if given == {path for path in listed if path.endswith(suffix)}:
                     return [os.path.join(os.path.realpath(prefix), b"*" + suffix)]
         return []
@@ -2516,10 +2540,10 @@ class _SenderLease:
                 _warn(begun["warning"])
         return self._origin
 
-    def finish(self) -> dict[str, Any]:
+    def finish(self, prefer: str = "") -> dict[str, Any]:
         """Says that every job has been sent, and returns what that has changed."""
         self._stopped.set()
-        report = self._send("DELETE", {}) if self._is_registered else {}
+        report = self._send("DELETE", {}, prefer=prefer) if self._is_registered else {}
         self._is_registered = False
         return report
 
@@ -2549,9 +2573,10 @@ class _SenderLease:
             return False
         return True
 
-    def _send(self, method: str, query: dict[str, Any], limit: _Deadline = _NO_DEADLINE) -> dict[str, Any]:
+    def _send(self, method: str, query: dict[str, Any], limit: _Deadline = _NO_DEADLINE, prefer: str = "") -> dict[str, Any]:
         query = {"batch": self._batch, **self._origin, **query}
-        return dict(self._connection.call(method, "/senders", query, io.BytesIO(), limit=limit, is_upkeep=method == "PUT"))
+        return dict(self._connection.call(
+            method, "/senders", query, io.BytesIO(), limit=limit, is_upkeep=method == "PUT", prefer=prefer))
 
 
 # ---- sending.py: Hashing and submitting jobs. ----
@@ -3057,6 +3082,7 @@ class Cluster:
         submission = _Submission(self._connection, _to_settings(iterations, batch, priority, proof, hash), None)
         errors = submission.unreadable = inputs.errors
         sender = _SenderLease(self._connection, batch, inputs.source)
+        other_matches = inputs.find_other_matches() if batch else ""
         summary = "Stopped after {}"
         try:
             submission.origin = sender.start(len({path for _, path in inputs.files}), is_run=True, replace=replace)
@@ -3068,7 +3094,7 @@ class Cluster:
                 if batch and inputs.list_source != inputs.source:
                     # Up to 0.17, a wildcard's sender was named after its paths.
                     self._connection.call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
-                _report_run(sender.finish(), batch)
+                _report_run(sender.finish(prefer=other_matches), batch)
                 return [job for job in submission.ids if job]
         except Exception as error:
             raise submission.stopped_by(error, summary) from error

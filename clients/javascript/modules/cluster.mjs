@@ -180,11 +180,12 @@ export class Cluster {
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
-    const { files, errors, source, listSource } =
+    const { files, errors, source, listSource, findOtherMatches } =
       await listFiles(isOne ? [/** @type {Input} */ (paths)] : [...paths], patterns);
     if (replace && !(batch && source)) throw new TypeError("replace needs a batch, and at least one path to send to it.");
     if (batch && files.length + errors.length === 0) warn(`there are no files to send, so batch ${batch} stays as it is.`);
     if (!source) return [];
+    const otherMatches = batch ? await findOtherMatches() : "";
     const submission = new Submission(this.#connection, settingsOf(iterations, options));
     const sender = new SenderLease(this.#connection, batch, source);
     submission.unreadable = errors;
@@ -200,7 +201,7 @@ export class Cluster {
       isAllSent = true;
       // Up to 0.17, a wildcard's sender was named after its paths.
       if (batch && listSource !== source) await this.#connection.call("DELETE", "/senders", { batch, source: listSource });
-      reportRun(await sender.finish(), batch);
+      reportRun(await sender.finish(undefined, otherMatches), batch);
       return submission.accepted;
     } catch (error) {
       throw new EnqueueError(error, submission.ids, errors, isAllSent);

@@ -11,6 +11,11 @@ function toRegExp(pattern) {
   return new RegExp(`^${escaped.replaceAll("*", ".*").replaceAll("?", ".")}$`, "su");
 }
 
+/** @param {string} name */
+function extensionOf(name) {
+  return name.match(/\.[^.]+$/)?.[0] ?? "";
+}
+
 /**
  * Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it. Paths are
  * strings with one character per byte, because file names need not be UTF-8.
@@ -19,7 +24,7 @@ function toRegExp(pattern) {
  * @param {(string | URL | Uint8Array)[]} paths @param {string[]} exclude
  */
 export async function listFiles(paths, exclude) {
-  const [{ readdir, realpath, stat }, { fstatSync, statSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
+  const [{ opendir, readdir, realpath, stat }, { fstatSync, statSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
     await Promise.all([load("fs/promises"), load("fs"), load("path"), load("url")]);
   /** @param {string} raw */
   const bytesOf = raw => Buffer.from(raw, "latin1");
@@ -42,7 +47,10 @@ export async function listFiles(paths, exclude) {
   const errors = [];
   /** @type {string[]} */
   const links = [];
-  const files = [], roots = [];
+  /** @type {string[]} */
+  const roots = [];
+  /** @type {[string, string][]} */
+  const files = [];
   const excludes = exclude.map(pattern => ({ pattern, regExp: toRegExp(pattern), isUsed: false }));
   /** @param {string} raw */
   function isExcluded(raw) {
@@ -73,13 +81,31 @@ export async function listFiles(paths, exclude) {
   async function findWildcard(all) {
     const given = new Set(all), prefix = all[0].slice(0, all[0].lastIndexOf(sep) + 1);
     const names = (await readdir(bytesOf(`${prefix}.`), "latin1").catch(() => [])).filter(name => !name.startsWith("."));
-    for (const suffix of ["", ...all[0].slice(prefix.length).match(/\.[^.]+$/) ?? []]) {
+    for (const suffix of ["", extensionOf(all[0].slice(prefix.length))]) {
       const matches = names.filter(name => name.endsWith(suffix)).map(name => prefix + name);
       const others = matches.filter(path => !given.has(path));
       if (matches.length - others.length === given.size && others.every(isOutput)) {
         return [`${asPrefix(await resolved(`${prefix}.`))}*${suffix}`];
       }
     }
+  }
+  /** The cluster counts one file as its wildcards. Returns the preference that says which of them match other entries. */
+  async function findOtherMatches() {
+    if (roots.length !== 1 || files.length !== 1) return "";
+    const prefix = asPrefix(dirname(roots[0])), ownName = basename(roots[0]), extension = extensionOf(ownName);
+    let preference = "";
+    try {
+      for await (const { name } of await opendir(bytesOf(prefix), { encoding: "latin1" })) {
+        const found = name.endsWith(extension) ? "others-with-extension" : "others-in-directory";
+        if (found === preference || name === ownName || name.startsWith(".") || isOutput(prefix + name)) continue;
+        if (found === "others-with-extension") return found;
+        preference = found;
+      }
+    } catch {
+      // No wildcard could have been expanded there.
+      return "others-with-extension";
+    }
+    return preference;
   }
   const all = paths.map(path => Buffer.from(typeof path === "string" || ArrayBuffer.isView(path) ? path : fileURLToPath(path))
     .toString("latin1"));
@@ -102,5 +128,5 @@ export async function listFiles(paths, exclude) {
   const unused = excludes.filter(each => !each.isUsed).map(each => each.pattern);
   if (unused.length > 0) warn(`exclude matches nothing: ${enumerate(unused)}.`);
   const wildcard = roots.length > 1 ? await findWildcard(all) : undefined;
-  return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots) };
+  return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots), findOtherMatches };
 }

@@ -65,9 +65,9 @@ export class SenderLease {
     this.#renewer?.postMessage({ ...this.#connection.getTarget(), method: "PUT", path: `/senders?${renewal}`, everyMs: 3000 });
   }
 
-  /** Says that every job has been sent, and returns what that has changed. @param {Deadline} [limit] */
-  async finish(limit) {
-    const report = this.#isRegistered ? await this.#send("DELETE", {}, limit) : {};
+  /** Says that every job has been sent, and returns what that has changed. @param {Deadline} [limit] @param {string} [prefer] */
+  async finish(limit, prefer) {
+    const report = this.#isRegistered ? await this.#send("DELETE", {}, limit, prefer) : {};
     this.#isRegistered = false;
     return report;
   }
@@ -91,9 +91,9 @@ export class SenderLease {
     return this.#send(method, query, new Deadline({ at: performance.now() + 2000 })).then(() => true, () => false);
   }
 
-  /** @param {string} method @param {Record<string, unknown>} query @param {Deadline} [limit] */
-  #send(method, query, limit) {
-    const settings = { limit, isUpkeep: method === "PUT" };
+  /** @param {string} method @param {Record<string, unknown>} query @param {Deadline} [limit] @param {string} [prefer] */
+  #send(method, query, limit, prefer) {
+    const settings = { limit, prefer, isUpkeep: method === "PUT" };
     return this.#connection.call(method, "/senders", { batch: this.#batch, ...this.origin, ...query }, settings);
   }
 }

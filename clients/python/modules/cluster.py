@@ -177,6 +177,7 @@ class Cluster:
         submission = _Submission(self._connection, _to_settings(iterations, batch, priority, proof, hash), None)
         errors = submission.unreadable = inputs.errors
         sender = _SenderLease(self._connection, batch, inputs.source)
+        other_matches = inputs.find_other_matches() if batch else ""
         summary = "Stopped after {}"
         try:
             submission.origin = sender.start(len({path for _, path in inputs.files}), is_run=True, replace=replace)
@@ -188,7 +189,7 @@ class Cluster:
                 if batch and inputs.list_source != inputs.source:
                     # Up to 0.17, a wildcard's sender was named after its paths.
                     self._connection.call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
-                _report_run(sender.finish(), batch)
+                _report_run(sender.finish(prefer=other_matches), batch)
                 return [job for job in submission.ids if job]
         except Exception as error:
             raise submission.stopped_by(error, summary) from error

@@ -12,6 +12,11 @@ from .messages import _count, _enumerate, _warn
 from .names import _escape, _to_regex, _to_source
 
 
+def _extension_of(name: bytes) -> bytes:
+    match = re.search(rb"\.[^.]+\Z", name)
+    return match[0] if match else b""
+
+
 class _InputFiles:
     """Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it.
 
@@ -28,13 +33,32 @@ class _InputFiles:
         for descriptor in 1, 2:
             with contextlib.suppress(OSError):
                 self._outputs.append(os.fstat(descriptor))
-        roots = list(map(self._add, paths))
+        self._roots = roots = list(map(self._add, paths))
         self.list_source = _to_source(roots)
         self.source = _to_source(len(roots) > 1 and self._find_wildcard(paths) or roots)
         if links := [_escape(link) for link in sorted(self._links)]:
             _warn(f"skipped {_count(len(links), 'symbolic link')}: {_enumerate(links)}.")
         if unused := [pattern for pattern in self._excludes if pattern not in self._used_excludes]:
             _warn(f"exclude matches nothing: {_enumerate(unused)}.")
+
+    def find_other_matches(self) -> str:
+        """The cluster counts one file as its wildcards. Returns the preference that says which of them match other entries."""
+        if len(self._roots) != 1 or len(self.files) != 1:
+            return ""
+        directory, name = os.path.split(self._roots[0])
+        extension, preference = _extension_of(name), ""
+        try:
+            with os.scandir(directory) as entries:
+                for entry in entries:
+                    if entry.name == name or entry.name.startswith(b".") or self._is_output(entry):
+                        continue
+                    if entry.name.endswith(extension):
+                        return "others-with-extension"
+                    preference = "others-in-directory"
+        except OSError:
+            # No wildcard could have been expanded there.
+            return "others-with-extension"
+        return preference
 
     def _add(self, given: bytes) -> bytes:
         """Adds a file or a directory, and returns the path that stands for it in the source."""
@@ -58,7 +82,7 @@ class _InputFiles:
         with contextlib.suppress(OSError), os.scandir(prefix + b".") as entries:
             listed = [prefix + entry.name for entry in entries
                       if not entry.name.startswith(b".") and (prefix + entry.name in given or not self._is_output(entry))]
-            for suffix in b"", *re.findall(rb"\.[^.]+\Z", name):
+            for suffix in b"", _extension_of(name):
                 if given == {path for path in listed if path.endswith(suffix)}:
                     return [os.path.join(os.path.realpath(prefix), b"*" + suffix)]
         return []

@@ -60,10 +60,10 @@ class _SenderLease:
                 _warn(begun["warning"])
         return self._origin
 
-    def finish(self) -> dict[str, Any]:
+    def finish(self, prefer: str = "") -> dict[str, Any]:
         """Says that every job has been sent, and returns what that has changed."""
         self._stopped.set()
-        report = self._send("DELETE", {}) if self._is_registered else {}
+        report = self._send("DELETE", {}, prefer=prefer) if self._is_registered else {}
         self._is_registered = False
         return report
 
@@ -93,6 +93,7 @@ class _SenderLease:
             return False
         return True
 
-    def _send(self, method: str, query: dict[str, Any], limit: _Deadline = _NO_DEADLINE) -> dict[str, Any]:
+    def _send(self, method: str, query: dict[str, Any], limit: _Deadline = _NO_DEADLINE, prefer: str = "") -> dict[str, Any]:
         query = {"batch": self._batch, **self._origin, **query}
-        return dict(self._connection.call(method, "/senders", query, io.BytesIO(), limit=limit, is_upkeep=method == "PUT"))
+        return dict(self._connection.call(
+            method, "/senders", query, io.BytesIO(), limit=limit, is_upkeep=method == "PUT", prefer=prefer))

@@ -14,4 +14,11 @@ internal static class ApiHeaders
 
     /// <summary>The preference of a nack that lets a result's first retry go ahead of the backlog.</summary>
     public const string FirstRetryAhead = "first-retry-ahead";
+
+    /// <summary>The preference that keeps a run of one file from counting as DIR/*, which matches other entries too.</summary>
+    /// <remarks>It is not a header of its own, because an older node would not forward that to the leader.</remarks>
+    public const string OthersInDirectory = "others-in-directory";
+
+    /// <summary>The same for DIR/*.EXTENSION. It implies <see cref="OthersInDirectory"/>.</summary>
+    public const string OthersWithExtension = "others-with-extension";
 }

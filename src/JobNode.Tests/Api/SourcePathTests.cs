@@ -15,6 +15,17 @@ public sealed class SourcePathTests
         Assert.Equal(isWildcard, new SourcePath(source).IsWildcard);
 
     [Theory]
+    [InlineData("/in/a.pdf", "", "/in/* /in/*.pdf")]
+    [InlineData("/in/a.pdf", "others-in-directory", "/in/*.pdf")]
+    [InlineData("/in/a.pdf", "others-with-extension", "")]
+    [InlineData("/in.d/a", "", "/in.d/*")]
+    [InlineData("/in.d/a", "others-in-directory", "")]
+    [InlineData("/in/*.pdf", "", "")]
+    [InlineData("a.pdf", "", "")]
+    public void A_file_stands_for_its_wildcards_unless_its_client_objects(string source, string prefer, string expected) =>
+        Assert.Equal(expected, string.Join(' ', new SourcePath(source).FindWildcards(preference => preference == prefer)));
+
+    [Theory]
     [InlineData("a", "a")]
     [InlineData("./a", "a")]
     [InlineData("inbox/a", "a")]

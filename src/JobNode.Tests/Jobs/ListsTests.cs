@@ -248,7 +248,7 @@ public sealed class ListsTests
 
         // As with a wildcard, only a file in common supersedes an earlier run.
         var end = new RunEnd { Sender = sender, Unrelated = { Tables.Runs.OfSource(1, source).Select(run => run.Number) } };
-        end.Wildcards.Add(new SourcePath(sender.Source).Wildcards.Select(StoredKeys.OfSource));
+        end.Wildcards.Add(new SourcePath(sender.Source).FindWildcards(prefers: _ => false).Select(StoredKeys.OfSource));
         Assert.True(Apply(new Command { FinishSending = end }).Report.Run.IsFinished);
     }
 

@@ -1,5 +1,8 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Text.RegularExpressions;
+using JobNode.Forwarding;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
@@ -70,6 +73,35 @@ public sealed class ClientRunTests : IAsyncLifetime
             + $"jobnode: the list has 3 results: 2 from the last run, and 1 other.*\n{await SumsAsync()}$",
             output);
         Assert.Equal(Superseded("2 jobs") + await SumsAsync("c"), await SendAsync(language, ["/c"], replace: true));
+    }
+
+    [Theory]
+    [InlineData("CLI")]
+    [MemberData(nameof(Languages))]
+    public async Task One_file_makes_up_for_the_expired_results_of_a_wildcard_only_as_its_last_match(string language)
+    {
+        // Two results come from *, and three from *.pdf.
+        Write("a", "b");
+        await CliAsync($"enqueue {_folder}/a {_folder}/b -i 1 -b b");
+        Write("1.pdf", "2.pdf", "3.pdf");
+        await CliAsync($"enqueue {_folder}/1.pdf {_folder}/2.pdf {_folder}/3.pdf -i 1 -b b");
+        await CliAsync("results -b b --pull");
+        Write(".hidden.pdf");
+        Assert.Contains("5 jobs have expired", (await AddAsync("c")).Errors, StringComparison.Ordinal);
+        Assert.Contains("5 jobs have expired", (await AddAsync("ü.pdf", "1.pdf", "2.pdf")).Errors, StringComparison.Ordinal);
+        Assert.Contains("2 jobs have expired", (await AddAsync("ü.pdf", "3.pdf")).Errors, StringComparison.Ordinal);
+        Assert.Equal(0, (await AddAsync("ü.pdf", "a", "b", "c")).Code);
+
+        async Task<CliRun> AddAsync(string file, params string[] deleted)
+        {
+            Write(file);
+            Array.ForEach(deleted, name => File.Delete($"{_folder}/{name}"));
+            Task sent = language == "CLI" ? CliAsync($"enqueue {_folder}/{file} -i 1 -b b") : SendAsync(language, [$"/{file}"]);
+            await sent;
+            var expire = new Expire { FinishedBeforeMs = Limits.MaxTimeMs, Max = 99 };
+            await _cluster.Get<CommandRouter>(0).SendAsync(new Command { Expire = expire }, default);
+            return await CliAsync("results -b b");
+        }
     }
 
     [Theory]

@@ -40,7 +40,10 @@ internal static class SenderEndpoints
         group.MapDelete("/senders", FinishAsync)
             .WithName("FinishSending")
             .WithSummary("Declare that a sender has sent everything")
-            .WithDescription("With a run, supersedes its source's earlier runs. Without a source, accepts the batch as it is.")
+            .WithDescription("With a run, supersedes its source's earlier runs. Without a source, accepts the batch as it is. "
+                + "A run of one file also counts as sending DIR/* and DIR/*.EXTENSION again. "
+                + $"\"Prefer: {ApiHeaders.OthersInDirectory}\" rules out the first, and "
+                + $"\"Prefer: {ApiHeaders.OthersWithExtension}\" both.")
             .Produces<RunView>();
     }
 

@@ -81,7 +81,9 @@ internal sealed class RunService(
 
             IEnumerable<ulong> spared = unrelated.Concat(sending).Select(older => older.Number);
             command.FinishSending = new RunEnd { Sender = sender, Unrelated = { spared } };
-            command.FinishSending.Wildcards.Add(new SourcePath(sender.Source).Wildcards.Select(StoredKeys.OfSource));
+            IEnumerable<string> wildcards =
+                new SourcePath(sender.Source).FindWildcards(preference => Ownership.Prefers(http.Request, preference));
+            command.FinishSending.Wildcards.Add(wildcards.Select(StoredKeys.OfSource));
         }
 
         Outcome outcome = await router.SendAsync(command, http);

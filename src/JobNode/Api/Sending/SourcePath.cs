@@ -1,3 +1,5 @@
+using JobNode.Client.Api;
+
 namespace JobNode.Api.Sending;
 
 /// <summary>Reads a source as the path that the CLI and the libraries send: /photos, /photos/1.jpg or /photos/*.jpg.</summary>
@@ -9,9 +11,25 @@ internal sealed class SourcePath(string source)
     /// <summary>A client reports a wildcard whenever its arguments are all that one matches, even if they were typed.</summary>
     public bool IsWildcard => _directory.Length > 0 && source.AsSpan(_directory.Length).StartsWith('*');
 
-    /// <summary>The wildcards that match this source, as a client reports them: /photos/* and /photos/*.jpg.</summary>
-    public string[] Wildcards =>
-        _directory.Length == 0 || IsWildcard ? [] : [$"{_directory}*", $"{_directory}*{Path.GetExtension(source)}"];
+    /// <summary>Lists the wildcards of which this source may be the only match: /photos/* and /photos/*.jpg.</summary>
+    /// <param name="prefers">Whether the client has sent a preference. Only the client can see the other matches.</param>
+    public IEnumerable<string> FindWildcards(Predicate<string> prefers)
+    {
+        if (_directory.Length == 0 || IsWildcard || prefers(ApiHeaders.OthersWithExtension))
+        {
+            yield break;
+        }
+
+        if (!prefers(ApiHeaders.OthersInDirectory))
+        {
+            yield return $"{_directory}*";
+        }
+
+        if (Path.HasExtension(source))
+        {
+            yield return $"{_directory}*{Path.GetExtension(source)}";
+        }
+    }
 
     /// <summary>
     /// Removes the directory from the name of one of a wildcard's files, so that inbox/a, ./a and /data/ana/inbox/a are all a. A

@@ -16,13 +16,15 @@ internal sealed class BatchSender : IAsyncDisposable
     private readonly ApiClient _api;
     private readonly string _batch;
     private readonly InputSource _source;
+    private readonly string? _otherMatches;
     private readonly SenderLease _lease;
 
-    private BatchSender(ApiClient api, string batch, InputSource source, string? run)
+    private BatchSender(ApiClient api, string batch, InputSource source, string? otherMatches, string? run)
     {
         _api = api;
         _batch = batch;
         _source = source;
+        _otherMatches = otherMatches;
         RunQuery = run is null ? "" : $"&run={Uri.EscapeDataString(run)}";
         _lease = new SenderLease(api.Connection, Path);
     }
@@ -45,11 +47,12 @@ internal sealed class BatchSender : IAsyncDisposable
             return null;
         }
 
+        string? otherMatches = inputs.DistinctFiles == 1 ? inputs.Source.FindOtherMatches() : null;
         string sender =
             $"{SenderLease.PathOf(batch, inputs.Source.Name)}&files={inputs.DistinctFiles}&lease={SenderLease.Duration}";
         RunView begun = await BeginAsync(sender, options, PostAsync);
         parsed.WriteNotices(begun.Warning is null ? [] : [begun.Warning]);
-        return new BatchSender(api, batch, inputs.Source, begun.Run);
+        return new BatchSender(api, batch, inputs.Source, otherMatches, begun.Run);
 
         async Task<RunView> PostAsync(string path)
         {
@@ -67,7 +70,7 @@ internal sealed class BatchSender : IAsyncDisposable
             await _api.SendAsync(HttpMethod.Delete, SenderLease.PathOf(_batch, _source.ListName), cancellation);
         }
 
-        string response = await _api.SendAsync(HttpMethod.Delete, Path, cancellation);
+        string response = await _api.SendAsync(HttpMethod.Delete, Path, cancellation, preference: _otherMatches);
         _lease.HasFinished = true;
         return Responses.Parse(response, ApiJson.Default.RunView);
     }

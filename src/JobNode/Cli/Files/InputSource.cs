@@ -1,4 +1,6 @@
+using JobNode.Client.Api;
 using JobNode.Hashing;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Files;
@@ -9,13 +11,19 @@ namespace JobNode.Cli.Files;
 /// </summary>
 internal sealed class InputSource
 {
+    /// <summary>The identity of the only argument. Null for several, or for a stream.</summary>
+    private readonly string? _onlyPath;
+    private readonly Predicate<InputFile> _isOutput;
+
     /// <param name="roots">The arguments.</param>
     /// <param name="isOutput">Selects the files that the command writes to, which a wildcard may not have seen.</param>
     public InputSource(List<InputRoot> roots, Predicate<InputFile> isOutput)
     {
+        _onlyPath = roots is [var only] ? only.Identity : null;
+        _isOutput = isOutput;
         string[] paths = [.. roots.Select(root => root.Identity ?? StoredName.Escape(root.Path)).Order(StringComparer.Ordinal)];
         ListName = Describe(paths);
-        string? wildcard = paths.Length > 1 ? FindWildcard(roots, isOutput) : null;
+        string? wildcard = paths.Length > 1 ? FindWildcard(roots) : null;
         Name = wildcard is null ? ListName : Describe([wildcard]);
     }
 
@@ -23,6 +31,49 @@ internal sealed class InputSource
 
     /// <summary>The name for exactly these arguments, even if they are a wildcard's.</summary>
     public string ListName { get; }
+
+    /// <summary>
+    /// The shell passes a wildcard's only match like a file that was named, so the cluster counts one file as its wildcards.
+    /// Returns the preference that says which of them match other entries too, or null if none does.
+    /// </summary>
+    public string? FindOtherMatches()
+    {
+        if (_onlyPath is null)
+        {
+            return null;
+        }
+
+        byte[] path = StoredName.Unescape(_onlyPath);
+        byte[] directory = path[..InputFiles.NameStart(path)];
+        byte[] extension = StoredName.Unescape(Path.GetExtension(_onlyPath));
+        string? preference = null;
+        try
+        {
+            FileSystem.Current.List(directory, (name, _) =>
+            {
+                if (name[0] != '.' && IsOther([.. directory, .. name]))
+                {
+                    preference = name.EndsWith(extension) ? ApiHeaders.OthersWithExtension : ApiHeaders.OthersInDirectory;
+                }
+
+                // A script may send each file of a large directory by its name, so this stops as soon as it can.
+                return preference != ApiHeaders.OthersWithExtension;
+            });
+        }
+        catch (IOException)
+        {
+            // No wildcard could have been expanded there.
+            return ApiHeaders.OthersWithExtension;
+        }
+
+        return preference;
+
+        bool IsOther(byte[] entry)
+        {
+            string identity = StoredName.Escape(entry);
+            return identity != _onlyPath && !_isOutput(new InputFile(entry, new InputRoot(entry, identity)));
+        }
+    }
 
     /// <summary>A single path is its own name, if it fits. Any other name ends with a hash of all the paths.</summary>
     private static string Describe(string[] paths)
@@ -41,7 +92,7 @@ internal sealed class InputSource
     /// The shell expands a wildcard, so its arguments differ once a file is gone. Returns DIRECTORY/* or DIRECTORY/*.EXTENSION
     /// if the arguments are exactly what that matches now, and otherwise null.
     /// </summary>
-    private static string? FindWildcard(List<InputRoot> roots, Predicate<InputFile> isOutput)
+    private string? FindWildcard(List<InputRoot> roots)
     {
         byte[] prefix = roots[0].Path[..InputFiles.NameStart(roots[0].Path)];
         byte[] directory = [.. prefix, (byte)'.'];
@@ -59,7 +110,7 @@ internal sealed class InputSource
                 .. DirectoryListing.Of(directory, prefix)
                     .Where(entry => !IsHidden(entry.Path))
                     .Select(entry => AsArgument(entry.Path))
-                    .Where(file => given.Contains(file.Name) || !isOutput(file))
+                    .Where(file => given.Contains(file.Name) || !_isOutput(file))
                     .Select(file => file.Name),
             ];
         }

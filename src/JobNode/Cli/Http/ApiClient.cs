@@ -53,13 +53,14 @@ internal sealed class ApiClient(Connection connection) : IDisposable
         string? key = null,
         HttpContent? body = null,
         bool ownJobs = false,
-        Action<HttpResponseHeaders>? onHeaders = null)
+        Action<HttpResponseHeaders>? onHeaders = null,
+        string? preference = null)
     {
         var request = new Request(method, path)
         {
             Body = body,
             IdempotencyKey = key,
-            Preference = ownJobs ? ApiHeaders.OwnJobs : null,
+            Preference = ownJobs ? ApiHeaders.OwnJobs : preference,
         };
         string json = await connection.SendAsync(request, ReadAsync, cancellation);
         connection.Nodes.RefreshIfDue();

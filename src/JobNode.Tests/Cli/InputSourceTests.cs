@@ -1,0 +1,26 @@
+using System.Text;
+using JobNode.Cli.Files;
+
+namespace JobNode.Tests.Cli;
+
+public sealed class InputSourceTests : IDisposable
+{
+    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode-source-").FullName.Replace('\\', '/');
+
+    public void Dispose() => Directory.Delete(_folder, recursive: true);
+
+    [Theory]
+    [InlineData("a.pdf", "a.pdf .b.pdf output.pdf", null)]
+    [InlineData("a.pdf", "a.pdf b.txt c.PDF pdf", "others-in-directory")]
+    [InlineData("a.pdf", "0.txt a.pdf b.pdf c.txt", "others-with-extension")]
+    [InlineData("a.tar.gz", "a.tar.gz b.gz", "others-with-extension")]
+    [InlineData("a", "a b.txt", "others-with-extension")]
+    [InlineData("unlisted/a.pdf", "b", "others-with-extension")]
+    public void One_file_says_which_of_its_wildcards_match_other_entries(string file, string entries, string? preference)
+    {
+        Array.ForEach(entries.Split(' '), name => File.WriteAllText($"{_folder}/{name}", name));
+        var root = new InputRoot(Encoding.UTF8.GetBytes(file), $"{_folder}/{file}");
+        var source = new InputSource([root], isOutput: entry => entry.Identity == $"{_folder}/output.pdf");
+        Assert.Equal(preference, source.FindOtherMatches());
+    }
+}
