@@ -3,7 +3,6 @@ using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Runners;
 using JobNode.Tests.Jobs;
-using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Scheduler;
 
