@@ -1843,10 +1843,8 @@ const MAX_WAITING_MS = 2000;
 /** After this long, a consumer's worker thread hands results back in place of the blocked main thread. */
 const MAX_BLOCKED_MS = MAX_WAITING_MS + 1000;
 
-/** A pull may have one more result whose lease has expired for each this many that the process has survived. */
+/** A pull with an expired result has at most 1 + (expired results taken so far) / SURVIVALS_PER_RESULT results. */
 const SURVIVALS_PER_RESULT = 16;
-// Deliveries also count failures, so after an outage, all results of a first crash look suspect. Only this many run alone.
-const MAX_ISOLATED = 16;
 
 /** The preference of a nack that lets a result's first retry go ahead of the backlog. */
 const FIRST_RETRY_AHEAD = "first-retry-ahead";
@@ -1894,9 +1892,6 @@ async function withLimit(argument, limit, call) {
   }
 }
 
-/** Doubles a time for each earlier delivery, up to an hour. @param {number} first @param {{ deliveries?: number }} result */
-const double = (first, { deliveries = 1 }) => Math.min(first * 2 ** Math.min(deliveries - 1, 64), Math.max(3600, first));
-
 /** @param {string} reason */
 const warnOfRelease = reason =>
   warn(`could not acknowledge or release the last results (${reason}). Any that are left return when their lease expires.`);
@@ -1908,10 +1903,6 @@ class Pull {
   lease = 0;
   /** Whether the cluster is older than 0.28, so that only the end of the lease can return its single result. */
   returnsByLease = false;
-  /** No other pull starts before this time, unless this one has ended. */
-  aloneUntil = -Infinity;
-  /** Whether its only result should run with no other beside it. */
-  isIsolated = false;
   /** The IDs of all its results. @type {string[]} */
   ids = [];
   /** For each of them, a state such as WAITING. @type {Int32Array} */
@@ -1986,7 +1977,6 @@ class Consumer {
   #pullsOverlap = false;
   // See `#admit`.
   #expiredTaken = 0;
-  #isolated = 0;
   #maxTop = Infinity;
   #hasReportedRetries = false;
   /** @type {Delivery[]} */
@@ -2019,8 +2009,8 @@ class Consumer {
   }
 
   /** Returns how many seconds a result stays out of the queue if this delivery fails. @param {{ deliveries?: number }} result */
-  backoff(result) {
-    return Math.max(MIN_LEASE, double(this.#retryDelay, result));
+  backoff({ deliveries = 1 }) {
+    return Math.max(MIN_LEASE, this.#retryDelay, Math.min(this.#retryDelay * 2 ** Math.min(deliveries - 1, 64), 3600));
   }
 
   /** Waits for a result. Returns undefined once enough have succeeded, or the consumer has stopped. */
@@ -2113,8 +2103,7 @@ class Consumer {
   /** A call of `next` asks this before it becomes idle. */
   #mayPull() {
     const most = this.#pullsOverlap ? this.#idle.length + 1 : 1;
-    if (this.#polling >= Math.min(most, this.#needed - this.#running.size)) return false;
-    return ![...this.#pulls].some(pull => pull.unfinished > 0 && performance.now() < pull.aloneUntil);
+    return this.#polling < Math.min(most, this.#needed - this.#running.size);
   }
 
   #startPull() {
@@ -2138,7 +2127,9 @@ class Consumer {
       found = await this.#admit(pull, await this.#poll(pull, limit), limit);
       // A result may kill the process, which then cannot set its backoff. It is pulled alone after that.
       const only = found.length === 1 ? found[0] : undefined;
-      pull.lease = Math.max(only?.leaseExpired ? double(this.#lease, only) : this.#lease, only ? this.backoff(only) : 0);
+      // The results of one crash must return at different times, or concurrent handlers would die together again.
+      const jitter = only?.leaseExpired ? (0.5 + 2.5 * Math.random()) * this.#lease : 0;
+      pull.lease = Math.min(Math.max(this.#lease, only ? this.backoff(only) : 0) + jitter, MAX_LEASE);
       if (pull.lease > this.#lease) found = (await this.#setLease(pull, pull.lease, limit)).filter(({ id }) => id === only?.id);
     } catch (error) {
       if (error !== signal.reason) throw error;
@@ -2153,8 +2144,6 @@ class Consumer {
     this.#canNack = found.some(result => result.canNack);
     pull.returnsByLease = found.length === 1 && !this.#canNack;
     this.#pullsOverlap = pull.returnsByLease;
-    // If it kills the process again, the results that have died with it before must not be leased.
-    if (pull.isIsolated) pull.aloneUntil = performance.now() + 1000 * this.#lease;
     pull.ids = found.map(result => result.id);
     pull.states = new Int32Array(new (this.#renewer ? SharedArrayBuffer : ArrayBuffer)(4 * found.length));
     pull.unfinished = found.length;
@@ -2174,24 +2163,16 @@ class Consumer {
    * Keeps results whose lease has expired apart from the others, since any of them may have killed its consumer.
    *
    * One crash can leave thousands, and a pull for each would be slow. So the pulls grow with the number that this process has
-   * survived. A result that had been delivered before may be in its second crash, so the first of those run entirely alone.
-   * Hands back the rest of a larger pull.
+   * survived. Hands back the rest of a larger pull.
    * @param {Pull} pull @param {Result[]} found @param {Deadline} limit
    */
   async #admit(pull, found, limit) {
     const most = 1 + Math.floor(this.#expiredTaken / SURVIVALS_PER_RESULT);
-    /** @param {Result} result */
-    const isSuspect = ({ leaseExpired, deliveries = 1 }) => leaseExpired && deliveries > 2 && this.#isolated < MAX_ISOLATED;
-    let count = 0;
-    this.#maxTop = Infinity;
-    for (const [index, result] of found.entries()) {
-      if (result.leaseExpired) this.#maxTop = Math.min(this.#maxTop, isSuspect(result) ? 1 : most);
-      if (index < this.#maxTop) count++;
-    }
+    const firstExpired = found.findIndex(result => result.leaseExpired);
+    this.#maxTop = firstExpired < 0 ? Infinity : most;
+    const count = Math.max(firstExpired, this.#maxTop);
     const admitted = found.slice(0, count);
     this.#expiredTaken += admitted.filter(result => result.leaseExpired).length;
-    pull.isIsolated = admitted.some(isSuspect);
-    if (pull.isIsolated) this.#isolated++;
     if (count < found.length) await this.#handBack(pull, found.slice(count).map(({ id }) => id), UNSTARTED, limit);
     return admitted;
   }
@@ -2231,7 +2212,6 @@ class Consumer {
       clearTimeout(timer);
       if (performance.now() >= returnAt) this.#returnWaiting(entry => entry.pull === pull);
       if (pull.unfinished === 0) break;
-      if (pull.aloneUntil > 0) this.#wakeIdle();
       const isLeaseDue = performance.now() >= renewAt;
       if (isLeaseDue) renewAt = performance.now() + interval;
       await this.#update(pull, isLeaseDue).catch(error => {

@@ -7,10 +7,10 @@ import contextlib
 import contextvars
 import functools
 import io
-import itertools
 import json
 import math
 import os
+import random
 import sys
 import threading
 import time
@@ -38,10 +38,8 @@ _RELEASE_SECONDS = 5
 # A pull is about a second of work. What has not been started after this long is left to other consumers.
 _MAX_WAITING_SECONDS = 2
 
-# A pull may have one more result whose lease has expired for each this many that the process has survived.
+# A pull with an expired result has at most 1 + (expired results taken so far) // _SURVIVALS_PER_RESULT results.
 _SURVIVALS_PER_RESULT = 16
-# Deliveries also count failures, so after an outage, all results of a first crash look suspect. Only this many run alone.
-_MAX_ISOLATED = 16
 
 
 @dataclass(eq=False)
@@ -62,9 +60,6 @@ class _Pull:
     can_nack: bool = False
     # The IDs of the results whose previous lease has expired.
     expired: set[str] = field(default_factory=set)
-    # If it is isolated, no other pull starts before that time, unless this one has ended.
-    is_isolated: bool = False
-    alone_until: float = -math.inf
     # Of the request in progress.
     limit: _Deadline = _NO_DEADLINE
     # Set once no result is unfinished, and once nothing is left to tell the node.
@@ -139,7 +134,6 @@ class _Consumer:
         self._pulls_overlap = False
         # See `_admit`.
         self._expired_taken = 0
-        self._isolated = 0
         self._max_top = math.inf
         self._waiting: collections.deque[tuple[_Pull, Result]] = collections.deque()
         # By the object's identity: after a lost lease, two deliveries of one job can run at once.
@@ -149,7 +143,8 @@ class _Consumer:
 
     def backoff(self, result: Result) -> float:
         """Returns how many seconds a result stays out of the queue if this delivery fails."""
-        return max(_MIN_LEASE_SECONDS, _double(self._retry_delay, result))
+        doubled = self._retry_delay * (1 << min((result.deliveries or 1) - 1, 64))
+        return max(_MIN_LEASE_SECONDS, self._retry_delay, min(doubled, 3600))
 
     def next(self) -> Result | None:
         """Waits for a result. Returns None once enough have succeeded, or the consumer has stopped."""
@@ -252,9 +247,7 @@ class _Consumer:
             pull.ended.set()
 
     def _may_pull(self) -> bool:
-        if self._polling >= min(self._idle if self._pulls_overlap else 1, self._needed - len(self._running)):
-            return False
-        return not any(time.monotonic() < pull.alone_until and not pull.ended.is_set() for pull in self._pulls)
+        return self._polling < min(self._idle if self._pulls_overlap else 1, self._needed - len(self._running))
 
     def _start_pull(self) -> None:
         pull = _Pull(lease=self._lease)
@@ -286,7 +279,9 @@ class _Consumer:
             if len(found) == 1:
                 # A result may kill the process, which then cannot set its backoff. It is pulled alone after that.
                 only = found[0]
-                pull.lease = max(self.backoff(only), _double(self._lease, only) if only.id in pull.expired else self._lease)
+                # The results of one crash must return at different times, or concurrent handlers would die together again.
+                jitter = random.SystemRandom().uniform(0.5, 3) * self._lease if only.id in pull.expired else 0
+                pull.lease = min(max(self._lease, self.backoff(only)) + jitter, _MAX_LEASE_SECONDS)
                 if pull.lease > self._lease:
                     held = self._set_lease(pull, pull.lease, _Deadline(abort=self._stopped))
                     found = [result for result in held if result.id == only.id]
@@ -304,9 +299,6 @@ class _Consumer:
             self._pulls_overlap = bool(found) and not pull.can_nack
             if not found:
                 pull.ended.set()
-            elif pull.is_isolated:
-                # If it kills the process again, the results that have died with it before must not be leased.
-                pull.alone_until = time.monotonic() + self._lease
             self._waiting.extend((pull, result) for result in found)
             self._polling -= 1
             if self._stopped.is_set():
@@ -318,24 +310,14 @@ class _Consumer:
         """Keeps results whose lease has expired apart from the others, since any of them may have killed its consumer.
 
         One crash can leave thousands, and a pull for each would be slow. So the pulls grow with the number that this process has
-        survived. A result that had been delivered before may be in its second crash, so the first of those run entirely alone.
-        Hands back the rest of a larger pull.
+        survived. Hands back the rest of a larger pull.
         """
-        def is_suspect(result: Result) -> bool:
-            return result.id in pull.expired and (result.deliveries or 1) > 2 and self._isolated < _MAX_ISOLATED
-
-        def limit_for(result: Result) -> float:
-            if result.id not in pull.expired:
-                return math.inf
-            return 1 if is_suspect(result) else 1 + self._expired_taken // _SURVIVALS_PER_RESULT
-
-        limits: list[float] = list(itertools.accumulate(map(limit_for, found), lambda one, other: min(one, other)))
-        count = sum(index < limit for index, limit in enumerate(limits))
+        most = 1 + self._expired_taken // _SURVIVALS_PER_RESULT
+        first_expired = next((index for index, result in enumerate(found) if result.id in pull.expired), len(found))
+        count = max(first_expired, most)
         with self._changed:
             self._expired_taken += sum(result.id in pull.expired for result in found[:count])
-            pull.is_isolated = bool(found) and is_suspect(found[0])
-            self._isolated += pull.is_isolated
-            self._max_top = min(limits, default=math.inf)
+            self._max_top = most if pull.expired else math.inf
         if count < len(found):
             self._hand_back(pull, [result.id for result in found[count:]], None, _Deadline(abort=self._stopped))
         return found[:count]
@@ -462,11 +444,6 @@ class _Consumer:
             for job in get("/jobs", {**query, "state": "cancelled", "order": "newest", "limit": 1})["jobs"]:
                 return f"job {job['name'] or job['id']} was cancelled, and no job is unfinished. Waiting for new jobs."
         return ""
-
-
-def _double(first: float, result: Result) -> float:
-    """Doubles a time for each earlier delivery of a result, up to an hour."""
-    return min(first * (1 << min((result.deliveries or 1) - 1, 64)), max(3600, first))
 
 
 def _warn_of_release(reason: object) -> None:

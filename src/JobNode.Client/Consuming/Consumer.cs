@@ -33,9 +33,6 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
 
     public IResultQueue Queue => queue;
 
-    /// <inheritdoc cref="ExpiredResults.IsIsolating"/>
-    public bool IsIsolating => _expired.IsIsolating;
-
     public TimeProvider Time => time;
 
     public Action<string> Warn => warn;
@@ -47,21 +44,9 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
 
     public int MaxPrefetch { get; init; } = 1000;
 
+    public Random Random { get; init; } = Random.Shared;
+
     public TimeSpan BackoffOf(PulledJob job) => Backoff.After(job.Deliveries, RetryDelay);
-
-    /// <summary>
-    /// A result may kill the process, which then cannot set its backoff. It is pulled alone after that, so its lease does that.
-    /// </summary>
-    public TimeSpan LeaseFor(List<PulledJob> jobs)
-    {
-        if (jobs is not [var only])
-        {
-            return Lease;
-        }
-
-        TimeSpan lease = only.LeaseExpired ? Backoff.After(only.Deliveries, Lease) : Lease;
-        return BackoffOf(only) > lease ? BackoffOf(only) : lease;
-    }
 
     public void CountSuccess()
     {
@@ -85,11 +70,11 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
             var request = new LeaseRequest($"{PullKeys.OncePrefix}{Guid.NewGuid():N}", top, Lease);
             try
             {
-                List<PulledJob> jobs = await LeaseAsync(request, cancellation).ConfigureAwait(false);
-                if (jobs.Count > 0)
+                LeasedResults results = await LeaseAsync(request, cancellation).ConfigureAwait(false);
+                if (results.Jobs.Count > 0)
                 {
-                    _canNack = jobs[0].CanNack;
-                    return new LeasedResults(this, request, jobs);
+                    _canNack = results.Jobs[0].CanNack;
+                    return results;
                 }
             }
             catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
@@ -102,20 +87,30 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
         }
     }
 
-    private async Task<List<PulledJob>> LeaseAsync(LeaseRequest request, CancellationToken cancellation)
+    private async Task<LeasedResults> LeaseAsync(LeaseRequest request, CancellationToken cancellation)
     {
         List<PulledJob> jobs = await queue.LeaseAsync(request with { Wait = LongPoll }, cancellation).ConfigureAwait(false);
         int admitted = _expired.Admit(jobs);
         await HandBackAsync(request, jobs[admitted..], cancellation).ConfigureAwait(false);
         jobs = jobs[..admitted];
-        if (LeaseFor(jobs) == Lease)
+        if (jobs is [var only] && ChooseLease(only) is var lease && lease > Lease)
         {
-            return jobs;
+            request = request with { Lease = lease };
+            jobs = (await queue.LeaseAsync(request, cancellation).ConfigureAwait(false)).FindAll(job => job.Id == only.Id);
         }
 
-        List<PulledJob> held =
-            await queue.LeaseAsync(request with { Lease = LeaseFor(jobs) }, cancellation).ConfigureAwait(false);
-        return held.FindAll(job => job.Id == jobs[0].Id);
+        return new LeasedResults(this, request, jobs);
+    }
+
+    /// <summary>
+    /// A result may kill the process, which then cannot set its backoff. It is pulled alone after that, so its lease does that.
+    /// </summary>
+    private TimeSpan ChooseLease(PulledJob only)
+    {
+        // The results of one crash must return at different times, or concurrent handlers would die together again.
+        TimeSpan jitter = only.LeaseExpired ? double.Lerp(0.5, 3, Random.NextDouble()) * Lease : TimeSpan.Zero;
+        TimeSpan lease = (BackoffOf(only) > Lease ? BackoffOf(only) : Lease) + jitter;
+        return lease < Backoff.MaxLease ? lease : Backoff.MaxLease;
     }
 
     /// <summary>Returns results that were not started.</summary>

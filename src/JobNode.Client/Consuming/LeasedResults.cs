@@ -158,13 +158,12 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
 
     private async Task RenewAsync(CancellationToken ended, CancellationToken abort)
     {
-        LeaseRequest renewal = request with { Lease = consumer.LeaseFor(jobs) };
         while (true)
         {
             await Task.Delay(consumer.Lease / 3, consumer.Time, ended).ConfigureAwait(false);
             try
             {
-                List<PulledJob> held = await consumer.Queue.LeaseAsync(renewal, abort).ConfigureAwait(false);
+                List<PulledJob> held = await consumer.Queue.LeaseAsync(request, abort).ConfigureAwait(false);
                 lock (_lock)
                 {
                     _waiting.IntersectWith(held.Select(job => job.Id));

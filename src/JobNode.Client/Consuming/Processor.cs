@@ -58,12 +58,6 @@ internal sealed class Processor(
                 _leases.RemoveAll(lease => lease.IsCompleted);
                 _leases.Add(GuardAsync(results.MaintainAsync(abort), ending));
                 await StartAllAsync(results, ending, stop).ConfigureAwait(false);
-                if (consumer.IsIsolating)
-                {
-                    // If it kills the process again, the results that have died with it before must not be leased.
-                    await _leases[^1].WaitAsync(consumer.Lease, consumer.Time, ending.Token)
-                        .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                }
             }
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)

@@ -41,7 +41,7 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
             Given.Requests.Where(request => request.Delay > TimeSpan.Zero).Select(nack => (nack.Delay, nack.Body)).Order());
 
         // An older cluster gets the longer backoff as the lease of a single result, before and after its handler.
-        bool IsBackoff(ProxiedRequest request) => canNack ? request.Delay > TimeSpan.Zero : request.Lease == 2 * FirstBackoff;
+        bool IsBackoff(ProxiedRequest request) => canNack ? request.Delay > TimeSpan.Zero : request.Lease >= 2 * FirstBackoff;
     }
 
     /// <summary>Each delay passes before the next pull.</summary>
@@ -74,7 +74,7 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
 
     /// <summary>The consumer is busy, with pulls of several results, when the lease of a dead one expires.</summary>
     [Fact]
-    public async Task Results_whose_lease_has_expired_are_leased_one_by_one_and_for_twice_as_long()
+    public async Task Results_whose_lease_has_expired_are_leased_one_by_one_and_for_different_times()
     {
         string[] orphans = await EnqueueToBatchAsync(3);
         await Node.PullAsync($"top=3&lease=30s&batch={Batch}");
@@ -100,7 +100,10 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
         await AssertSucceedsAsync(RunAsync(new ClientOperation.Handle(3 + QuickResults, Batch, handler.Url, LeaseSeconds)));
 
         Assert.Equal([1, 1, 1], orphans.Select(id => leased[id]));
-        Assert.Equal(3, Given.Requests.Where(request => request.Lease == 2 * FirstBackoff).DistinctBy(pull => pull.Key).Count());
+        ProxiedRequest[] longer = [.. Given.Requests.Where(request => request.Lease > FirstBackoff).DistinctBy(pull => pull.Key)];
+        Assert.Equal(3, longer.Length);
+        Assert.All(longer, pull => Assert.InRange(pull.Lease - (2 * FirstBackoff), 0.5 * FirstBackoff, 3 * FirstBackoff));
+        Assert.Contains(longer, pull => pull.Lease != longer[0].Lease);
     }
 
     [Fact]

@@ -71,20 +71,23 @@ public sealed class ProcessorTests : IDisposable
         Assert.Equal(["1 failed on 1", "1 failed on 2", "1 failed on 3", "1 failed on 4", "1 failed on 5"], _reports);
     }
 
-    [Fact]
-    public async Task A_result_that_kills_its_consumers_backs_off_although_none_has_seen_it_fail()
+    [Theory]
+    [InlineData(false, 1, 256, 256)]
+    [InlineData(true, 1, 256 + 30, 256 + 180)]
+    [InlineData(true, 43_200, 43_200, 43_200)]
+    public async Task A_result_that_kills_its_consumers_backs_off_although_none_has_seen_it_fail(
+        bool hasExpired, int retryDelay, int least, int most)
     {
-        _queue.Add(1, deliveries: 8);
-        TimeSpan away = default;
+        _queue.Add(1, deliveries: 8, hasExpired);
 
-        await RunAsync(_ => Task.Run(() => away = _queue.AwayFor("0")), count: 1);
+        await CreateConsumer(TimeSpan.FromSeconds(retryDelay)).PullAsync(1, default);
 
-        Assert.Equal(TimeSpan.FromSeconds(256), away);
+        Assert.InRange(_queue.AwayFor("0").TotalSeconds, least, most);
     }
 
     [Theory]
     [InlineData(1)]
-    [InlineData(2)]
+    [InlineData(5)]
     public async Task The_results_of_one_crash_begin_alone_but_soon_travel_in_bulk_even_after_an_outage(uint deliveries)
     {
         _queue.Add(10_000, deliveries, haveExpired: true);
@@ -92,30 +95,50 @@ public sealed class ProcessorTests : IDisposable
 
         await RunAsync(job => job.Id.Length == 1 ? Task.Run(() => Record(job.Id)) : Task.CompletedTask, count: 10_000);
 
-        Assert.Equal(Enumerable.Repeat(2 * deliveries * Lease, 10), leases);
+        Assert.Equal(10, leases.Count(lease => lease >= 1.5 * Lease && lease <= 4 * Lease));
         Assert.InRange(_queue.Requests, 1, 400);
 
         void Record(string id) => leases.Enqueue(_queue.AwayFor(id));
     }
 
     [Fact]
-    public async Task Beside_a_result_whose_lease_has_expired_again_nothing_is_pulled_for_a_lease()
+    public async Task Results_whose_lease_has_expired_after_an_outage_run_side_by_side()
     {
-        _queue.Add(2, deliveries: 2, haveExpired: true);
-        var hung = new TaskCompletionSource();
-        Task run = RunAsync(job => job.Id == "0" ? hung.Task : Task.CompletedTask, concurrency: 8, count: 2);
+        _queue.Add(8, deliveries: 2, haveExpired: true);
+        var slow = new TaskCompletionSource();
+        Task run = RunAsync(_ => slow.Task, concurrency: 8, count: 8);
 
-        await UntilAsync(() => _queue.AwayFor("0") == 4 * Lease);
-        DateTimeOffset start = _time.GetUtcNow();
-        await UntilAsync(() =>
-        {
-            _time.Advance(TimeSpan.FromSeconds(5));
-            return !_queue.Acknowledged.IsEmpty;
-        });
-        hung.SetResult();
+        await UntilAsync(() => _queue.DeliveriesOf("7") == 3);
+        slow.SetResult();
         await run;
 
-        Assert.True(_time.GetUtcNow() - start >= Lease);
+        Assert.Equal(8, _queue.Acknowledged.Count);
+    }
+
+    /// <summary>Every ten seconds, a consumer starts all results that are ready. If the first is among them, none ends.</summary>
+    [Fact]
+    public async Task The_neighbors_of_a_result_that_kills_its_consumers_get_away_from_it_within_a_few_crashes()
+    {
+        string[] ids = [.. Enumerable.Range(0, 10).Select(id => $"{id}")];
+        for (int seed = 0; seed < 500; seed++)
+        {
+            var random = new Random(seed);
+            var queue = new MemoryQueue(_time);
+            queue.Add(ids.Length, deliveries: 1, haveExpired: true);
+            while (queue.Acknowledged.Count < ids.Length - 1)
+            {
+                var consumer = new Consumer(queue, _time, Assert.Fail) { Lease = Lease, RetryDelay = Lease, Random = random };
+                List<string> ready = [.. ids.Except(queue.Acknowledged).Where(id => queue.AwayFor(id) == TimeSpan.Zero)];
+                foreach (string id in ready)
+                {
+                    Assert.Equal(id, Assert.Single((await consumer.PullAsync(ids.Length, default)).Jobs).Id);
+                }
+
+                await queue.AcknowledgeAsync(ready.Contains("0") ? [] : ready, default);
+                Assert.True(queue.DeliveriesOf("0") <= 8, $"With seed {seed}, a neighbor has shared eight crashes.");
+                _time.Advance(TimeSpan.FromSeconds(10));
+            }
+        }
     }
 
     [Fact]

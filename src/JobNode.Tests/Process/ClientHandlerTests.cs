@@ -378,36 +378,34 @@ public sealed class ClientHandlerTests
     [InlineData(JavaScript, "performance.now = () => 0;\nawait cluster.process(() => {}, { count: 3000 });")]
     public async Task The_results_of_one_crash_begin_alone_but_soon_travel_in_bulk(string program, string code)
     {
-        var results = new FakeResults(3000) { Expiries = 2 };
+        var results = new FakeResults(3000) { Expiries = 5 };
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
 
         await RunAsync(program, node.Address, code);
 
         // The last result may be left over, and travel alone too.
-        Assert.InRange(node.Calls.Count(call => call.Contains("lease=240000ms")), 16, 17);
+        Assert.InRange(LeasesOf(node).Count(lease => lease is >= 90 and <= 240), 16, 17);
         Assert.InRange(node.Calls.Count, 2, 300);
     }
 
     [Theory]
     [InlineData(Python, """
-        def handle(result):
-            print("begin", flush=True)
-            time.sleep(0.3)
-            print("end", flush=True)
-        cluster.process(handle, count=3, concurrency=3)
+        import threading
+        all_run = threading.Barrier(3)
+        cluster.process(lambda result: all_run.wait(), count=3, concurrency=3, lease=40000)
         """)]
     [InlineData(JavaScript, """
-        await cluster.process(async () => {
-          console.log("begin");
-          await new Promise(done => setTimeout(done, 300));
-          console.log("end");
-        }, { count: 3, concurrency: 3 });
+        const running = [];
+        await cluster.process(
+          () => new Promise(end => running.push(end) === 3 && running.forEach(each => each())),
+          { count: 3, concurrency: 3, lease: 40000 });
         """)]
-    public async Task Results_whose_lease_has_expired_again_run_one_at_a_time(string program, string code)
+    public async Task Results_whose_lease_has_expired_run_side_by_side_with_leases_that_nodes_accept(string program, string code)
     {
         await using FakeNode node = await FakeNode.StartAsync(new FakeResults(3) { Expiries = 2 }.Answer);
 
-        Assert.Equal(string.Concat(Enumerable.Repeat("begin\nend\n", 3)), await RunAsync(program, node.Address, code));
+        Assert.Equal("", await RunAsync(program, node.Address, code));
+        Assert.Equal(12 * 3600, LeasesOf(node).Max());
     }
 
     /// <summary>After the first pull, the node answers none until three are waiting.</summary>
@@ -448,4 +446,8 @@ public sealed class ClientHandlerTests
             cluster.process(lambda result: print(threading.current_thread().name), count=1)
             """));
     }
+
+    /// <summary>The seconds that the pulls have asked for.</summary>
+    private static IEnumerable<int> LeasesOf(FakeNode node) =>
+        node.Calls.Where(call => call.Contains("lease=")).Select(call => int.Parse(call.Split("lease=")[1].Split('m')[0]) / 1000);
 }
