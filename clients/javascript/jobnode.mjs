@@ -1846,7 +1846,7 @@ const MAX_BLOCKED_MS = MAX_WAITING_MS + 1000;
 /** A pull with an expired result has at most 1 + (expired results taken so far) / SURVIVALS_PER_RESULT results. */
 const SURVIVALS_PER_RESULT = 16;
 
-/** The preference of a nack that lets a result's first retry go ahead of the backlog. */
+/** Lets a failure's first retry go ahead of the backlog. A stop must not ask for it: 0.28 cannot open the data after that. */
 const FIRST_RETRY_AHEAD = "first-retry-ahead";
 
 /** The "once:" prefix makes the first response final, even if empty, so a delayed duplicate cannot remove results. */
@@ -1911,6 +1911,8 @@ class Pull {
   unfinished = 0;
   /** The IDs that are still to be acknowledged. @type {string[]} */
   succeeded = [];
+  /** The IDs that a stop has interrupted and that are still to be handed back, by delay in ms. @type {Map<number, string[]>} */
+  interrupted = new Map();
   /** Ends the worker thread's watch over the poll. Returns false if that thread has already given up its results. */
   claim = () => true;
   /** Ends the pause between two updates. @type {(value?: unknown) => void} */
@@ -2042,10 +2044,12 @@ class Consumer {
    * Without a `delay`, the result has succeeded. Otherwise it should be delivered again after that many seconds.
    * @param {Result} result @param {number} [delay]
    */
-  finish(result, delay) {
+  finish(result, delay, hasFailed = false) {
     const entry = /** @type {Delivery} */ (this.#running.get(result)), { pull, index } = entry;
-    if (delay === undefined) pull.succeeded.push(pull.ids[index]);
-    else Atomics.store(pull.states, index, Math.round(1000 * delay));
+    const id = pull.ids[index], delayMs = Math.round(1000 * (delay ?? 0));
+    if (delay === undefined) pull.succeeded.push(id);
+    else if (hasFailed) Atomics.store(pull.states, index, delayMs);
+    else pull.interrupted.set(delayMs, [...pull.interrupted.get(delayMs) ?? [], id]);
     this.#running.delete(result);
     this.#end(entry);
     if (delay !== undefined) return;
@@ -2241,8 +2245,12 @@ class Consumer {
     pull.succeeded.splice(0, successes);
     const states = [...pull.states];
     for (const state of new Set(states.filter(state => state !== WAITING && state !== NOTHING_TO_RETURN))) {
-      await this.#handBack(pull, pull.ids.filter((_, index) => states[index] === state), state, limit);
+      await this.#handBack(pull, pull.ids.filter((_, index) => states[index] === state), state, limit, FIRST_RETRY_AHEAD);
       states.forEach((each, index) => each === state && Atomics.store(pull.states, index, NOTHING_TO_RETURN));
+    }
+    for (const [delayMs, interrupted] of pull.interrupted) {
+      pull.interrupted.delete(delayMs);
+      await this.#handBack(pull, interrupted, delayMs, limit);
     }
     if (!isLeaseDue || pull.unfinished === 0) return;
     const held = new Set((await this.#setLease(pull, pull.lease, limit)).map(({ id }) => id));
@@ -2251,14 +2259,14 @@ class Consumer {
     this.#returnWaiting(entry => entry.pull === pull && !held.has(entry.result.id));
   }
 
-  /** @param {Pull} pull @param {string[]} ids @param {number} state @param {Deadline} limit */
-  async #handBack(pull, ids, state, limit) {
+  /** @param {Pull} pull @param {string[]} ids @param {number} state @param {Deadline} limit @param {string} [prefer] */
+  async #handBack(pull, ids, state, limit, prefer) {
     if (pull.returnsByLease) {
       await this.#setLease(pull, state === UNSTARTED ? MIN_LEASE : state / 1000, limit);
       return;
     }
     const query = state === UNSTARTED ? { unstarted: true } : { delay: `${state}ms` };
-    await settle(this.#connection, "/nack", query, ids, { key: pull.key, limit, prefer: FIRST_RETRY_AHEAD }).catch(error => {
+    await settle(this.#connection, "/nack", query, ids, { key: pull.key, limit, prefer }).catch(error => {
       // A failover has led to an older node.
       if (error.status !== 501 && !isUnknownToNode(error)) throw error;
       warn(`results could not be handed back, so they return when their lease ends: ${error.message}`);
@@ -2723,12 +2731,14 @@ async function runHandlers(consumer, handler, onFailure, signal) {
   for (let result; (result = await consumer.next());) {
     /** @type {number | undefined} */
     let delay = consumer.backoff(result);
+    let hasFailed = false;
     try {
       const returned = await handler(result, signal);
       if (Array.isArray(returned)) await Promise.all(returned);
       if (/Generator$/.test(Object(returned)[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
       else delay = undefined;
     } catch (error) {
+      hasFailed = !signal.aborted;
       if (signal.aborted && (error === signal.reason || Object(error).name === "AbortError")) {
         delay = MIN_LEASE;
       } else if (onFailure) {
@@ -2738,7 +2748,7 @@ async function runHandlers(consumer, handler, onFailure, signal) {
           + `It is ${describeRetry(result, consumer.backoff(result))}.`);
       }
     } finally {
-      consumer.finish(result, delay);
+      consumer.finish(result, delay, hasFailed);
     }
   }
 }

@@ -24,12 +24,14 @@ export async function runHandlers(consumer, handler, onFailure, signal) {
   for (let result; (result = await consumer.next());) {
     /** @type {number | undefined} */
     let delay = consumer.backoff(result);
+    let hasFailed = false;
     try {
       const returned = await handler(result, signal);
       if (Array.isArray(returned)) await Promise.all(returned);
       if (/Generator$/.test(Object(returned)[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
       else delay = undefined;
     } catch (error) {
+      hasFailed = !signal.aborted;
       if (signal.aborted && (error === signal.reason || Object(error).name === "AbortError")) {
         delay = MIN_LEASE;
       } else if (onFailure) {
@@ -39,7 +41,7 @@ export async function runHandlers(consumer, handler, onFailure, signal) {
           + `It is ${describeRetry(result, consumer.backoff(result))}.`);
       }
     } finally {
-      consumer.finish(result, delay);
+      consumer.finish(result, delay, hasFailed);
     }
   }
 }

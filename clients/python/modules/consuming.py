@@ -42,6 +42,16 @@ _MAX_WAITING_SECONDS = 2
 _SURVIVALS_PER_RESULT = 16
 
 
+@dataclass(frozen=True)
+class _Nack:
+    """How results are handed back."""
+
+    # In seconds. None if they were not started, so that their delivery does not count.
+    delay: float | None = None
+    # Only a failure asks for a retry ahead of the backlog. A stop must not, since 0.28 cannot open the data after that.
+    has_failed: bool = False
+
+
 @dataclass(eq=False)
 class _Pull:
     """One leased pull. The node leases its results together, and a repeat with its key sets that lease anew."""
@@ -52,8 +62,8 @@ class _Pull:
     unfinished: dict[str, Result] = field(default_factory=dict)
     # The IDs that are still to be acknowledged.
     succeeded: list[str] = field(default_factory=list)
-    # The IDs that are still to be handed back, by their delay in seconds. That is None for those that were not started.
-    returned: dict[float | None, list[str]] = field(default_factory=dict)
+    # The IDs that are still to be handed back.
+    returned: dict[_Nack, list[str]] = field(default_factory=dict)
     lease: float = 0
     # What the node has answered.
     size: int = 0
@@ -141,6 +151,10 @@ class _Consumer:
         self._success_times: collections.deque[float] = collections.deque(maxlen=1000)
         self._error: BaseException | None = None
 
+    @property
+    def is_stopping(self) -> bool:
+        return self._stop.is_set() or self._stopped.is_set()
+
     def backoff(self, result: Result) -> float:
         """Returns how many seconds a result stays out of the queue if this delivery fails."""
         doubled = self._retry_delay * (1 << min((result.deliveries or 1) - 1, 64))
@@ -169,13 +183,13 @@ class _Consumer:
                         self._idle -= 1
         return None
 
-    def finish(self, result: Result, delay: float | None) -> None:
+    def finish(self, result: Result, delay: float | None, has_failed: bool = False) -> None:
         """Without a `delay`, the result has succeeded. Otherwise it should be delivered again after that many seconds."""
         if self._is_forked:
             return
         with self._changed:
             pull = self._running.pop(id(result))
-            self._end(pull, result, pull.succeeded if delay is None else pull.returned.setdefault(delay, []))
+            self._end(pull, result, pull.succeeded if delay is None else pull.returned.setdefault(_Nack(delay, has_failed), []))
             if delay is None:
                 self._needed -= 1
                 self._success_times.append(time.monotonic())
@@ -236,7 +250,7 @@ class _Consumer:
             for _ in range(len(self._waiting)):
                 pull, result = self._waiting.popleft()
                 if is_chosen(pull, result):
-                    self._end(pull, result, pull.returned.setdefault(None, []))
+                    self._end(pull, result, pull.returned.setdefault(_Nack(), []))
                 else:
                     self._waiting.append((pull, result))
 
@@ -319,7 +333,7 @@ class _Consumer:
             self._expired_taken += sum(result.id in pull.expired for result in found[:count])
             self._max_top = most if pull.expired else math.inf
         if count < len(found):
-            self._hand_back(pull, [result.id for result in found[count:]], None, _Deadline(abort=self._stopped))
+            self._hand_back(pull, [result.id for result in found[count:]], _Nack(), _Deadline(abort=self._stopped))
         return found[:count]
 
     def _poll(self, pull: _Pull) -> list[Result]:
@@ -371,25 +385,25 @@ class _Consumer:
         """Acknowledges the successes, and hands back the other results that have ended."""
         with self._changed:
             succeeded = list(pull.succeeded)
-            returned = {delay: list(ids) for delay, ids in pull.returned.items() if ids}
+            returned = {nack: list(ids) for nack, ids in pull.returned.items() if ids}
         if succeeded:
             with pull.sending(limit):
                 self._cluster.ack(list(succeeded))
             with self._changed:
                 del pull.succeeded[:len(succeeded)]
-        for delay, ids in returned.items():
-            self._hand_back(pull, ids, delay, limit)
+        for nack, ids in returned.items():
+            self._hand_back(pull, ids, nack, limit)
             with self._changed:
-                del pull.returned[delay][:len(ids)]
+                del pull.returned[nack][:len(ids)]
 
-    def _hand_back(self, pull: _Pull, ids: list[str], delay: float | None, limit: _Deadline) -> None:
+    def _hand_back(self, pull: _Pull, ids: list[str], nack: _Nack, limit: _Deadline) -> None:
         if pull.size == 1 and not pull.can_nack:
-            self._set_lease(pull, delay or _MIN_LEASE_SECONDS, limit)
+            self._set_lease(pull, nack.delay or _MIN_LEASE_SECONDS, limit)
             return
-        query = {"unstarted": "true"} if delay is None else {"delay": _to_time(delay)}
+        query = {"unstarted": "true"} if nack.delay is None else {"delay": _to_time(nack.delay)}
         try:
             with pull.sending(limit):
-                _settle(self._connection, "/nack", query, ids, pull.key)
+                _settle(self._connection, "/nack", query, ids, pull.key, "first-retry-ahead" if nack.has_failed else "")
         except Refused as rejection:
             # A failover has led to an older node.
             if rejection.status != 501 and not _is_unknown_to_node(rejection):
@@ -463,19 +477,21 @@ def _pull(connection: _Connection, top: int, source: dict[str, str], lease: floa
     return list(map(_to_result, found))
 
 
-def _settle(connection: _Connection, path: str, query: dict[str, str], ids: list[str], key: str = "") -> list[str]:
+def _settle(
+    connection: _Connection, path: str, query: dict[str, str], ids: list[str], key: str = "", prefer: str = "",
+) -> list[str]:
     """Sends an acknowledgement or a nack."""
     body, pull = io.BytesIO(json.dumps(ids).encode()), _current_pull.get()
     try:
         return list(connection.call(
             "POST", path, query, body, key or str(uuid.uuid4()), media_type="application/json",
-            limit=pull.limit if pull else _NO_DEADLINE, is_upkeep=True, prefer="first-retry-ahead" if path == "/nack" else ""))
+            limit=pull.limit if pull else _NO_DEADLINE, is_upkeep=True, prefer=prefer))
     except Refused as rejection:
         # A proxy may limit the request size.
         if rejection.status != 413 or len(ids) == 1:
             raise
     half = len(ids) // 2
-    return _settle(connection, path, query, ids[:half], key) + _settle(connection, path, query, ids[half:], key)
+    return _settle(connection, path, query, ids[:half], key, prefer) + _settle(connection, path, query, ids[half:], key, prefer)
 
 
 def _new_pull_key() -> str:

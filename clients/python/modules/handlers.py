@@ -20,12 +20,14 @@ def _run_handlers(
     try:
         while result := consumer.next():
             delay: float | None = consumer.backoff(result)
+            has_failed = False
             try:
                 returned = _await_futures(handler(result))
             except KeyboardInterrupt:
                 delay = _MIN_LEASE_SECONDS
                 raise
             except Exception as error:
+                has_failed = not consumer.is_stopping
                 if on_failure:
                     _require_finished(_await_futures(on_failure(result, error)))
                 else:
@@ -35,7 +37,7 @@ def _run_handlers(
                 _require_finished(returned)
                 delay = None
             finally:
-                consumer.finish(result, delay)
+                consumer.finish(result, delay, has_failed)
     except BaseException as error:
         consumer.stop(error)
 

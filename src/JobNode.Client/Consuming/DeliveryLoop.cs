@@ -38,7 +38,7 @@ internal sealed class DeliveryLoop(Consumer consumer)
                 current = job;
                 yield return new Delivery(
                     JobResult.Of(job), (int)(job.Deliveries ?? 1), token => results.AcknowledgeAsync(job, token));
-                results.Return(job, consumer.BackoffOf(job));
+                results.Return(job, consumer.BackoffOf(job), hasFailed: !cancellation.IsCancellationRequested);
                 current = null;
             }
         }
@@ -48,7 +48,7 @@ internal sealed class DeliveryLoop(Consumer consumer)
             {
                 // The loop has ended, so another one should soon get this result. But if the result made the body throw, it must
                 // still back off, or the next loop would end with it too.
-                results.Return(current, Backoff.After(current.Deliveries, Backoff.MinLease));
+                results.Return(current, Backoff.After(current.Deliveries, Backoff.MinLease), hasFailed: false);
             }
 
             results.ReturnWaiting();

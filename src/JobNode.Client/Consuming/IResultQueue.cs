@@ -20,15 +20,17 @@ internal sealed record LeaseRequest(string Key, int Top, TimeSpan Lease, TimeSpa
 /// <summary>Hands leased results back.</summary>
 /// <param name="Key">The key of their pull.</param>
 /// <param name="Ids">Their IDs.</param>
-/// <param name="Delay">How long they stay away after their failure, or null if they were not started.</param>
-internal sealed record NackRequest(string Key, List<string> Ids, TimeSpan? Delay)
+/// <param name="Delay">How long they stay away, or null if they were not started.</param>
+/// <param name="HasFailed">Asks for a retry ahead of the backlog. A stop must not: 0.28 cannot open the data after that.</param>
+internal sealed record NackRequest(string Key, List<string> Ids, TimeSpan? Delay, bool HasFailed = false)
 {
     public Request ToHttp()
     {
         string query = Delay is { } delay
             ? string.Create(CultureInfo.InvariantCulture, $"delay={delay.TotalMilliseconds:F0}ms")
             : "unstarted=true";
-        return ResultQueue.AcknowledgementOf(Ids, Key) with { Path = $"/nack?{query}", Preference = ApiHeaders.FirstRetryAhead };
+        string? preference = HasFailed ? ApiHeaders.FirstRetryAhead : null;
+        return ResultQueue.AcknowledgementOf(Ids, Key) with { Path = $"/nack?{query}", Preference = preference };
     }
 }
 

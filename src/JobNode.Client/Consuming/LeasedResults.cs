@@ -23,8 +23,8 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
     private readonly HashSet<string> _running = [];
     private readonly List<string> _succeeded = [];
 
-    /// <summary>The results to hand back, each with its <see cref="NackRequest.Delay"/>.</summary>
-    private readonly Dictionary<string, TimeSpan?> _returned = [];
+    /// <summary>The results to hand back, each with the settings of its <see cref="NackRequest"/>.</summary>
+    private readonly Dictionary<string, (TimeSpan? Delay, bool HasFailed)> _returned = [];
 
     public IReadOnlyList<PulledJob> Jobs => jobs;
 
@@ -52,13 +52,13 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
     }
 
     /// <summary>Ends a result. Unless it is acknowledged by other means, it returns to the queue after the delay.</summary>
-    public void Return(PulledJob job, TimeSpan delay)
+    public void Return(PulledJob job, TimeSpan delay, bool hasFailed)
     {
         lock (_lock)
         {
             if (_running.Contains(job.Id))
             {
-                _returned[job.Id] = delay;
+                _returned[job.Id] = (delay, hasFailed);
             }
 
             End(job);
@@ -72,7 +72,7 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         {
             foreach (string id in _waiting)
             {
-                _returned[id] = null;
+                _returned[id] = (Delay: null, HasFailed: false);
             }
 
             _waiting.Clear();
@@ -179,18 +179,18 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
 
     private async Task HandBackAsync(CancellationToken abort)
     {
-        ILookup<TimeSpan?, string> byDelay;
+        ILookup<(TimeSpan? Delay, bool HasFailed), string> nacks;
         lock (_lock)
         {
-            byDelay = _returned.ToLookup(result => result.Value, result => result.Key);
+            nacks = _returned.ToLookup(result => result.Value, result => result.Key);
             _returned.Clear();
         }
 
         try
         {
-            foreach (IGrouping<TimeSpan?, string> ids in byDelay)
+            foreach (IGrouping<(TimeSpan? Delay, bool HasFailed), string> ids in nacks)
             {
-                await SendAsync(new NackRequest(request.Key, [.. ids], ids.Key), abort).ConfigureAwait(false);
+                await SendAsync(new NackRequest(request.Key, [.. ids], ids.Key.Delay, ids.Key.HasFailed), abort).ConfigureAwait(false);
             }
         }
         catch (Exception error) when (error is JobNodeException or OperationCanceledException or ObjectDisposedException)

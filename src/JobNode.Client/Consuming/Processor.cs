@@ -130,12 +130,13 @@ internal sealed class Processor(
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
-            results.Return(job, Backoff.MinLease);
+            results.Return(job, Backoff.MinLease, hasFailed: false);
             return false;
         }
         catch (Exception error)
         {
-            results.Return(job, consumer.BackoffOf(job));
+            // A stop can also surface as any other error, as when its signal has ended a child process.
+            results.Return(job, consumer.BackoffOf(job), hasFailed: !stop.IsCancellationRequested);
             onFailure(job, error);
             return false;
         }

@@ -177,6 +177,27 @@ public sealed class ProcessorTests : IDisposable
         Assert.Empty(_reports);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Only_a_failure_before_a_stop_asks_for_a_retry_ahead_of_the_backlog(bool endsAsCancelled)
+    {
+        _queue.Add(2);
+        Task run = RunAsync(job => job.Id == "0" ? Fail() : InterruptAsync());
+
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => run);
+
+        Assert.Equal(
+            [ApiHeaders.FirstRetryAhead, null],
+            _queue.Nacks.OrderBy(nack => nack.Ids[0]).Select(nack => nack.ToHttp().Preference));
+
+        async Task InterruptAsync()
+        {
+            await _stop.CancelAsync();
+            await (endsAsCancelled ? Task.FromCanceled(_stop.Token) : Fail());
+        }
+    }
+
     [Fact]
     public async Task A_stop_hands_back_the_results_of_a_pull_whose_response_it_has_cut_off()
     {
@@ -239,6 +260,7 @@ public sealed class ProcessorTests : IDisposable
         }
 
         Assert.Equal(["0", "0", "0", "1"], firsts);
+        Assert.All(_queue.Nacks, nack => Assert.Null(nack.ToHttp().Preference));
     }
 
     [Fact]
@@ -290,6 +312,8 @@ public sealed class ProcessorTests : IDisposable
 
         public ConcurrentQueue<string> Acknowledged { get; } = new();
 
+        public ConcurrentQueue<NackRequest> Nacks { get; } = new();
+
         public int Requests { get; private set; }
 
         public Func<CancellationToken, Task> OnAcknowledge { get; set; } = _ => Task.CompletedTask;
@@ -329,6 +353,7 @@ public sealed class ProcessorTests : IDisposable
 
         public Task NackAsync(NackRequest request, CancellationToken cancellation)
         {
+            Nacks.Enqueue(request);
             lock (_entries)
             {
                 foreach (Entry entry in _entries.Where(entry => entry.Key == request.Key && request.Ids.Contains(entry.Id)))

@@ -93,6 +93,44 @@ public sealed class ClientHandlerTests
         Assert.All(rest, result => Assert.Equal(result.Id == "5" ? 2 : 1, result.Deliveries));
     }
 
+    /// <summary>Each program stops in three ways, and then has a handler fail.</summary>
+    [Theory]
+    [InlineData(Python, """
+        import contextlib, signal, threading
+        stop = threading.Event()
+        with contextlib.suppress(KeyboardInterrupt): cluster.process(lambda result: signal.default_int_handler(2, None))
+        cluster.process(lambda result: stop.set() or 1 / 0, stop=stop)
+        for result in cluster.results(2): break
+        with contextlib.suppress(SystemExit): cluster.process(lambda result: 1 / 0, on_failure=lambda *_: sys.exit())
+        """)]
+    [InlineData(JavaScript, """
+        for (const error of [undefined, new Error("killed")]) {
+          const stop = new AbortController();
+          await cluster.process(() => { stop.abort(); throw error ?? stop.signal.reason; }, { signal: stop.signal });
+        }
+        for await (const result of cluster.results(2)) break;
+        const stop = new AbortController();
+        await cluster.process(() => Promise.reject(new Error()), { onFailure: () => stop.abort(), signal: stop.signal });
+        """)]
+    public async Task Only_a_failure_before_a_stop_asks_for_a_retry_ahead_of_the_backlog(string program, string code)
+    {
+        var results = new FakeResults(4);
+        List<string> preferences = [];
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            if (http.Request.Query.ContainsKey("delay"))
+            {
+                preferences.Add($"{http.Request.Headers["Prefer"]}");
+            }
+
+            return results.Answer(http);
+        });
+
+        await RunAsync(program, node.Address, code);
+
+        Assert.Equal(["", "", "", "first-retry-ahead"], preferences);
+    }
+
     /// <summary>The node holds each long poll for as long as the client does. It stops the program through a file.</summary>
     [Theory]
     [InlineData(Python, """
