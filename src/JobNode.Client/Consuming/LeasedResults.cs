@@ -190,7 +190,8 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         {
             foreach (IGrouping<(TimeSpan? Delay, bool HasFailed), string> ids in nacks)
             {
-                await SendAsync(new NackRequest(request.Key, [.. ids], ids.Key.Delay, ids.Key.HasFailed), abort).ConfigureAwait(false);
+                await SendAsync(new NackRequest(request.Key, [.. ids], ids.Key.Delay, ids.Key.HasFailed), abort)
+                    .ConfigureAwait(false);
             }
         }
         catch (Exception error) when (error is JobNodeException or OperationCanceledException or ObjectDisposedException)

@@ -38,7 +38,7 @@ internal sealed class EnqueueMerger(RetryingConnection cluster)
 
     /// <summary>Waits until the job has been accepted, or the caller must send it.</summary>
     /// <param name="line">The job as NDJSON, with all of its settings.</param>
-    /// <param name="cancellation">Ends the wait. The job is then left out, unless its request has begun.</param>
+    /// <param name="cancellation">Ends the wait. The job is then left out, unless it is on its way with others.</param>
     public async Task<Turn> WaitAsync(ReadOnlyMemory<byte> line, CancellationToken cancellation)
     {
         cancellation.ThrowIfCancellationRequested();
@@ -140,9 +140,18 @@ internal sealed class EnqueueMerger(RetryingConnection cluster)
 
         var lines = new ArrayBufferWriter<byte>(calls.Sum(call => call.Line.Length));
         calls.ForEach(call => lines.Write(call.Line.Span));
-        await BulkRequest.SendAsync(
-            cluster.Connection, query: "", lines.WrittenMemory, preference: null, ReadAccepted, CancellationToken.None)
-            .ConfigureAwait(false);
+        using var abort = new CancellationTokenSource();
+        Task sending = BulkRequest.SendAsync(
+            cluster.Connection, query: "", lines.WrittenMemory, preference: null, ReadAccepted, abort.Token);
+
+        // A node without a leader holds a request, and would create its jobs long after their callers have given up.
+        if (await Task.WhenAny(sending, WaitForAllAsync(calls)).ConfigureAwait(false) != sending
+            && calls.Exists(call => call.Task.IsCanceled))
+        {
+            await abort.CancelAsync().ConfigureAwait(false);
+        }
+
+        await sending.ConfigureAwait(false);
 
         bool ReadAccepted(int index, ReadOnlySpan<byte> line)
         {
@@ -153,6 +162,15 @@ internal sealed class EnqueueMerger(RetryingConnection cluster)
             }
 
             return job is not null;
+        }
+    }
+
+    /// <summary>Unlike <c>Task.WhenAll</c>, this does not schedule a continuation for every call.</summary>
+    private static async Task WaitForAllAsync(List<Call> calls)
+    {
+        while (calls.FindLast(call => !call.Task.IsCompleted)?.Task is Task waiting)
+        {
+            await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -7,6 +7,7 @@ using JobNode.Client.Api;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Clients;
 
@@ -74,7 +75,7 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
     {
         Task holding = await HoldBothSlotsAsync();
         Task later = Task.WhenAll(EnqueueAsync("a"), EnqueueAsync("b"));
-        _clock.ExpireSlots();
+        _clock.ExpireOldestSlot();
         await later;
 
         Assert.False(holding.IsCompleted);
@@ -86,17 +87,22 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
     {
         using var cancel = new CancellationTokenSource();
         using var started = new SemaphoreSlim(0);
+
+        // A listener hears the whole process, so this test's calls get a trace of their own.
+        using Activity test = new Activity("test").SetParentId(ActivityTraceId.CreateRandom(), ActivitySpanId.CreateRandom());
+        test.Start();
         using var listener = new ActivityListener
         {
             ShouldListenTo = source => source.Name == JobNodeClient.ActivitySourceName,
             Sample = (ref _) => ActivitySamplingResult.AllData,
-            ActivityStarted = activity => _ = activity.Links.Any() ? started.Release() : 0,
+            ActivityStarted = activity =>
+                _ = activity.Links.Any(link => link.Context.TraceId == test.TraceId) ? started.Release() : 0,
         };
         ActivitySource.AddActivityListener(listener);
         _proxy.Script = request => request.IsStatus ? Faults.HeldUntil(_release.Task) : null;
         Task others = Task.WhenAll(EnqueueAsync("a"), EnqueueAsync("b"), EnqueueAsync("c"));
         Task cancelled = EnqueueAsync("cancelled", cancellation: cancel.Token);
-        _clock.ExpireSlots();
+        _clock.ExpireOldestSlot();
         await started.WaitAsync();
         await cancel.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => cancelled);
@@ -104,6 +110,82 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
         await others;
 
         Assert.Equal([1, 1, 1], Sizes);
+    }
+
+    /// <summary>Over a link of 200 ms, 40 requests begin before the first response arrives.</summary>
+    [Fact]
+    public async Task Calls_to_a_distant_node_are_merged_and_sent_within_five_milliseconds()
+    {
+        const int Requests = 40;
+        List<Task> calls = [await HoldBothSlotsAsync()];
+        for (int request = 1; request <= Requests; request++)
+        {
+            calls.AddRange(EnqueueAsync("held a"), EnqueueAsync("held b"));
+            Assert.InRange(_clock.ExpireOldestSlot().TotalMilliseconds, 0, 5);
+            await ClusterUnderTest.UntilAsync(() => Sizes.Sum() == 2 + (2 * request), "both jobs have arrived");
+        }
+
+        _release.SetResult();
+        await Task.WhenAll(calls);
+
+        Assert.Equal([1, 1, .. Enumerable.Repeat(2, Requests)], Sizes);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_shared_request_is_aborted_only_once_all_its_calls_are_cancelled(bool cancelsBoth)
+    {
+        using var cancel = new CancellationTokenSource();
+        var arrived = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task holding = await HoldBothSlotsAsync();
+        _proxy.Script = request => SizeOf(request) == 2 ? HoldAsync : null;
+        Task first = EnqueueAsync("first", cancellation: cancel.Token);
+        Task second = EnqueueAsync("second", cancellation: cancelsBoth ? cancel.Token : default);
+        _clock.ExpireOldestSlot();
+        Task shared = await arrived.Task;
+
+        await cancel.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);
+        await ClusterUnderTest.UntilAsync(() => shared.IsCanceled == cancelsBoth, "the request is aborted");
+        _release.SetResult();
+        await Task.WhenAll(holding, second).ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+
+        Assert.Equal(cancelsBoth ? TaskStatus.Canceled : TaskStatus.RanToCompletion, second.Status);
+        Assert.Equal([1, 1, 2], Sizes);
+        Assert.Equal(cancelsBoth ? 2 : 4, (await _client.WaitForBatchAsync(_batch)).Count);
+
+        Task HoldAsync(HttpContext http, Func<Task<byte[]>> forward)
+        {
+            Task held = Faults.HeldUntil(_release.Task)(http, forward);
+            arrived.SetResult(held);
+            return held;
+        }
+    }
+
+    /// <summary>The calls' own attempts outlast the retry timeout, so they are the last.</summary>
+    [Fact]
+    public async Task The_retry_timeout_of_a_call_begins_when_its_shared_request_fails()
+    {
+        Task holding = await HoldBothSlotsAsync();
+        Fault refuse = Faults.Problem(429, "client-quota", "Pull some results.");
+        Fault refuseLate = async (http, forward) =>
+        {
+            await _release.Task;
+            await refuse(http, forward);
+        };
+        _proxy.Script = request => SizeOf(request) switch { 2 => refuse, 1 => refuseLate, _ => null };
+        Task[] calls = [EnqueueAsync("a"), EnqueueAsync("b")];
+        _clock.ExpireOldestSlot();
+        await ClusterUnderTest.UntilAsync(() => Sizes.Length == 5, "each call sends its job alone");
+        _proxy.Script = _ => null;
+        _clock.Skipped = TimeSpan.FromHours(1);
+        _release.SetResult();
+        await holding;
+
+        await Assert.AllAsync(calls, async call => Assert.Equal(
+            "client-quota", (await Assert.ThrowsAsync<JobNodeException>(() => call)).Kind));
     }
 
     [Theory]
@@ -196,9 +278,19 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
     private sealed class SlotClock : TimeProvider
     {
         private readonly LenientClock _others = new();
-        private readonly ConcurrentQueue<ITimer> _slots = new();
+        private readonly ConcurrentQueue<(ITimer Timer, TimeSpan DueTime)> _slots = new();
 
-        public void ExpireSlots() => Array.ForEach([.. _slots], slot => slot.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan));
+        public TimeSpan Skipped { get; set; }
+
+        /// <returns>How long the slot would have lasted.</returns>
+        public TimeSpan ExpireOldestSlot()
+        {
+            Assert.True(_slots.TryDequeue(out (ITimer Timer, TimeSpan DueTime) slot));
+            slot.Timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+            return slot.DueTime;
+        }
+
+        public override long GetTimestamp() => base.GetTimestamp() + (long)(Skipped.TotalSeconds * TimestampFrequency);
 
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
         {
@@ -209,7 +301,7 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
             }
 
             ITimer slot = base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, period);
-            _slots.Enqueue(slot);
+            _slots.Enqueue((slot, dueTime));
             return slot;
         }
     }
