@@ -117,24 +117,28 @@ class _Abort(threading.Event):
 
     def __init__(self) -> None:
         super().__init__()
-        self._sockets: dict[int, weakref.ref[socket.socket]] = {}
+        self._sockets: set[socket.socket] = set()
 
     def set(self) -> None:
         super().set()
-        for reference in self._sockets.copy().values():
-            if connected := reference():
-                # The method of an SSLSocket would take its TLS state away from the thread that reads.
-                with contextlib.suppress(OSError):
-                    socket.socket.shutdown(connected, socket.SHUT_RDWR)
+        for connected in self._sockets.copy():
+            # The method of an SSLSocket would take its TLS state away from the thread that reads.
+            with contextlib.suppress(OSError):
+                socket.socket.shutdown(connected, socket.SHUT_RDWR)
 
     def check(self) -> None:
         if self.is_set():
             raise _Aborted
 
-    def watch(self, connected: socket.socket) -> None:
-        # By descriptor, so that a socket replaces a closed one.
-        self._sockets[connected.fileno()] = weakref.ref(connected)
-        self.check()
+    @contextlib.contextmanager
+    def watching(self, connected: socket.socket) -> Iterator[None]:
+        """Unless this is set by the end of the block, it never touches the socket, which other requests may then use."""
+        self._sockets.add(connected)
+        try:
+            self.check()
+            yield
+        finally:
+            self._sockets.remove(connected)
 
 
 @dataclass(frozen=True)
@@ -356,6 +360,12 @@ _CONNECT_DELAY_SECONDS = 0.25
 # For each host and port, the address that last accepted a connection.
 _good_addresses: dict[tuple[str, int], Any] = {}
 
+# Unlike epoll, poll needs no descriptor of its own. Windows has only select.
+_Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
+
+# [scheme://][user:password@]host[:port]. A password need not be escaped.
+_PROXY = re.compile(r"(?:(\w+)://)?(?:(.*)@)?([^/]+)")
+
 # The node is down, or the connection broke.
 _TRANSPORT_ERRORS = (OSError, http.client.HTTPException, json.JSONDecodeError, UnicodeDecodeError)
 
@@ -364,54 +374,81 @@ class _ComputeOnlyError(ssl.SSLError):
     """A compute-only node has answered at an address that the user has not named."""
 
 
-class _NoRedirectHandler(urllib.request.HTTPRedirectHandler):
-    """Leaves redirects to `_Http`: urllib would turn a POST into a GET, and send the token to any host."""
+class _HttpConnection:
+    """A connection to the origin of a URL, directly or through the environment's proxy."""
 
-    def http_error_302(self, *arguments: Any, **more: Any) -> None:
-        return None
+    def __init__(self, url: str, context: ssl.SSLContext) -> None:
+        self.created_at = time.monotonic()
+        parts = urllib.parse.urlsplit(url)
+        scheme, host = parts.scheme, urllib.parse.unquote(parts.netloc)
+        # Some firewalls refuse a request without a user agent.
+        self._headers = {"Host": host, "User-Agent": "jobnode-python"}
+        # A proxy that is not a tunnel needs the whole URL.
+        self._prefix = ""
+        self._http: Any
+        if not (proxy := _find_proxy(parts)):
+            self._http = _create_http(scheme, host, context)
+            return
+        proxy_scheme, credentials, proxy_host = map(urllib.parse.unquote, proxy.groups(""))
+        authorization = {"Proxy-Authorization": f"Basic {base64.b64encode(credentials.encode()).decode()}"} if credentials else {}
+        if scheme == "http":
+            self._http = _create_http(proxy_scheme.lower() or scheme, proxy_host, context)
+            self._headers.update(authorization)
+            self._prefix = f"http://{parts.netloc}"
+        else:
+            self._http = _create_http(scheme, proxy_host, context)
+            self._http.set_tunnel(host, headers=authorization)
 
-    http_error_301 = http_error_303 = http_error_307 = http_error_308 = http_error_302
-
-
-class _ConnectionHandler(urllib.request.HTTPSHandler, urllib.request.HTTPHandler):
-    """Makes connections that get past a silent address, that an `_Abort` can end, and that only trusted nodes get."""
-
-    def do_open(self, http_class: Any, req: urllib.request.Request, **settings: Any) -> Any:
-        abort = vars(req)["abort"]
-
-        def create_connection(place: tuple[str, int], timeout: float, source: object) -> socket.socket:
-            connected = _connect(place, vars(req)["connect_timeout"], abort)
+    def connect(self, connect_timeout: float, timeout: float, abort: _Abort | None, is_named: bool) -> None:
+        """Accepts a compute-only node only at an address that the user has named."""
+        def create_connection(place: tuple[str, int], *unused: object) -> socket.socket:
+            connected = _connect(place, connect_timeout, abort)
             connected.settimeout(timeout)
             return connected
 
-        class Connection(http_class):
-            def connect(self) -> None:
-                self._create_connection = create_connection
-                super().connect()
-                if isinstance(self.sock, ssl.SSLSocket) and not vars(req)["is_named"]:
-                    certificate: Any = self.sock.getpeercert()
-                    if (("organizationalUnitName", "compute-only"),) in certificate["subject"]:
-                        raise _ComputeOnlyError(errno.EACCES, "it is a compute-only node")
-                if abort:
-                    abort.watch(self.sock)
+        self._http._create_connection = create_connection
+        try:
+            self._http.connect()
+            if isinstance(self._http.sock, ssl.SSLSocket) and not is_named:
+                certificate: Any = self._http.sock.getpeercert()
+                if (("organizationalUnitName", "compute-only"),) in certificate["subject"]:
+                    raise _ComputeOnlyError(errno.EACCES, "it is a compute-only node")
+        except OSError as error:
+            raise urllib.error.URLError(error) from error
 
-            def request(self, *arguments: Any, **more: Any) -> None:
-                """Ignores write errors: a node may reject an upload early and close, leaving its response to be read."""
-                try:
-                    super().request(*arguments, **more)
-                except (BrokenPipeError, ConnectionResetError):
-                    if not self.sock:
-                        raise
+    @property
+    def sock(self) -> Any:
+        """None once the connection is closed, as by a response with "Connection: close"."""
+        return self._http.sock
 
-        return super().do_open(Connection, req, **settings)
+    def send(self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None) -> http.client.HTTPResponse:
+        parts = urllib.parse.urlsplit(url)
+        target = f"{self._prefix}{parts.path or '/'}{'?' if '?' in url else ''}{parts.query}"
+        blocks = iter(functools.partial(body.read, 1 << 16), b"") if body else None
+        try:
+            # A node may reject an upload early and close, leaving its response to be read.
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                self._http.request(method, target, blocks, {**self._headers, **headers})
+        except OSError as error:
+            raise urllib.error.URLError(error) from error
+        response: http.client.HTTPResponse = self._http.getresponse()
+        return response
+
+    def close(self) -> None:
+        self._http.close()
+
+
+def _create_http(scheme: str, host: str, context: ssl.SSLContext) -> http.client.HTTPConnection:
+    if scheme not in ("http", "https") or not host:
+        raise urllib.error.URLError(f"{scheme}://{host} is neither http://HOST nor https://HOST")
+    return http.client.HTTPSConnection(host, context=context) if scheme == "https" else http.client.HTTPConnection(host)
 
 
 def _connect(place: tuple[str, int], timeout: float, abort: _Abort | None) -> socket.socket:
     """Tries a name's addresses in quick succession, and keeps the first that accepts. The last good one goes first."""
     untried = sorted(socket.getaddrinfo(*place, type=socket.SOCK_STREAM), key=lambda each: each[4] != _good_addresses.get(place))
     end, error = time.monotonic() + timeout, OSError(f"{place[0]} has no address")
-    # Unlike epoll, poll needs no descriptor of its own. Windows has only select.
-    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as pending, contextlib.ExitStack() as attempts:
+    with _Selector() as pending, contextlib.ExitStack() as attempts:
         while untried or pending.get_map():
             if abort:
                 abort.check()
@@ -441,30 +478,23 @@ def _connect(place: tuple[str, int], timeout: float, abort: _Abort | None) -> so
     raise error
 
 
+@functools.lru_cache(16)
 def _tls_context(ca: str | None, checks_name: bool) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=ca)
     context.check_hostname = checks_name
     return context
 
 
-@functools.lru_cache(16)
-def _opener(ca: str | None, checks_name: bool, bypass_proxy: bool) -> urllib.request.OpenerDirector:
-    """Cached outside the client, because an SSL context cannot be pickled."""
-    handler = _ConnectionHandler(context=_tls_context(ca, checks_name))
-    return urllib.request.build_opener(handler, _NoRedirectHandler, urllib.request.ProxyHandler({} if bypass_proxy else None))
-
-
-def _bypasses_proxy(url: str) -> bool:
-    """True if no proxy is configured, or if the address is private and thus out of a corporate proxy's reach."""
-    host = urllib.parse.urlsplit(url).hostname
-    # Searching the environment for a proxy takes a third of a request's time.
-    with contextlib.suppress(ValueError):
-        if not ipaddress.ip_address(host or "").is_global:
-            return True
-    try:
-        return not urllib.request.getproxies() or not ipaddress.ip_address(socket.getaddrinfo(host, None)[0][4][0]).is_global
-    except OSError:
-        return False
+def _find_proxy(url: urllib.parse.SplitResult) -> re.Match[str] | None:
+    """None if no proxy is configured for the address, or if that is private and thus out of a corporate proxy's reach."""
+    proxy = urllib.request.getproxies().get(url.scheme)
+    if not proxy:
+        return None
+    # Perhaps only the proxy can resolve the name.
+    with contextlib.suppress(OSError):
+        if not ipaddress.ip_address(socket.getaddrinfo(urllib.parse.unquote(url.hostname or ""), None)[0][4][0]).is_global:
+            return None
+    return None if urllib.request.proxy_bypass(url.netloc) else _PROXY.match(proxy)
 
 
 # ---- public.py: The public types: errors, Result, Job, Sender, Batch and Change. ----
@@ -705,6 +735,97 @@ def _machine_id() -> str:
     for shift, factor in (15, prime2), (13, prime3), (16, 1):
         mixed = (mixed ^ mixed >> shift) * factor & mask
     return f"{mixed:08x}"
+
+
+# ---- pool.py: Keeping connections open between requests. ----
+
+# For all clients of a process together, since they share its descriptors and a node's limit for their address.
+_MAX_IDLE = 32
+
+# NAT drops an idle connection without telling either end.
+_MAX_IDLE_SECONDS = 3
+
+# If it does so even earlier, TCP gets no acknowledgement for the next request. Linux can give up after this time.
+_UNACKNOWLEDGED_MS = 2000
+
+# Otherwise a busy client would never notice a change in DNS, or a new node behind a load balancer.
+_MAX_AGE_SECONDS = 60
+
+
+@dataclass(frozen=True)
+class _Idle:
+    pool: int
+    # Some servers fork without running Python's hooks.
+    process: int
+    key: object
+    expires_at: float
+
+
+# Oldest first. Whoever pops a connection owns it. There is no lock: a finalizer, a signal handler or a fork might find it held.
+_idle: dict[_HttpConnection, _Idle] = {}
+
+
+class _Pool:
+    """One client's idle connections. They are closed with it at the latest, and a copy starts without any.
+
+    Later requests close those that have expired. A thread for that would make forking unsafe in a program that has no other.
+    """
+
+    def __init__(self) -> None:
+        own = id(self)
+        weakref.finalize(self, _close_idle, lambda idle: idle.pool == own)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _Pool, ()
+
+    def take(self, key: object) -> _HttpConnection | None:
+        """Returns the latest connection that was put back with this key, and that still seems to be open."""
+        now, process = time.monotonic(), os.getpid()
+        _close_idle(lambda idle: now >= idle.expires_at or idle.process != process)
+        for connection, idle in reversed(_idle.copy().items()):
+            if idle.pool != id(self) or idle.key != key or not _idle.pop(connection, None):
+                continue
+            if _has_input(connection.sock):
+                connection.close()
+                continue
+            if option := getattr(socket, "TCP_USER_TIMEOUT", None):
+                # Some emulations of Linux lack it.
+                with contextlib.suppress(OSError):
+                    connection.sock.setsockopt(socket.IPPROTO_TCP, option, _UNACKNOWLEDGED_MS)
+            return connection
+        return None
+
+    def put(self, key: object, connection: _HttpConnection) -> None:
+        expires_at = min(time.monotonic() + _MAX_IDLE_SECONDS, connection.created_at + _MAX_AGE_SECONDS)
+        _idle[connection] = _Idle(id(self), os.getpid(), key, expires_at)
+        for oldest in list(_idle.copy())[:-_MAX_IDLE]:
+            _close_if_idle(oldest)
+
+    def close(self) -> None:
+        _close_idle(lambda idle: idle.pool == id(self))
+
+
+def _has_input(connected: socket.socket) -> bool:
+    """Between requests, that is the end of the stream, or a proxy's error page before it."""
+    with _Selector() as selector:
+        selector.register(connected, selectors.EVENT_READ)
+        return bool(selector.select(0))
+
+
+def _close_idle(is_chosen: Callable[[_Idle], bool]) -> None:
+    for connection, idle in _idle.copy().items():
+        if is_chosen(idle):
+            _close_if_idle(connection)
+
+
+def _close_if_idle(connection: _HttpConnection) -> None:
+    if _idle.pop(connection, None):
+        connection.close()
+
+
+# This sends nothing, so the parent keeps its connections. Later, a daemon might have reused their descriptors.
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=lambda: _close_idle(lambda idle: True))
 
 
 # ---- probes.py: Finding out who answers at an address. ----
@@ -1498,6 +1619,27 @@ _SAVED_CONNECT_SECONDS = 5
 _MAX_REDIRECTS = 20
 
 
+class _StaleConnection(Exception):
+    """A reused connection has ended without a response. It may have been dropped while idle, so the node is not to blame."""
+
+
+class _Response(io.BytesIO):
+    """A response that has been read to its end, so that its connection is free."""
+
+    def __init__(self, response: http.client.HTTPResponse) -> None:
+        self.status = response.status
+        self.headers = response.headers
+        try:
+            with response:
+                super().__init__(response.read())
+            self.is_complete = True
+        except _TRANSPORT_ERRORS:
+            # An error or a redirect is clear even without its body.
+            if self.status < 300:
+                raise
+            self.is_complete = False
+
+
 class _Http:
     """Sends single requests with the client's token and CA.
 
@@ -1521,7 +1663,9 @@ class _Http:
             raise ValueError("The token has a character that no token has: copy it again.")
         # Keep the content rather than the path: a pickled client may run on another machine.
         self._ca = _read_ca(ca_file) if ca_file else None
-        _opener(self._ca, True, True)
+        # A bad CA is reported at once.
+        _tls_context(self._ca, True)
+        self.pool = _Pool()
 
     def is_token(self, text: str) -> bool:
         return bool(text) and text == self._token
@@ -1538,9 +1682,11 @@ class _Http:
 
     def open(
         self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float, abort: _Abort | None = None,
-    ) -> Any:
-        """Returns the response, on a new connection. The timeout applies per socket operation, so a slow upload does not fail.
+        may_reuse: bool = False,
+    ) -> _Response:
+        """Returns the response. The timeout applies per socket operation, so a slow upload does not fail.
 
+        With `may_reuse`, the caller must repeat the request after a `_StaleConnection`.
         Follows the redirects that keep the method. The token goes only to the origin of `url`.
         """
         start = body.tell() if body else 0
@@ -1548,30 +1694,54 @@ class _Http:
         while True:
             token = None if self.withholds_token else self._token
             authorization = {"Authorization": f"Bearer {token}"} if token and may_send_token else {}
-            blocks = iter(functools.partial(body.read, 1 << 16), b"") if body else None
-            request = urllib.request.Request(url, blocks, {**headers, **authorization}, method=method)
-            connect_timeout = min(timeout, _SAVED_CONNECT_SECONDS) if self.login else timeout
-            vars(request).update(abort=abort, is_named=origin in self._named, connect_timeout=connect_timeout)
-            try:
-                return _opener(self._ca, not self.login, _bypasses_proxy(url)).open(request, timeout=timeout)
-            except urllib.error.HTTPError as rejection:
-                if 300 <= rejection.code < 400 and "Location" in rejection.headers:
-                    rejection.close()
-                    status, redirects = rejection.code, redirects + 1
-                    url = _follow(method, url, status, rejection.headers["Location"], redirects)
-                    may_send_token = may_send_token and _origin_of(url) == origin
-                elif rejection.code in (401, 403) and token and not may_send_token:
-                    rejection.close()
-                    raise _redirect_error(status, url, "the token is not sent to another origin") from None
-                else:
-                    if rejection.code == 401:
-                        self.withholds_token = False
-                        self._reload_token()
-                    if rejection.code != 401 or self._token == token:
-                        raise
-                    rejection.close()
+            response = self._exchange(
+                method, url, {**headers, **authorization}, body, timeout, abort, may_reuse, is_named=origin in self._named)
+            if response.status < 300:
+                return response
+            if response.status < 400 and "Location" in response.headers:
+                status, redirects = response.status, redirects + 1
+                url = _follow(method, url, status, response.headers["Location"], redirects)
+                may_send_token = may_send_token and _origin_of(url) == origin
+            elif response.status in (401, 403) and token and not may_send_token:
+                raise _redirect_error(status, url, "the token is not sent to another origin")
+            else:
+                if response.status == 401:
+                    self.withholds_token = False
+                    self._reload_token()
+                if response.status != 401 or self._token == token:
+                    raise urllib.error.HTTPError(url, response.status, "", response.headers, response)
             if body:
                 body.seek(start)
+
+    def _exchange(
+        self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float, abort: _Abort | None,
+        may_reuse: bool, is_named: bool,
+    ) -> _Response:
+        # A certificate is checked only once, so the key has all the rules of that check.
+        checks_name = not self.login
+        key = urllib.parse.urlsplit(url)[:2], self._ca, checks_name, is_named
+        reused = self.pool.take(key) if may_reuse else None
+        connection = reused or _HttpConnection(url, _tls_context(self._ca, checks_name))
+        head = None
+        try:
+            if reused:
+                connection.sock.settimeout(timeout)
+            else:
+                connection.connect(min(timeout, _SAVED_CONNECT_SECONDS) if self.login else timeout, timeout, abort, is_named)
+            with abort.watching(connection.sock) if abort else contextlib.nullcontext():
+                head = connection.send(method, url, headers, body)
+                response = _Response(head)
+        except BaseException as error:
+            connection.close()
+            if reused and not head and _is_disconnect(error):
+                raise _StaleConnection from error
+            raise
+        # After an error, a load balancer should pick a node anew: this one may be draining, or too old.
+        if connection.sock and response.is_complete and response.status < 400 and not (abort and abort.is_set()):
+            self.pool.put(key, connection)
+        else:
+            connection.close()
+        return response
 
     def _reload_token(self) -> None:
         if not self._token_file:
@@ -1580,6 +1750,12 @@ class _Http:
             self._token = _find_token(self._token_file)
         except (OSError, ValueError) as error:
             _warn(f"the token was refused, and its file cannot be read again: {error}")
+
+
+def _is_disconnect(error: BaseException) -> bool:
+    """TCP's own timeout counts, but not that of a node which has received the request and stays silent."""
+    cause = error.reason if isinstance(error, urllib.error.URLError) else error
+    return isinstance(cause, OSError) and (cause.errno == errno.ETIMEDOUT or not isinstance(cause, socket.timeout))
 
 
 def _follow(method: str, url: str, status: int, location: str, redirects: int) -> str:
@@ -1792,6 +1968,9 @@ class _Connection:
         """Monotonic time is not comparable across machines."""
         return {**vars(self), "_discover_at": 0.0, "_outage": None, "_report": _OutageReport()}
 
+    def close(self) -> None:
+        self._nodes.http.pool.close()
+
     def status(self, limit: _Deadline) -> dict[str, Any]:
         return dict(self.call("GET", "/status", {}, limit=limit))
 
@@ -1804,6 +1983,7 @@ class _Connection:
         """Retries a request until the retry timeout has passed since its first failure, or until `limit`.
 
         The first attempt long-polls for `wait` seconds. A repeat does not, or a healthy poll would count as part of the outage.
+        Every repeat has a new connection, so that a load balancer can pick another node.
         `read` receives the JSON of a successful response. A Refused that it raises is handled like an error response.
         """
         is_status = path == "/status"
@@ -1813,7 +1993,9 @@ class _Connection:
         start = body.tell() if body else 0
         repeats, poll_end, retry_end = 0, time.monotonic() + wait, math.inf
         failures: dict[str, Exception] = {}
+        attempt = 0
         while True:
+            attempt += 1
             # A node that was down could not show that it belongs to a login.
             if self._hint and self._names:
                 self._find_login()
@@ -1832,8 +2014,8 @@ class _Connection:
                     wait = max(0, min(wait, poll_end - time.monotonic()))
                     parameters = urllib.parse.urlencode({**query, "wait": _to_time(wait)} if wait else query)
                     timeout = min(30 + wait, max(limit.allowance(), wait + limit.min_attempt))
-                    with nodes.http.open(method, f"{node}{path}?{parameters}", headers, body, timeout, limit.abort) as response:
-                        found = read(parse(response))
+                    url = f"{node}{path}?{parameters}"
+                    found = read(parse(nodes.http.open(method, url, headers, body, timeout, limit.abort, may_reuse=attempt == 1)))
                 if is_status:
                     self._learn(nodes, node, found)
                 else:
@@ -1843,6 +2025,10 @@ class _Connection:
                 self._hint = ""
                 self._outage = None
                 return found
+            except _StaleConnection:
+                if limit.abort:
+                    limit.abort.check()
+                continue
             except (urllib.error.HTTPError, Refused) as rejection:
                 error = rejection if isinstance(rejection, Refused) else _parse_error(rejection)
                 may_be_old = not is_status and _is_unknown_to_node(error) and repeats < _OLD_NODE_REPEATS
@@ -2932,6 +3118,7 @@ def _describe_result(result: Result) -> str:
 # ---- cluster.py: The public calls. ----
 
 _State = TypeVar("_State")
+_Self = TypeVar("_Self")
 
 # A request selects at most this many jobs by ID.
 _MAX_IDS = 100
@@ -2971,6 +3158,16 @@ class Cluster:
     def __getstate__(self) -> dict[str, Any]:
         """Drops per-process state when pickling."""
         return {**vars(self), "_unresolved_pulls": {}, "_stopped_senders": {}, "_unfinished_keys": set()}
+
+    def __enter__(self: _Self) -> _Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Closes the idle connections, as garbage collection would. Calls in progress go on, and a later one connects again."""
+        self._connection.close()
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,

@@ -32,6 +32,7 @@ from .sending import _TINY_BYTES, _JobKeys, _RawPath, _Submission, _upload
 from .streams import _read_once
 
 _State = TypeVar("_State")
+_Self = TypeVar("_Self")
 
 # A request selects at most this many jobs by ID.
 _MAX_IDS = 100
@@ -71,6 +72,16 @@ class Cluster:
     def __getstate__(self) -> dict[str, Any]:
         """Drops per-process state when pickling."""
         return {**vars(self), "_unresolved_pulls": {}, "_stopped_senders": {}, "_unfinished_keys": set()}
+
+    def __enter__(self: _Self) -> _Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Closes the idle connections, as garbage collection would. Calls in progress go on, and a later one connects again."""
+        self._connection.close()
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,

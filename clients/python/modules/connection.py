@@ -25,7 +25,7 @@ from .logins import _LoginLookup
 from .nodes import _Nodes
 from .public import Refused
 from .sockets import _TRANSPORT_ERRORS
-from .transport import _Http, _to_headers
+from .transport import _Http, _StaleConnection, _to_headers
 
 # If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats.
 _OLD_NODE_REPEATS = 20
@@ -60,6 +60,9 @@ class _Connection:
         """Monotonic time is not comparable across machines."""
         return {**vars(self), "_discover_at": 0.0, "_outage": None, "_report": _OutageReport()}
 
+    def close(self) -> None:
+        self._nodes.http.pool.close()
+
     def status(self, limit: _Deadline) -> dict[str, Any]:
         return dict(self.call("GET", "/status", {}, limit=limit))
 
@@ -72,6 +75,7 @@ class _Connection:
         """Retries a request until the retry timeout has passed since its first failure, or until `limit`.
 
         The first attempt long-polls for `wait` seconds. A repeat does not, or a healthy poll would count as part of the outage.
+        Every repeat has a new connection, so that a load balancer can pick another node.
         `read` receives the JSON of a successful response. A Refused that it raises is handled like an error response.
         """
         is_status = path == "/status"
@@ -81,7 +85,9 @@ class _Connection:
         start = body.tell() if body else 0
         repeats, poll_end, retry_end = 0, time.monotonic() + wait, math.inf
         failures: dict[str, Exception] = {}
+        attempt = 0
         while True:
+            attempt += 1
             # A node that was down could not show that it belongs to a login.
             if self._hint and self._names:
                 self._find_login()
@@ -100,8 +106,8 @@ class _Connection:
                     wait = max(0, min(wait, poll_end - time.monotonic()))
                     parameters = urllib.parse.urlencode({**query, "wait": _to_time(wait)} if wait else query)
                     timeout = min(30 + wait, max(limit.allowance(), wait + limit.min_attempt))
-                    with nodes.http.open(method, f"{node}{path}?{parameters}", headers, body, timeout, limit.abort) as response:
-                        found = read(parse(response))
+                    url = f"{node}{path}?{parameters}"
+                    found = read(parse(nodes.http.open(method, url, headers, body, timeout, limit.abort, may_reuse=attempt == 1)))
                 if is_status:
                     self._learn(nodes, node, found)
                 else:
@@ -111,6 +117,10 @@ class _Connection:
                 self._hint = ""
                 self._outage = None
                 return found
+            except _StaleConnection:
+                if limit.abort:
+                    limit.abort.check()
+                continue
             except (urllib.error.HTTPError, Refused) as rejection:
                 error = rejection if isinstance(rejection, Refused) else _parse_error(rejection)
                 may_be_old = not is_status and _is_unknown_to_node(error) and repeats < _OLD_NODE_REPEATS

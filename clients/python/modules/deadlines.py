@@ -9,7 +9,6 @@ import os
 import socket
 import threading
 import time
-import weakref
 from collections.abc import Callable, Iterator
 from concurrent import futures
 from dataclasses import dataclass
@@ -24,24 +23,28 @@ class _Abort(threading.Event):
 
     def __init__(self) -> None:
         super().__init__()
-        self._sockets: dict[int, weakref.ref[socket.socket]] = {}
+        self._sockets: set[socket.socket] = set()
 
     def set(self) -> None:
         super().set()
-        for reference in self._sockets.copy().values():
-            if connected := reference():
-                # The method of an SSLSocket would take its TLS state away from the thread that reads.
-                with contextlib.suppress(OSError):
-                    socket.socket.shutdown(connected, socket.SHUT_RDWR)
+        for connected in self._sockets.copy():
+            # The method of an SSLSocket would take its TLS state away from the thread that reads.
+            with contextlib.suppress(OSError):
+                socket.socket.shutdown(connected, socket.SHUT_RDWR)
 
     def check(self) -> None:
         if self.is_set():
             raise _Aborted
 
-    def watch(self, connected: socket.socket) -> None:
-        # By descriptor, so that a socket replaces a closed one.
-        self._sockets[connected.fileno()] = weakref.ref(connected)
-        self.check()
+    @contextlib.contextmanager
+    def watching(self, connected: socket.socket) -> Iterator[None]:
+        """Unless this is set by the end of the block, it never touches the socket, which other requests may then use."""
+        self._sockets.add(connected)
+        try:
+            self.check()
+            yield
+        finally:
+            self._sockets.remove(connected)
 
 
 @dataclass(frozen=True)

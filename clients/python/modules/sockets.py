@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import errno
 import functools
@@ -9,13 +10,15 @@ import http.client
 import ipaddress
 import json
 import os
+import re
 import selectors
 import socket
 import ssl
 import time
+import urllib.error
 import urllib.parse
 import urllib.request
-from typing import Any
+from typing import IO, Any
 
 from .deadlines import _Abort
 
@@ -25,6 +28,12 @@ _CONNECT_DELAY_SECONDS = 0.25
 # For each host and port, the address that last accepted a connection.
 _good_addresses: dict[tuple[str, int], Any] = {}
 
+# Unlike epoll, poll needs no descriptor of its own. Windows has only select.
+_Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
+
+# [scheme://][user:password@]host[:port]. A password need not be escaped.
+_PROXY = re.compile(r"(?:(\w+)://)?(?:(.*)@)?([^/]+)")
+
 # The node is down, or the connection broke.
 _TRANSPORT_ERRORS = (OSError, http.client.HTTPException, json.JSONDecodeError, UnicodeDecodeError)
 
@@ -33,54 +42,81 @@ class _ComputeOnlyError(ssl.SSLError):
     """A compute-only node has answered at an address that the user has not named."""
 
 
-class _NoRedirectHandler(urllib.request.HTTPRedirectHandler):
-    """Leaves redirects to `_Http`: urllib would turn a POST into a GET, and send the token to any host."""
+class _HttpConnection:
+    """A connection to the origin of a URL, directly or through the environment's proxy."""
 
-    def http_error_302(self, *arguments: Any, **more: Any) -> None:
-        return None
+    def __init__(self, url: str, context: ssl.SSLContext) -> None:
+        self.created_at = time.monotonic()
+        parts = urllib.parse.urlsplit(url)
+        scheme, host = parts.scheme, urllib.parse.unquote(parts.netloc)
+        # Some firewalls refuse a request without a user agent.
+        self._headers = {"Host": host, "User-Agent": "jobnode-python"}
+        # A proxy that is not a tunnel needs the whole URL.
+        self._prefix = ""
+        self._http: Any
+        if not (proxy := _find_proxy(parts)):
+            self._http = _create_http(scheme, host, context)
+            return
+        proxy_scheme, credentials, proxy_host = map(urllib.parse.unquote, proxy.groups(""))
+        authorization = {"Proxy-Authorization": f"Basic {base64.b64encode(credentials.encode()).decode()}"} if credentials else {}
+        if scheme == "http":
+            self._http = _create_http(proxy_scheme.lower() or scheme, proxy_host, context)
+            self._headers.update(authorization)
+            self._prefix = f"http://{parts.netloc}"
+        else:
+            self._http = _create_http(scheme, proxy_host, context)
+            self._http.set_tunnel(host, headers=authorization)
 
-    http_error_301 = http_error_303 = http_error_307 = http_error_308 = http_error_302
-
-
-class _ConnectionHandler(urllib.request.HTTPSHandler, urllib.request.HTTPHandler):
-    """Makes connections that get past a silent address, that an `_Abort` can end, and that only trusted nodes get."""
-
-    def do_open(self, http_class: Any, req: urllib.request.Request, **settings: Any) -> Any:
-        abort = vars(req)["abort"]
-
-        def create_connection(place: tuple[str, int], timeout: float, source: object) -> socket.socket:
-            connected = _connect(place, vars(req)["connect_timeout"], abort)
+    def connect(self, connect_timeout: float, timeout: float, abort: _Abort | None, is_named: bool) -> None:
+        """Accepts a compute-only node only at an address that the user has named."""
+        def create_connection(place: tuple[str, int], *unused: object) -> socket.socket:
+            connected = _connect(place, connect_timeout, abort)
             connected.settimeout(timeout)
             return connected
 
-        class Connection(http_class):
-            def connect(self) -> None:
-                self._create_connection = create_connection
-                super().connect()
-                if isinstance(self.sock, ssl.SSLSocket) and not vars(req)["is_named"]:
-                    certificate: Any = self.sock.getpeercert()
-                    if (("organizationalUnitName", "compute-only"),) in certificate["subject"]:
-                        raise _ComputeOnlyError(errno.EACCES, "it is a compute-only node")
-                if abort:
-                    abort.watch(self.sock)
+        self._http._create_connection = create_connection
+        try:
+            self._http.connect()
+            if isinstance(self._http.sock, ssl.SSLSocket) and not is_named:
+                certificate: Any = self._http.sock.getpeercert()
+                if (("organizationalUnitName", "compute-only"),) in certificate["subject"]:
+                    raise _ComputeOnlyError(errno.EACCES, "it is a compute-only node")
+        except OSError as error:
+            raise urllib.error.URLError(error) from error
 
-            def request(self, *arguments: Any, **more: Any) -> None:
-                """Ignores write errors: a node may reject an upload early and close, leaving its response to be read."""
-                try:
-                    super().request(*arguments, **more)
-                except (BrokenPipeError, ConnectionResetError):
-                    if not self.sock:
-                        raise
+    @property
+    def sock(self) -> Any:
+        """None once the connection is closed, as by a response with "Connection: close"."""
+        return self._http.sock
 
-        return super().do_open(Connection, req, **settings)
+    def send(self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None) -> http.client.HTTPResponse:
+        parts = urllib.parse.urlsplit(url)
+        target = f"{self._prefix}{parts.path or '/'}{'?' if '?' in url else ''}{parts.query}"
+        blocks = iter(functools.partial(body.read, 1 << 16), b"") if body else None
+        try:
+            # A node may reject an upload early and close, leaving its response to be read.
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                self._http.request(method, target, blocks, {**self._headers, **headers})
+        except OSError as error:
+            raise urllib.error.URLError(error) from error
+        response: http.client.HTTPResponse = self._http.getresponse()
+        return response
+
+    def close(self) -> None:
+        self._http.close()
+
+
+def _create_http(scheme: str, host: str, context: ssl.SSLContext) -> http.client.HTTPConnection:
+    if scheme not in ("http", "https") or not host:
+        raise urllib.error.URLError(f"{scheme}://{host} is neither http://HOST nor https://HOST")
+    return http.client.HTTPSConnection(host, context=context) if scheme == "https" else http.client.HTTPConnection(host)
 
 
 def _connect(place: tuple[str, int], timeout: float, abort: _Abort | None) -> socket.socket:
     """Tries a name's addresses in quick succession, and keeps the first that accepts. The last good one goes first."""
     untried = sorted(socket.getaddrinfo(*place, type=socket.SOCK_STREAM), key=lambda each: each[4] != _good_addresses.get(place))
     end, error = time.monotonic() + timeout, OSError(f"{place[0]} has no address")
-    # Unlike epoll, poll needs no descriptor of its own. Windows has only select.
-    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as pending, contextlib.ExitStack() as attempts:
+    with _Selector() as pending, contextlib.ExitStack() as attempts:
         while untried or pending.get_map():
             if abort:
                 abort.check()
@@ -110,27 +146,20 @@ def _connect(place: tuple[str, int], timeout: float, abort: _Abort | None) -> so
     raise error
 
 
+@functools.lru_cache(16)
 def _tls_context(ca: str | None, checks_name: bool) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=ca)
     context.check_hostname = checks_name
     return context
 
 
-@functools.lru_cache(16)
-def _opener(ca: str | None, checks_name: bool, bypass_proxy: bool) -> urllib.request.OpenerDirector:
-    """Cached outside the client, because an SSL context cannot be pickled."""
-    handler = _ConnectionHandler(context=_tls_context(ca, checks_name))
-    return urllib.request.build_opener(handler, _NoRedirectHandler, urllib.request.ProxyHandler({} if bypass_proxy else None))
-
-
-def _bypasses_proxy(url: str) -> bool:
-    """True if no proxy is configured, or if the address is private and thus out of a corporate proxy's reach."""
-    host = urllib.parse.urlsplit(url).hostname
-    # Searching the environment for a proxy takes a third of a request's time.
-    with contextlib.suppress(ValueError):
-        if not ipaddress.ip_address(host or "").is_global:
-            return True
-    try:
-        return not urllib.request.getproxies() or not ipaddress.ip_address(socket.getaddrinfo(host, None)[0][4][0]).is_global
-    except OSError:
-        return False
+def _find_proxy(url: urllib.parse.SplitResult) -> re.Match[str] | None:
+    """None if no proxy is configured for the address, or if that is private and thus out of a corporate proxy's reach."""
+    proxy = urllib.request.getproxies().get(url.scheme)
+    if not proxy:
+        return None
+    # Perhaps only the proxy can resolve the name.
+    with contextlib.suppress(OSError):
+        if not ipaddress.ip_address(socket.getaddrinfo(urllib.parse.unquote(url.hostname or ""), None)[0][4][0]).is_global:
+            return None
+    return None if urllib.request.proxy_bypass(url.netloc) else _PROXY.match(proxy)

@@ -2,27 +2,51 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
-import functools
+import errno
+import http.client
 import io
 import os
 import re
+import socket
 import urllib.error
 import urllib.parse
-import urllib.request
-from typing import IO, Any
+from typing import IO
 
 from .addresses import _origin_of
 from .deadlines import _Abort
 from .environment import _find_token, _read_ca, _variable
 from .logins import _Login
 from .messages import _warn
+from .pool import _Pool
 from .public import Refused
-from .sockets import _bypasses_proxy, _opener
+from .sockets import _TRANSPORT_ERRORS, _HttpConnection, _tls_context
 
 _SAVED_CONNECT_SECONDS = 5
 
 _MAX_REDIRECTS = 20
+
+
+class _StaleConnection(Exception):
+    """A reused connection has ended without a response. It may have been dropped while idle, so the node is not to blame."""
+
+
+class _Response(io.BytesIO):
+    """A response that has been read to its end, so that its connection is free."""
+
+    def __init__(self, response: http.client.HTTPResponse) -> None:
+        self.status = response.status
+        self.headers = response.headers
+        try:
+            with response:
+                super().__init__(response.read())
+            self.is_complete = True
+        except _TRANSPORT_ERRORS:
+            # An error or a redirect is clear even without its body.
+            if self.status < 300:
+                raise
+            self.is_complete = False
 
 
 class _Http:
@@ -48,7 +72,9 @@ class _Http:
             raise ValueError("The token has a character that no token has: copy it again.")
         # Keep the content rather than the path: a pickled client may run on another machine.
         self._ca = _read_ca(ca_file) if ca_file else None
-        _opener(self._ca, True, True)
+        # A bad CA is reported at once.
+        _tls_context(self._ca, True)
+        self.pool = _Pool()
 
     def is_token(self, text: str) -> bool:
         return bool(text) and text == self._token
@@ -65,9 +91,11 @@ class _Http:
 
     def open(
         self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float, abort: _Abort | None = None,
-    ) -> Any:
-        """Returns the response, on a new connection. The timeout applies per socket operation, so a slow upload does not fail.
+        may_reuse: bool = False,
+    ) -> _Response:
+        """Returns the response. The timeout applies per socket operation, so a slow upload does not fail.
 
+        With `may_reuse`, the caller must repeat the request after a `_StaleConnection`.
         Follows the redirects that keep the method. The token goes only to the origin of `url`.
         """
         start = body.tell() if body else 0
@@ -75,30 +103,54 @@ class _Http:
         while True:
             token = None if self.withholds_token else self._token
             authorization = {"Authorization": f"Bearer {token}"} if token and may_send_token else {}
-            blocks = iter(functools.partial(body.read, 1 << 16), b"") if body else None
-            request = urllib.request.Request(url, blocks, {**headers, **authorization}, method=method)
-            connect_timeout = min(timeout, _SAVED_CONNECT_SECONDS) if self.login else timeout
-            vars(request).update(abort=abort, is_named=origin in self._named, connect_timeout=connect_timeout)
-            try:
-                return _opener(self._ca, not self.login, _bypasses_proxy(url)).open(request, timeout=timeout)
-            except urllib.error.HTTPError as rejection:
-                if 300 <= rejection.code < 400 and "Location" in rejection.headers:
-                    rejection.close()
-                    status, redirects = rejection.code, redirects + 1
-                    url = _follow(method, url, status, rejection.headers["Location"], redirects)
-                    may_send_token = may_send_token and _origin_of(url) == origin
-                elif rejection.code in (401, 403) and token and not may_send_token:
-                    rejection.close()
-                    raise _redirect_error(status, url, "the token is not sent to another origin") from None
-                else:
-                    if rejection.code == 401:
-                        self.withholds_token = False
-                        self._reload_token()
-                    if rejection.code != 401 or self._token == token:
-                        raise
-                    rejection.close()
+            response = self._exchange(
+                method, url, {**headers, **authorization}, body, timeout, abort, may_reuse, is_named=origin in self._named)
+            if response.status < 300:
+                return response
+            if response.status < 400 and "Location" in response.headers:
+                status, redirects = response.status, redirects + 1
+                url = _follow(method, url, status, response.headers["Location"], redirects)
+                may_send_token = may_send_token and _origin_of(url) == origin
+            elif response.status in (401, 403) and token and not may_send_token:
+                raise _redirect_error(status, url, "the token is not sent to another origin")
+            else:
+                if response.status == 401:
+                    self.withholds_token = False
+                    self._reload_token()
+                if response.status != 401 or self._token == token:
+                    raise urllib.error.HTTPError(url, response.status, "", response.headers, response)
             if body:
                 body.seek(start)
+
+    def _exchange(
+        self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float, abort: _Abort | None,
+        may_reuse: bool, is_named: bool,
+    ) -> _Response:
+        # A certificate is checked only once, so the key has all the rules of that check.
+        checks_name = not self.login
+        key = urllib.parse.urlsplit(url)[:2], self._ca, checks_name, is_named
+        reused = self.pool.take(key) if may_reuse else None
+        connection = reused or _HttpConnection(url, _tls_context(self._ca, checks_name))
+        head = None
+        try:
+            if reused:
+                connection.sock.settimeout(timeout)
+            else:
+                connection.connect(min(timeout, _SAVED_CONNECT_SECONDS) if self.login else timeout, timeout, abort, is_named)
+            with abort.watching(connection.sock) if abort else contextlib.nullcontext():
+                head = connection.send(method, url, headers, body)
+                response = _Response(head)
+        except BaseException as error:
+            connection.close()
+            if reused and not head and _is_disconnect(error):
+                raise _StaleConnection from error
+            raise
+        # After an error, a load balancer should pick a node anew: this one may be draining, or too old.
+        if connection.sock and response.is_complete and response.status < 400 and not (abort and abort.is_set()):
+            self.pool.put(key, connection)
+        else:
+            connection.close()
+        return response
 
     def _reload_token(self) -> None:
         if not self._token_file:
@@ -107,6 +159,12 @@ class _Http:
             self._token = _find_token(self._token_file)
         except (OSError, ValueError) as error:
             _warn(f"the token was refused, and its file cannot be read again: {error}")
+
+
+def _is_disconnect(error: BaseException) -> bool:
+    """TCP's own timeout counts, but not that of a node which has received the request and stays silent."""
+    cause = error.reason if isinstance(error, urllib.error.URLError) else error
+    return isinstance(cause, OSError) and (cause.errno == errno.ETIMEDOUT or not isinstance(cause, socket.timeout))
 
 
 def _follow(method: str, url: str, status: int, location: str, redirects: int) -> str:
