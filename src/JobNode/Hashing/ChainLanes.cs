@@ -19,9 +19,11 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
     /// <summary>The width of the kernel with the highest throughput.</summary>
     public int Lanes => plan.Lanes;
 
-    /// <summary>The most chains that each run about as fast as a single one.</summary>
-    public int NarrowLanes { get; } = Enumerable.Range(1, plan.Lanes)
-        .Last(chains => plan.SecondsPerStep(chains) <= MaxNarrowSlowdown * plan.SecondsPerStep(1));
+    /// <summary>
+    /// The most chains that each run about as fast as a single one in an ordinary kernel. A paired kernel is faster still, but
+    /// matching it would cost two thirds of the thread's throughput, and leave no room for a second urgent chain.
+    /// </summary>
+    public int NarrowLanes { get; } = CountNarrowLanes(plan);
 
     /// <summary>Throughput with all lanes busy, as calibrated at startup.</summary>
     public double FullIterationsPerSecond => Lanes / plan.SecondsPerStep(Lanes);
@@ -66,6 +68,19 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
 
     /// <summary>The expected duration of <see cref="Advance"/>, based on the startup calibration.</summary>
     public double ExpectedSeconds(int active, ulong steps) => steps * plan.SecondsPerStep(active);
+
+    /// <summary>The expected duration of chains that start together. The others speed up as the short ones end.</summary>
+    /// <param name="lengths">The steps of each chain, for at most <see cref="Lanes"/> chains.</param>
+    public double ExpectedSeconds(IEnumerable<ulong> lengths) => lengths.OrderDescending()
+        .Select((steps, longer) => ExpectedSeconds(longer + 1, steps) - ExpectedSeconds(longer, steps))
+        .Sum();
+
+    private static int CountNarrowLanes(LanePlan<LaneKernel> plan)
+    {
+        double alone = plan.Kernels.Where(kernel => !kernel.IsPaired).Min(kernel => (double?)kernel.SecondsPerStep)
+            ?? plan.SecondsPerStep(1);
+        return Enumerable.Range(1, plan.Lanes).Last(chains => plan.SecondsPerStep(chains) <= MaxNarrowSlowdown * alone);
+    }
 
     private Span<ulong> Lane(int lane) => _chains.AsSpan(lane * StateWords, StateWords);
 }

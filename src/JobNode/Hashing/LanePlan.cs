@@ -16,6 +16,7 @@ internal sealed class LanePlan<T>
 
     public LanePlan(IReadOnlyList<T> kernels)
     {
+        Kernels = kernels;
         Lanes = kernels.Max(kernel => kernel.Lanes);
         _first = new T[Lanes + 1];
         _seconds = new double[Lanes + 1];
@@ -35,6 +36,8 @@ internal sealed class LanePlan<T>
     }
 
     public HashFunction Function => _first[1].Function;
+
+    public IReadOnlyList<T> Kernels { get; }
 
     public int Lanes { get; }
 

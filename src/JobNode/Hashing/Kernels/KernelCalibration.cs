@@ -24,7 +24,7 @@ internal static class KernelCalibration
     /// In units of work, 10 to 80 µs: long compared with the call overhead, and short compared with a scheduler time slice.
     /// </summary>
     private const int WorkPerSample = 512;
-    private const int MaxSteps = 192;
+    private const int MaxSteps = 160;
 
     /// <summary>About 10 µs. Every command that hashes anything waits for these samples.</summary>
     private const int StreamSteps = 32;

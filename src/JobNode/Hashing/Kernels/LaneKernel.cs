@@ -24,6 +24,9 @@ internal sealed unsafe class LaneKernel(HashFunction function, int lanes, int ve
     public LaneKernel(HashFunction function, int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, ulong, void> code)
         : this(function, lanes, vectorLanes, (nint)code) => code(null, null, null, 0);
 
+    /// <summary>Whether the kernel spends a vector on one chain, to compute both halves of a round at once.</summary>
+    public bool IsPaired { get; init; }
+
     /// <summary>
     /// Advances up to <see cref="Kernel.Lanes"/> chains of eight words each, on the idle thread if one is given.
     /// </summary>

@@ -28,12 +28,14 @@ internal static unsafe class Sha256Paths
         }
         : X86Sha256.FindPath(_warnings);
 
+    private static readonly KernelPath? _paired = X86OneLane.FindPaired(HashFunction.Sha256, _warnings);
+
     /// <summary>The candidates for <see cref="HashFunction.Stream"/>.</summary>
     public static IReadOnlyList<MessageKernel> Streams { get; } =
     [
         _scalar.MessageKernels[0],
-        .. X86Streams.FindAvx2Sha256(_warnings),
-        .. X86Streams.FindAvx512(HashFunction.Sha256, _warnings),
+        .. X86OneLane.FindAvx2Sha256(_warnings),
+        .. _paired?.MessageKernels ?? [],
         .. _dedicated?.MessageKernels.Take(1) ?? [],
     ];
 
@@ -61,9 +63,12 @@ internal static unsafe class Sha256Paths
         {
             paths.Add(new(
                 "avx512",
-                Chains(8, 8, &Avx512Sha256Kernels.Advance8),
-                Chains(16, 16, &Avx512Sha256Kernels.Advance16),
-                Chains(32, 16, &Avx512Sha256Kernels.Advance32))
+                [
+                    .. _paired?.Kernels ?? [],
+                    Chains(8, 8, &Avx512Sha256Kernels.Advance8),
+                    Chains(16, 16, &Avx512Sha256Kernels.Advance16),
+                    Chains(32, 16, &Avx512Sha256Kernels.Advance32),
+                ])
             {
                 MessageKernels =
                 [
@@ -94,7 +99,7 @@ internal static unsafe class Sha256Paths
     {
         LaneKernel Advance(int lanes) => new(HashFunction.Sha256, lanes, Math.Min(lanes, 16), export($"sha256_advance{lanes}"));
         MessageKernel Absorb(int lanes) => new(HashFunction.Sha256, lanes, Math.Min(lanes, 16), export($"sha256_absorb{lanes}"));
-        return new("avx512", Advance(8), Advance(16), Advance(32))
+        return new("avx512", [.. _paired?.Kernels ?? [], Advance(8), Advance(16), Advance(32)])
         {
             MessageKernels = [Absorb(8), Absorb(16), Absorb(32)],
             Roofline = new(HashFunction.Sha256, 16, 16, export("sha256_limit")),

@@ -21,11 +21,13 @@ internal static unsafe class Sha512Paths
         ? [Messages(1, 1, &StreamKernels.Absorb1), Messages(1, 1, &LeanStreamKernels.Absorb1)]
         : [Messages(1, 1, &ArmMessageKernels.Absorb1)];
 
+    private static readonly KernelPath? _paired = X86OneLane.FindPaired(HashFunction.Sha512, _warnings);
+
     /// <summary>The candidates for <see cref="HashFunction.Stream"/>.</summary>
     public static IReadOnlyList<MessageKernel> Streams { get; } =
     [
         .. _scalarStreams,
-        .. X86Streams.FindAvx512(HashFunction.Sha512, _warnings),
+        .. _paired?.MessageKernels ?? [],
         .. ArmSha512.FindPath()?.MessageKernels.Take(1) ?? [],
     ];
 
@@ -57,10 +59,13 @@ internal static unsafe class Sha512Paths
         {
             paths.Add(new KernelPath(
                 "avx512",
-                Chains(4, 4, &Avx512Kernels.Advance4),
-                Chains(8, 8, &Avx512Kernels.Advance8),
-                Chains(16, 8, &Avx512Kernels.Advance16),
-                Chains(17, 8, &Avx512Kernels.Advance17))
+                [
+                    .. _paired?.Kernels ?? [],
+                    Chains(4, 4, &Avx512Kernels.Advance4),
+                    Chains(8, 8, &Avx512Kernels.Advance8),
+                    Chains(16, 8, &Avx512Kernels.Advance16),
+                    Chains(17, 8, &Avx512Kernels.Advance17),
+                ])
             {
                 MessageKernels =
                 [
@@ -110,7 +115,7 @@ internal static unsafe class Sha512Paths
     {
         LaneKernel Advance(int lanes) => new(HashFunction.Sha512, lanes, Math.Min(lanes, 8), export($"advance{lanes}"));
         MessageKernel Absorb(int lanes) => new(HashFunction.Sha512, lanes, Math.Min(lanes, 8), export($"absorb{lanes}"));
-        return new("avx512", Advance(4), Advance(8), Advance(16), Advance(17))
+        return new("avx512", [.. _paired?.Kernels ?? [], Advance(4), Advance(8), Advance(16), Advance(17)])
         {
             MessageKernels = [Absorb(4), Absorb(8), Absorb(16)],
             Roofline = new(HashFunction.Sha512, 8, 8, export("limit")),

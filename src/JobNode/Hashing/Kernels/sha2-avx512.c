@@ -1,4 +1,4 @@
-// SHA-256 and SHA-512 of a single message, using AVX-512 on 128-bit and 256-bit registers. Called from X86Streams.cs and
+// SHA-256 and SHA-512 of one message or one chain, using AVX-512 on 128-bit and 256-bit registers. Called from X86OneLane.cs and
 // compiled by C.targets, for x64 only. It is in C so that a short command need not load the library of the other AVX-512 kernels.
 //
 // A round of SHA-2 has two halves of the same shape. With e[t] and a[t] for the working variables before round t:
@@ -33,6 +33,16 @@ enum { E = 1, A = 2 };
 
 // The truth tables for ternary logic. CHOOSE selects by its second operand.
 enum { XOR = 0x96, CHOOSE = 0xb8, MAJORITY = 0xe8 };
+
+// The words of the hash value in x[0] to x[3]: (e, c), (h, b), (g, a) and (f, d). The a and b wait where steps 0 and 1 would have
+// put them.
+static const int words[4][2] = {{4, 2}, {7, 1}, {6, 0}, {5, 3}};
+
+// The initial hash value of SHA-512. That of SHA-256 is the upper half of each word (FIPS 180-4, section 5.3).
+static const uint64_t initial[8] = {
+    0x6a09e667f3bcc908, 0xbb67ae8584caa73b, 0x3c6ef372fe94f82b, 0xa54ff53a5f1d36f1,
+    0x510e527fade682d1, 0x9b05688c2b3e6c1f, 0x1f83d9abfb41bd6b, 0x5be0cd19137e2179,
+};
 
 // Hides a mask's value. Knowing it, clang would replace each masked instruction with two, and lose a fifth of the speed.
 INLINE __mmask8 opaque(__mmask8 mask)
@@ -128,8 +138,6 @@ INLINE void compress(pair *hash, char *sums, row *w, const char *constants, int 
 // Absorbs two blocks at a time. The schedules of both are computed during the rounds of the first.
 INLINE void absorb(char *state, char *sums, const char *constants, const char *message, uint64_t blocks, int wide)
 {
-    // x[0] to x[3] are (e, c), (h, b), (g, a) and (f, d): the a and b wait where steps 0 and 1 would have put them.
-    static const int words[4][2] = {{4, 2}, {7, 1}, {6, 0}, {5, 3}};
     pair hash[4] = {0};
     UNROLLED
     for (int i = 0; i < 4; i++)
@@ -160,6 +168,74 @@ INLINE void absorb(char *state, char *sums, const char *constants, const char *m
             __builtin_memcpy(state + words[i][lane] * WORD_BYTES, (char *)&hash[i] + lane * WORD_BYTES, WORD_BYTES);
 }
 
+// Replaces a digest with its hash. The digest is the first half of the only block, and the padding is the second.
+INLINE void iterate(__m128i *digest, char *sums, const char *constants, int wide)
+{
+    row w[8];
+    int rows = 16 / ROW_WORDS;
+    UNROLLED
+    for (int i = 0; i < rows; i++)
+        w[i] = i < rows / 2 ? _mm256_zextsi128_si256(digest[i]) : _mm256_setzero_si256();
+    w[rows / 2] = _mm256_set_epi64x(0, 0, 0, 1ull << (8 * WORD_BYTES - 1));
+    w[rows - 1] = wide ? _mm256_set_epi64x(0, 0, 512, 0) : _mm256_set_epi32(0, 0, 0, 0, 256, 0, 0, 0);
+    UNROLLED
+    for (int i = 0; i < rows; i++)
+        store_sums(sums, constants, w, i, wide);
+
+    // Makes the rounds load the sums. Extracting them from registers would occupy the vector units.
+    __asm__("" : "+r"(sums), "+r"(constants) : : "memory");
+
+    pair hash[4];
+    UNROLLED
+    for (int i = 0; i < 4; i++) {
+        uint64_t e = initial[words[i][0]], a = initial[words[i][1]];
+        hash[i] = wide ? _mm_set_epi64x(a, e) : _mm_set_epi32(0, 0, a >> 32, e >> 32);
+    }
+
+    compress(hash, sums, w, constants, wide);
+    if (wide) {
+        digest[0] = _mm_unpackhi_epi64(hash[2], hash[1]);
+        digest[1] = _mm_unpackhi_epi64(hash[0], hash[3]);
+        digest[2] = _mm_unpacklo_epi64(hash[0], hash[3]);
+        digest[3] = _mm_unpacklo_epi64(hash[2], hash[1]);
+        return;
+    }
+
+    __m128i ghab = _mm_unpacklo_epi32(hash[2], hash[1]), efcd = _mm_unpacklo_epi32(hash[0], hash[3]);
+    digest[0] = _mm_unpackhi_epi64(ghab, efcd);
+    digest[1] = _mm_unpacklo_epi64(efcd, ghab);
+}
+
+// Advances a chain, whose digest stays in registers.
+INLINE void advance(__m128i *state, char *sums, const char *constants, uint64_t steps, int wide)
+{
+    // Skylake loses a quarter of the speed while a 512-bit register is in use, even one that the caller has left behind.
+    _mm256_zeroupper();
+
+    __m128i digest[4];
+    int parts = 8 / ROW_WORDS;
+    UNROLLED
+    for (int i = 0; i < parts; i++)
+        digest[i] = _mm_loadu_si128(state + i);
+
+    for (; steps > 0; steps--)
+        iterate(digest, sums, constants, wide);
+
+    UNROLLED
+    for (int i = 0; i < parts; i++)
+        _mm_storeu_si128(state + i, digest[i]);
+}
+
+static void advance256(__m128i *state, char *scratch, const char *constants, uint64_t steps)
+{
+    advance(state, scratch, constants, steps, 0);
+}
+
+static void advance512(__m128i *state, char *scratch, const char *constants, uint64_t steps)
+{
+    advance(state, scratch, constants, steps, 1);
+}
+
 static void absorb256(char *state, char *scratch, const char *constants, const char *const *messages, uint64_t blocks)
 {
     absorb(state, scratch, constants, messages[0], blocks, 0);
@@ -171,7 +247,9 @@ static void absorb512(char *state, char *scratch, const char *constants, const c
 }
 
 // Returns the kernel for a word size. flat.ld puts this section first.
-__attribute__((section(".text.entry"))) void *jobnode_avx512_kernel(int word_bytes)
+__attribute__((section(".text.entry"))) void *jobnode_avx512_kernel(int is_for_messages, int word_bytes)
 {
-    return word_bytes == 8 ? absorb512 : absorb256;
+    if (is_for_messages)
+        return word_bytes == 8 ? absorb512 : absorb256;
+    return word_bytes == 8 ? advance512 : advance256;
 }
