@@ -63,9 +63,13 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
     }
 
     /// <summary>The time for what is left of these pieces, by the calibration at startup.</summary>
-    public double EstimateSeconds(ChainPiece[] pieces) => pieces.Length == 0 ? 0 : Math.Max(
-        pieces.Sum(piece => (double)piece.Left) / FullIterationsPerSecond,
-        pieces.Max(piece => piece.Left) / ChainIterationsPerSecond);
+    public double EstimateSeconds(ChainPiece[] pieces)
+    {
+        IEnumerable<ulong> ofBusiestThread = pieces.Select(piece => piece.Left).OrderDescending().Take(TotalLanes)
+            .Where((_, index) => index % Environment.ProcessorCount == 0);
+        return Math.Max(
+            pieces.Sum(piece => (double)piece.Left) / FullIterationsPerSecond, _threadLanes.ExpectedSeconds(ofBusiestThread));
+    }
 
     /// <summary>
     /// Updates a progress bar measured in iterations. Spectre's own ETA is capped at 99 hours and would count resumed progress as
