@@ -114,6 +114,29 @@ public sealed class UrgencyTests
         Assert.InRange(EndOf(31) / waiting, 0.95, 1.05);
     }
 
+    [Theory]
+    [InlineData(1, 1, Long, 3e6)]
+    [InlineData(1, 20, 100, 3e6)]
+    [InlineData(1, 3, Long, 2e6)]
+    [InlineData(1, 20, 50_000, 2e6)]
+    [InlineData(2, 20, 100, 2e6)]
+    public void An_urgent_job_is_estimated_as_a_lone_chain_unless_it_shares_its_thread(
+        int urgent, int others, ulong iterations, double rate)
+    {
+        _runner.Member = new Member(_runner.Member) { ChainRate = 3e6, LaneShares = { [0] = 0.3f } };
+        for (int job = 0; job < urgent + others; job++)
+        {
+            Enqueue(job < urgent ? Long : iterations, priority: job < urgent ? 9u : 0);
+        }
+
+        Tick();
+        _dispatcher.Advance(
+            _runner, [.. _runner.Urgent.Select(job => new ChainState(job.ToMessage(job.Id)) { Done = 2 })], isFinal: false);
+
+        StartedJob first = DispatcherSnapshot.Of(_dispatcher).LongJobs[new JobId(UInt128.One)];
+        Assert.Equal(Long / rate, first.UrgentSeconds!.Value, tolerance: 0.1);
+    }
+
     private void Enqueue(ulong iterations, uint priority = 0, uint client = 0, bool isGlobal = false)
     {
         var job = new Job

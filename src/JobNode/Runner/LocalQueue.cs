@@ -17,9 +17,6 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     /// <summary>The thread that is narrowed while there are <see cref="UrgentChains"/>.</summary>
     private const int NarrowThread = 0;
 
-    /// <summary>Each chain that ends interrupts its thread, so a shorter one would slow the urgent chains beside it.</summary>
-    private const ulong MinIterationsBesideUrgent = 10_000;
-
     private readonly UrgentChains _urgent = new();
 
     /// <summary>The waiting chains that are not urgent, by <see cref="HashFunction.Index"/>.</summary>
@@ -308,7 +305,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             Release(lanes, waiting.Count - free, SchedulingPolicy.LaneSlice);
         }
 
-        ulong minLeft = isNarrow ? MinIterationsBesideUrgent : 0;
+        ulong minLeft = isNarrow ? SchedulingPolicy.MinIterationsBesideUrgent : 0;
         while (lanes.Free > 0 && lanes.Active < share && waiting.Dequeue(minLeft) is { } chain)
         {
             _waitingCount--;

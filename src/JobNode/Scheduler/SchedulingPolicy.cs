@@ -63,6 +63,9 @@ internal static class SchedulingPolicy
     /// <summary>Bounds the total uncheckpointed work of preempted jobs, in seconds of the whole cluster's throughput.</summary>
     public const double PreemptedCheckpointSeconds = 1;
 
+    /// <summary>Each chain that ends interrupts its thread, so a shorter one would slow the urgent chains beside it.</summary>
+    public const ulong MinIterationsBesideUrgent = 10_000;
+
     /// <summary>The minimum speedup for which a running job is migrated.</summary>
     public const double MigrationSpeedup = 1.25;
 

@@ -42,7 +42,7 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
             if (narrowings.TryGetValue(runner, out Narrowing? narrowing) && narrowing.Function == job.Function)
             {
                 bool isUrgent = runner.Urgent.Contains(job);
-                rate = isUrgent ? lanes.Speed.UrgentRate : narrowing.MeanRateOf(job.Left, lanes.Lookahead.Started);
+                rate = isUrgent ? narrowing.UrgentRate : narrowing.MeanRateOf(job.Left, lanes.Lookahead.Started);
                 described = described with { UrgentSeconds = isUrgent ? job.Left / rate : null };
             }
 

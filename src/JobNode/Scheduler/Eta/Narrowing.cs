@@ -7,8 +7,9 @@ namespace JobNode.Scheduler.Eta;
 /// <param name="Function">The function of the urgent jobs.</param>
 /// <param name="Speed">The node's speed for it.</param>
 /// <param name="Jobs">The number of urgent jobs.</param>
+/// <param name="UrgentRate">The iterations per second of each.</param>
 /// <param name="Seconds">The time until the last of them ends.</param>
-internal sealed record Narrowing(HashFunction Function, NodeSpeed Speed, int Jobs, double Seconds)
+internal sealed record Narrowing(HashFunction Function, NodeSpeed Speed, int Jobs, double UrgentRate, double Seconds)
 {
     /// <summary>The iterations per second that the other jobs lose if all lanes are busy.</summary>
     public double LostRate { get; } = Speed.Lanes <= Jobs
@@ -19,8 +20,14 @@ internal sealed record Narrowing(HashFunction Function, NodeSpeed Speed, int Job
     public static Narrowing Of(RunnerState runner)
     {
         HashFunction function = runner.Urgent[0].Function;
-        NodeSpeed speed = runner.LanesOf(function).Speed;
-        return new Narrowing(function, speed, runner.Urgent.Count, runner.Urgent.Max(job => job.Left) / speed.UrgentRate);
+        RunnerLanes lanes = runner.LanesOf(function);
+        NodeSpeed speed = lanes.Speed;
+
+        // An urgent job is faster if too few others can fill its thread.
+        int chains = lanes.Lookahead.Started
+            + lanes.ShortJobs.Count(job => job.Left >= SchedulingPolicy.MinIterationsBesideUrgent);
+        double rate = Math.Max(speed.UrgentRate, speed.ChainRateOf(Math.Max(chains, runner.Urgent.Count * (int)speed.Threads)));
+        return new Narrowing(function, speed, runner.Urgent.Count, rate, runner.Urgent.Max(job => job.Left) / rate);
     }
 
     /// <summary>The mean speed of a job that is not urgent, over the iterations that it has left.</summary>

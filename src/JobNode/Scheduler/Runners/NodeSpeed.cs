@@ -13,7 +13,7 @@ namespace JobNode.Scheduler.Runners;
 internal readonly record struct NodeSpeed(
     uint Threads, uint Lanes, double FullRate, double ChainRate, IReadOnlyList<float> LaneShares, uint NarrowLanes)
 {
-    /// <summary>Iterations per second of an urgent chain.</summary>
+    /// <summary>Iterations per second of an urgent chain, with all narrow lanes busy.</summary>
     public double UrgentRate => ChainRateOf((int)(Threads * NarrowLanes));
 
     /// <summary>The prefetch window for short jobs, in iterations.</summary>
