@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using JobNode.Hashing.Kernels;
@@ -21,14 +20,8 @@ internal sealed unsafe partial class IdleThread : IDisposable
 {
     private const string Library = "jobnode-idle-thread";
 
-    /// <summary>Work this short has no noticeable effect on the latency of other threads.</summary>
-    private static readonly TimeSpan MaxInlineDuration = TimeSpan.FromMilliseconds(0.4);
-
-    /// <summary>Handing work over takes about this long, at normal priority.</summary>
-    private static readonly TimeSpan HandoverDuration = TimeSpan.FromMicroseconds(15);
-
     private readonly nint _thread;
-    private long _endedAt;
+    private readonly InlineBudget _inline = new(TimeProvider.System);
 
     /// <summary>Starts the thread, which inherits the caller's CPU affinity.</summary>
     public IdleThread()
@@ -54,26 +47,17 @@ internal sealed unsafe partial class IdleThread : IDisposable
     /// </summary>
     public int Error { get; }
 
-    /// <summary>
-    /// Whether the work is too short to justify two context switches. Unless it is even shorter than they are, the caller must
-    /// also have been idle for as long, which caps inline hashing at a 50% duty cycle with thousands of short jobs in a row.
-    /// </summary>
-    public static bool ShouldRunInline(TimeSpan expected, TimeSpan idleTime) =>
-        expected <= HandoverDuration || (expected <= MaxInlineDuration && expected <= idleTime);
-
     /// <summary>Runs a kernel, inline if its expected duration is short, and blocks until it returns.</summary>
     public void Run(KernelCall call, TimeSpan expected)
     {
-        if (_thread == 0 || ShouldRunInline(expected, Stopwatch.GetElapsedTime(_endedAt)))
+        if (_thread == 0)
         {
             call.Run();
         }
-        else
+        else if (!_inline.TryRun(call, expected))
         {
             Run(_thread, &call);
         }
-
-        _endedAt = Stopwatch.GetTimestamp();
     }
 
     public void Dispose()
