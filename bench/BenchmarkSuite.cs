@@ -106,6 +106,7 @@ internal static class BenchmarkSuite
 
     private static async Task<string> MeasureKernelsAsync(BenchRun run) => $"""
         The output of `jobnode bench hash`: medians of short, interleaved rounds on one thread.
+        OpenSSL's version is {PeerVersions.OfOpenSsl()}.
 
         ```
         {await Machine.RunAsync(run.Binary, "bench", "hash")}

@@ -6,6 +6,7 @@ using BenchmarkDotNet.Loggers;
 using BenchmarkDotNet.Reports;
 using BenchmarkDotNet.Running;
 using BenchmarkDotNet.Toolchains.InProcess.Emit;
+using JobNode.Bench.Peers;
 using Perfolizer.Horology;
 
 namespace JobNode.Bench.Micro;
@@ -36,6 +37,8 @@ internal static class MicroBenchmarks
         The time per hash of a chain. `HashDataLoop` is the baseline: a loop over `SHA512.HashData` or `SHA256.HashData` that
         allocates nothing. `LoneChain` is a single job. `FullKernel` has a chain in every lane of one kernel, such as the four of
         `x4`, and its time is divided among them. `Ratio` compares each row with the baseline of its function.
+        The baselines are those of .NET {Environment.Version}.
+        On Linux, it calls OpenSSL, whose version is {PeerVersions.OfOpenSsl()}.
 
         {Measure<ChainBenchmark>(run)}
 

@@ -70,7 +70,9 @@ internal static class EndToEndJobs
 
             - jobnode: default settings, so every job is fsynced before it is acknowledged. With three nodes, uploads go to the
               leader.
-            - {Flask}: `bench/Peers/flask_server.py` under gunicorn, with one hashlib thread per core. It keeps jobs in memory and
+            - {Flask}: version {await PeerVersions.OfPythonPackageAsync("flask")},
+              under gunicorn {await PeerVersions.OfPythonPackageAsync("gunicorn")} on Python {await PeerVersions.OfPythonAsync()}.
+              `bench/Peers/flask_server.py` has one hashlib thread per core. It keeps jobs in memory and
               does not replicate, so the figures of its single server appear in both groups of rows.
             """;
     }

@@ -93,8 +93,9 @@ internal static class FolderRace
 
             - jobnode: default settings, so every job and result is fsynced. Its output must equal the script's.
               A relay adds the 20 ms to every round trip.
-            - {Script}: `bench/Peers/folder_script.py`, with a process per core.
-            - {Sha512Sum}: `find | xargs -P`, with a process per core. It computes only the first iteration, and cannot iterate.
+            - {Script}: `bench/Peers/folder_script.py` on Python {await PeerVersions.OfPythonAsync()}, with a process per core.
+            - {Sha512Sum}: version {await PeerVersions.OfProgramAsync("sha512sum")} under `find | xargs -P`,
+              with a process per core. It computes only the first iteration, and cannot iterate.
             """;
     }
 

@@ -22,12 +22,12 @@ internal sealed class JobLengths(BenchRun run)
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(25);
     private static readonly TimeSpan MaxDuration = TimeSpan.FromMinutes(2);
 
-    public Task<string> RunAsync() => run.MeasureAsync(
+    public async Task<string> RunAsync() => await run.MeasureAsync(
         $"""
         One client sends up to {MaxJobs:N0} equal jobs to the leader, {JobsPerRequest:N0} per `POST /jobs`, and waits until all
         are completed. A job's ideal time is that of a job of {Lengths[0]} iterations, which skips the scheduler, plus its hashing
         at the speed of the longest jobs. Three nodes share the same cores. The script is `bench/Peers/chains_script.py`, with a
-        process per core. It stores nothing, and its start is not timed.
+        process per core, on Python {await PeerVersions.OfPythonAsync()}. It stores nothing, and its start is not timed.
         """,
         run.ComparesBuilds ? [.. run.Binaries.Keys] : [.. run.Binaries.Keys, Script],
         (target, directory, emit) => target == Script ? MeasureScriptAsync(emit) : MeasureBuildAsync(target, directory, emit));

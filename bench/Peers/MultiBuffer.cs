@@ -69,8 +69,9 @@ internal static class MultiBuffer
                 """);
         return experiment.ToMarkdown() + $"""
 
-            - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy.
-            - {OpenSsl}: from the same command, one message at a time. Its multi-buffer code is not public API.
+            - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy. For one chain, its row `chain`.
+            - {OpenSsl}: version {PeerVersions.OfOpenSsl()}, from the same command, one message at a time.
+              Its multi-buffer code is not public API.
             - {libraryNote}
             """;
     }

@@ -17,14 +17,8 @@ internal sealed class NatsQueue(NatsConnection[] connections) : IQueue
 
     private readonly NatsJSContext[] _streams = [.. connections.Select(connection => new NatsJSContext(connection))];
 
-    public static async Task<bool> CanSyncAsync() => await ReadVersionAsync() >= MinSyncVersion;
-
-    /// <summary>Parses output such as "nats-server: v2.10.27".</summary>
-    public static async Task<Version> ReadVersionAsync() =>
-        Version.Parse((await Machine.RunAsync("nats-server", "--version")).Split('v')[^1].Split('-')[0]);
-
     /// <param name="directory">Where the servers store their data.</param>
-    /// <param name="isSynced">Whether to fsync every write (see <see cref="CanSyncAsync"/>).</param>
+    /// <param name="isSynced">Whether to fsync every write (see <see cref="MinSyncVersion"/>).</param>
     public static async Task<IQueue> StartAsync(string directory, bool isSynced)
     {
         int[] ports = FreePorts.Take(6);

@@ -12,7 +12,10 @@ internal static class PeerComparison
 
     public static async Task<string> RunAsync(BenchRun run)
     {
-        bool canSync = await NatsQueue.CanSyncAsync();
+        string nats = await PeerVersions.OfProgramAsync("nats-server");
+        string etcd = await PeerVersions.OfProgramAsync("etcd");
+        string redis = await PeerVersions.OfProgramAsync("redis-server");
+        bool canSync = Version.Parse(nats) >= NatsQueue.MinSyncVersion;
         (string Name, string Description, Func<string, Task<IQueue>>? Start)[] queues =
         [
             (
@@ -24,11 +27,11 @@ internal static class PeerComparison
                 : (SyncedNats, $"**not measured**, because it needs nats-server {NatsQueue.MinSyncVersion} or later", null),
             (
                 "NATS (default)",
-                $"version {await NatsQueue.ReadVersionAsync()}, {NatsQueue.Description}",
+                $"version {nats}, {NatsQueue.Description}",
                 runDir => NatsQueue.StartAsync(runDir, isSynced: false)),
-            ("RabbitMQ", RabbitQueue.Description, RabbitQueue.StartAsync),
-            ("etcd", EtcdQueue.Description, EtcdQueue.StartAsync),
-            ("Redis", RedisQueue.Description, RedisQueue.StartAsync),
+            ("RabbitMQ", $"version {RabbitQueue.ReadVersion()}, {RabbitQueue.Description}", RabbitQueue.StartAsync),
+            ("etcd", $"version {etcd}, {EtcdQueue.Description}", EtcdQueue.StartAsync),
+            ("Redis", $"version {redis}, {RedisQueue.Description}", RedisQueue.StartAsync),
         ];
         string method = $"""
             Each client sends a {IQueue.Message.Length}-byte message and waits for the acknowledgment before sending the next.
