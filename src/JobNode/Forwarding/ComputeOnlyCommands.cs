@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using Google.Protobuf;
+using Google.Protobuf.Collections;
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
@@ -88,7 +89,7 @@ internal static class ComputeOnlyCommands
         && IsClient(job.ClientName);
 
     /// <summary>A client may name the ID zero, which is sent as no bytes.</summary>
-    private static bool AreJobs(IReadOnlyList<ByteString> ids) =>
+    private static bool AreJobs(RepeatedField<ByteString> ids) =>
         ids.Count is >= 1 and <= Limits.MaxJobsPerCommand && ids.All(IsKeyOrEmpty);
 
     private static bool IsKey(ByteString key) => key.Length == KeyBytes && key.ToUInt128() != UInt128.Zero;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using Google.Protobuf.Collections;
 using Grpc.Core;
 using JobNode.Jobs;
 using JobNode.Protocol;
@@ -90,7 +91,7 @@ internal sealed class ComputeOnlyHeartbeats(IAsyncStreamReader<FromRunner> strea
         }
     }
 
-    private static void LimitShares(IList<float> shares, uint threads)
+    private static void LimitShares(RepeatedField<float> shares, uint threads)
     {
         if (threads == 0)
         {
