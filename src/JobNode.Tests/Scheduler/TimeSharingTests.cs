@@ -23,7 +23,8 @@ public sealed class TimeSharingTests
             .. Enumerable.Range(4, 4).Select(id => Estimate(id, HashKind.Sha256, priority: 0, seconds: 30)),
         ];
         var runner = new RunnerState(new Member { Id = "a", Threads = 4, Lanes = 32, FullRate = 40e6, ChainRate = 2e6 });
-        var narrowing = new Narrowing(HashFunction.Sha512, runner.LanesOf(HashFunction.Sha512).Speed, Jobs: 3, Seconds: 1000);
+        NodeSpeed speed = runner.LanesOf(HashFunction.Sha512).Speed;
+        var narrowing = new Narrowing(HashFunction.Sha512, speed, Jobs: 3, speed.UrgentRate, Seconds: 1000);
 
         TimeSharing.Apply(groups, threads: 4, areUrgent ? [narrowing] : []);
 
