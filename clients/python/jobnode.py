@@ -36,6 +36,7 @@ import queue
 import random
 import re
 import selectors
+import signal
 import socket
 import ssl
 import stat
@@ -3047,7 +3048,8 @@ def _run_handlers(
                 delay = _MIN_LEASE_SECONDS
                 raise
             except Exception as error:
-                has_failed = not consumer.is_stopping
+                # Ctrl-C can end a handler's child process before the main thread has noticed it.
+                has_failed = not consumer.is_stopping and getattr(error, "returncode", None) != -signal.SIGINT
                 if on_failure:
                     _require_finished(_await_futures(on_failure(result, error)))
                 else:

@@ -93,10 +93,12 @@ public sealed class ClientHandlerTests
         Assert.All(rest, result => Assert.Equal(result.Id == "5" ? 2 : 1, result.Deliveries));
     }
 
-    /// <summary>Each program stops in three ways, and then has a handler fail.</summary>
+    /// <summary>Each program is interrupted in four ways, and then has a handler fail.</summary>
     [Theory]
     [InlineData(Python, """
-        import contextlib, signal, threading
+        import contextlib, signal, subprocess, threading
+        def run_child(result): raise subprocess.CalledProcessError(-signal.SIGINT, "child")
+        with contextlib.suppress(SystemExit): cluster.process(run_child, on_failure=lambda *_: sys.exit())
         stop = threading.Event()
         with contextlib.suppress(KeyboardInterrupt): cluster.process(lambda result: signal.default_int_handler(2, None))
         cluster.process(lambda result: stop.set() or 1 / 0, stop=stop)
@@ -109,12 +111,14 @@ public sealed class ClientHandlerTests
           await cluster.process(() => { stop.abort(); throw error ?? stop.signal.reason; }, { signal: stop.signal });
         }
         for await (const result of cluster.results(2)) break;
-        const stop = new AbortController();
-        await cluster.process(() => Promise.reject(new Error()), { onFailure: () => stop.abort(), signal: stop.signal });
+        for (const error of [Object.assign(new Error("child"), { signal: "SIGINT" }), new Error()]) {
+          const stop = new AbortController();
+          await cluster.process(() => Promise.reject(error), { onFailure: () => stop.abort(), signal: stop.signal });
+        }
         """)]
     public async Task Only_a_failure_before_a_stop_asks_for_a_retry_ahead_of_the_backlog(string program, string code)
     {
-        var results = new FakeResults(4);
+        var results = new FakeResults(5);
         List<string> preferences = [];
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
@@ -128,7 +132,7 @@ public sealed class ClientHandlerTests
 
         await RunAsync(program, node.Address, code);
 
-        Assert.Equal(["", "", "", "first-retry-ahead"], preferences);
+        Assert.Equal(["", "", "", "", "first-retry-ahead"], preferences);
     }
 
     /// <summary>The node holds each long poll for as long as the client does. It stops the program through a file.</summary>
