@@ -488,12 +488,17 @@ def _tls_context(ca: str | None, checks_name: bool) -> ssl.SSLContext:
 
 def _find_proxy(url: urllib.parse.SplitResult) -> re.Match[str] | None:
     """None if no proxy is configured for the address, or if that is private and thus out of a corporate proxy's reach."""
+    host = urllib.parse.unquote(url.hostname or "")
+    # This comes first, since asking macOS for its proxies can crash a forked process.
+    with contextlib.suppress(ValueError):
+        if not ipaddress.ip_address(host).is_global:
+            return None
     proxy = urllib.request.getproxies().get(url.scheme)
     if not proxy:
         return None
     # Perhaps only the proxy can resolve the name.
     with contextlib.suppress(OSError):
-        if not ipaddress.ip_address(socket.getaddrinfo(urllib.parse.unquote(url.hostname or ""), None)[0][4][0]).is_global:
+        if not ipaddress.ip_address(socket.getaddrinfo(host, None)[0][4][0]).is_global:
             return None
     return None if urllib.request.proxy_bypass(url.netloc) else _PROXY.match(proxy)
 
@@ -1732,6 +1737,9 @@ class _Http:
             with abort.watching(connection.sock) if abort else contextlib.nullcontext():
                 head = connection.send(method, url, headers, body)
                 response = _Response(head)
+            # Some proxies close an idle connection with this status, which may have crossed the request.
+            if reused and response.status == 408:
+                raise _StaleConnection
         except BaseException as error:
             connection.close()
             if reused and not head and _is_disconnect(error):

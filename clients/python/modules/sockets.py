@@ -155,11 +155,16 @@ def _tls_context(ca: str | None, checks_name: bool) -> ssl.SSLContext:
 
 def _find_proxy(url: urllib.parse.SplitResult) -> re.Match[str] | None:
     """None if no proxy is configured for the address, or if that is private and thus out of a corporate proxy's reach."""
+    host = urllib.parse.unquote(url.hostname or "")
+    # This comes first, since asking macOS for its proxies can crash a forked process.
+    with contextlib.suppress(ValueError):
+        if not ipaddress.ip_address(host).is_global:
+            return None
     proxy = urllib.request.getproxies().get(url.scheme)
     if not proxy:
         return None
     # Perhaps only the proxy can resolve the name.
     with contextlib.suppress(OSError):
-        if not ipaddress.ip_address(socket.getaddrinfo(urllib.parse.unquote(url.hostname or ""), None)[0][4][0]).is_global:
+        if not ipaddress.ip_address(socket.getaddrinfo(host, None)[0][4][0]).is_global:
             return None
     return None if urllib.request.proxy_bypass(url.netloc) else _PROXY.match(proxy)

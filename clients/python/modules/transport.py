@@ -140,6 +140,9 @@ class _Http:
             with abort.watching(connection.sock) if abort else contextlib.nullcontext():
                 head = connection.send(method, url, headers, body)
                 response = _Response(head)
+            # Some proxies close an idle connection with this status, which may have crossed the request.
+            if reused and response.status == 408:
+                raise _StaleConnection
         except BaseException as error:
             connection.close()
             if reused and not head and _is_disconnect(error):

@@ -85,6 +85,19 @@ public sealed class PythonPoolTests : IDisposable
         """);
 
     [Fact]
+    public Task An_idle_timeout_that_crosses_a_request_is_no_error() => ExpectAsync("2", """
+        faults.append(lambda handler: handler.wfile.write(b"HTTP/1.1 408 Timeout\r\nContent-Length: 0\r\n\r\n") and "drop")
+        print(call())
+        """);
+
+    [Fact]
+    public Task The_system_is_not_asked_for_the_proxy_of_a_private_address() => ExpectAsync("1", """
+        import urllib.request
+        del urllib.request.getproxies
+        print(call())
+        """);
+
+    [Fact]
     public Task A_request_that_meets_an_older_node_is_repeated_on_none_of_the_idle_connections() => ExpectAsync("4 3", """
         together = threading.Barrier(3)
         faults += [lambda handler: together.wait()] * 3
