@@ -36,8 +36,8 @@ public sealed class PythonPoolTests : IDisposable
                 body = json.dumps({"id": self.number, "nodes": []}).encode()
                 self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
             def do_PUT(self):
-                served.append((self.request, self.headers, self.rfile.read(1)))
-                self.close_connection = faults and faults.pop()(self) == "drop"
+                served.append((self.headers, self.rfile.read(1)))
+                self.close_connection = bool(faults) and faults.pop()(self) == "drop"
                 if not self.close_connection:
                     self.do_GET()
 
@@ -73,15 +73,22 @@ public sealed class PythonPoolTests : IDisposable
     [Fact]
     public Task A_dropped_connection_is_replaced_without_a_retry_or_a_warning() => ExpectAsync("2 3 4 True", """
         import errno, select
+        is_idle = threading.Event()
+        def close_with_error_page(handler):
+            handler.do_GET()
+            is_idle.wait()
+            handler.wfile.write(b"HTTP/1.1 503 -\r\nContent-Length: 0\r\n\r\n")
+            return "drop"
+        faults.append(close_with_error_page)
         call()
-        served[-1][0].sendall(b"HTTP/1.1 408 Timeout\r\nContent-Length: 0\r\n\r\n")
+        is_idle.set()
         select.select([connection.sock for connection in jobnode._idle], [], [])
         print(call())
         faults.append(lambda handler: "drop")
         print(call())
         def time_out(*unused): raise OSError(errno.ETIMEDOUT, "TCP has given up")
         next(iter(jobnode._idle)).sock.recv_into = time_out
-        print(call(), served[2][1].items() == served[3][1].items() and served[3][2] == b"x")
+        print(call(), served[2][0].items() == served[3][0].items() and served[3][1] == b"x")
         """);
 
     [Fact]
@@ -158,7 +165,7 @@ public sealed class PythonPoolTests : IDisposable
     public Task A_tunnel_is_reused_and_only_its_proxy_gets_the_password() => ExpectAsync("1 1 True False 2 1", """
         ipaddress.IPv4Address.is_global = True
         os.environ.update(https_proxy=f"http://ana:a/b%40@127.0.0.1:{server.server_port}/", no_proxy="")
-        print(call(), call(), "Basic YW5hOmEvYkA=" in tunnels[0], "Proxy-Authorization" in served[0][1])
+        print(call(), call(), "Basic YW5hOmEvYkA=" in tunnels[0], "Proxy-Authorization" in served[0][0])
         os.environ["no_proxy"] = "127.0.0.1"
         print(call(connect()), len(tunnels))
         """);
