@@ -33,7 +33,7 @@ internal static class TokensVerb
     {
         var verb = new Verb(
             "add",
-            "Create a token, and print it. The first needs the scope admin.",
+            "Create and print a token. The first must be an admin's.",
             FirstToken,
             "jobnode tokens add shop --scopes enqueue,pull --token-file my-token");
         var client = new ClientFlags(verb);
