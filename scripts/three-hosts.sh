@@ -64,4 +64,8 @@ sleep 9
 for node in 1 2 3; do
     within 10 finds_only "$node" --cluster-listen || fail "10.0.0.$node names more than the loopback port: $(<findings)"
 done
+
+# Without a leader, that node's own warning no longer reaches the others.
+stop "$second" KILL
+within 30 says "$first" "10.0.0.$leader:5001 now advertises 127.0.0.1" || fail "the loopback port is not named without a leader."
 echo "three-hosts: all 5 results are correct, and the status names the dead leader 10.0.0.$leader:5000."

@@ -118,6 +118,20 @@ public sealed class ConditionTests
         Assert.Equal(["corrupt"], conditions.Warnings);
     }
 
+    [Fact]
+    public void A_voter_on_loopback_hides_the_advice_for_a_lost_leader_and_quorum()
+    {
+        var conditions = new NodeConditions();
+        conditions.Set(ConditionKind.Disconnected, "firewall");
+        conditions.Set(ConditionKind.NoQuorum, "recover");
+        conditions.Set(ConditionKind.DiskLow, "disk");
+
+        conditions.AddWarning(WarningKind.LoopbackVoter, () => "loopback");
+
+        Assert.Equal(["loopback", "disk"], conditions.Warnings);
+        Assert.NotNull(conditions.NotReadyReason);
+    }
+
     /// <summary>A second owner would have failed the start.</summary>
     [Fact]
     public async Task Every_kind_of_warning_has_an_owner_in_a_running_node()

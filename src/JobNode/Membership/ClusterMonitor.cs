@@ -148,7 +148,7 @@ internal sealed partial class ClusterMonitor(
         configSync.OnReport(report);
 
         Member[] reported = [.. report.Members.Where(member => member.IsVoter)];
-        moves.Explained = [.. reported.Where(voter => !voter.IsUnreachable && voter.IsOnLoopback()).Select(VoterName.Of)];
+        moves.MarkExplained([.. reported.Where(voter => !voter.IsUnreachable && voter.IsOnLoopback()).Select(VoterName.Of)]);
         foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
         {
             moves.Add(VoterName.Of(voter), voter.Address);

@@ -72,7 +72,7 @@ internal sealed class NodeConditions
         foreach (ConditionKind kind in Warning)
         {
             bool isDown = ConditionTable.TraitsOf(kind).IsDown;
-            bool isSymptom = (hasCause && isDown) || (kind == ConditionKind.Joining && Has(WarningKind.LoopbackPort));
+            bool isSymptom = (hasCause && isDown) || IsExplainedByWarning(kind);
             if (!isSymptom && FindReason(kind) is { } reason)
             {
                 hasCause |= isDown;
@@ -80,6 +80,13 @@ internal sealed class NodeConditions
             }
         }
     }
+
+    private bool IsExplainedByWarning(ConditionKind kind) => kind switch
+    {
+        ConditionKind.Joining => Has(WarningKind.LoopbackPort),
+        ConditionKind.Disconnected or ConditionKind.NoQuorum => Has(WarningKind.LoopbackVoter),
+        _ => false,
+    };
 
     private bool Has(WarningKind kind) => FindWarnings(kind).Any();
 

@@ -12,6 +12,9 @@ internal enum WarningKind
     /// <summary>It is the sole voter, although it has <c>--peers</c>. A <see cref="LoopbackPort"/> hides this.</summary>
     AbsentPeers,
 
+    /// <summary>Another voter has moved to loopback. That explains a leader or a quorum that is out of reach.</summary>
+    LoopbackVoter,
+
     /// <summary>Another voter does not answer at its address. An <see cref="AdvertiseConflict"/> hides this.</summary>
     UnreachableVoter,
 

@@ -30,7 +30,7 @@ internal sealed class MoveVerifier(
     /// <summary>A claim that nobody repeats for this long is dropped.</summary>
     private static readonly TimeSpan ClaimTtl = TimeSpan.FromSeconds(5);
 
-    /// <summary>Guards <see cref="_open"/> and <see cref="_answered"/>.</summary>
+    /// <summary>Guards <see cref="_open"/>, <see cref="_answered"/> and <see cref="_explained"/>.</summary>
     private readonly Lock _lock = new();
 
     /// <summary>The claims under test, with the timestamps at which each was made first and last.</summary>
@@ -40,32 +40,37 @@ internal sealed class MoveVerifier(
     /// <summary>The address at which each voter has last passed a test.</summary>
     private readonly Dictionary<string, string> _answered = [];
 
+    private (string[] Voters, long At) _explained = ([], 0);
+
     /// <summary>Names the voters that keep advertising an address at which they do not answer; otherwise null.</summary>
     public string? Warning
     {
         get
         {
-            using Lock.Scope scope = _lock.EnterScope();
-            Claim[] failing =
-            [
-                .. _open.Where(open => time.GetElapsedTime(open.Value.First, open.Value.Last) > WarningDelay)
-                    .Select(open => open.Key)
-                    .Where(claim => addresses.IsVoter(claim.Name) && !Explained.Contains(claim.Name)),
-            ];
+            Claim[] failing = [.. ListFailing().Where(claim => !IsMoveToLoopback(claim))];
             if (failing.Length == 0)
             {
                 return null;
             }
 
-            return failing.Select(FindCause).FirstOrDefault(cause => cause is not null)
+            return failing.Select(FindUnresolvedName).FirstOrDefault(cause => cause is not null)
                 ?? $"{string.Join(' ', failing.Select(Describe))} {Remedy}";
         }
     }
 
-    /// <summary>The voters whose own warning already says why they are out of reach.</summary>
-    public IReadOnlyCollection<string> Explained { get; set; } = [];
+    /// <summary>Omits the voters whose own warning says why they are out of reach. Only a leader's reports carry that warning,
+    /// so this expires like a claim.</summary>
+    public void MarkExplained(string[] voters)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        _explained = (voters, time.GetTimestamp());
+    }
 
-    public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(WarningKind.UnreachableVoter, () => Warning);
+    public void DeclareFaults(NodeConditions conditions)
+    {
+        conditions.AddWarnings(WarningKind.LoopbackVoter, () => ListFailing().Where(IsMoveToLoopback).Select(DescribeLoopback));
+        conditions.AddWarning(WarningKind.UnreachableVoter, () => Warning);
+    }
 
     public bool IsUnderTest(string name, string address)
     {
@@ -94,17 +99,28 @@ internal sealed class MoveVerifier(
         }
     }
 
-    private string? FindCause(Claim claim)
+    private Claim[] ListFailing()
     {
-        string known = addresses.AddressOf(claim.Name);
-        if (OwnAddresses.IsLoopback(claim.Address) && !OwnAddresses.IsLoopback(known))
-        {
-            return $"The voter at {known} now advertises {claim.Address}, which other machines cannot reach. Restart it with its "
-                + "usual flags, or with a --cluster-listen that is not on loopback.";
-        }
-
-        return names.FindProblem(claim.Address) is { } problem ? $"Cannot connect to the voter at {known}: {problem}" : null;
+        using Lock.Scope scope = _lock.EnterScope();
+        string[] explained = time.GetElapsedTime(_explained.At) < ClaimTtl ? _explained.Voters : [];
+        return
+        [
+            .. _open.Where(open => time.GetElapsedTime(open.Value.First, open.Value.Last) > WarningDelay)
+                .Select(open => open.Key)
+                .Where(claim => addresses.IsVoter(claim.Name) && !explained.Contains(claim.Name)),
+        ];
     }
+
+    private bool IsMoveToLoopback(Claim claim) =>
+        OwnAddresses.IsLoopback(claim.Address) && !OwnAddresses.IsLoopback(addresses.AddressOf(claim.Name));
+
+    private string DescribeLoopback(Claim claim) =>
+        $"The voter at {addresses.AddressOf(claim.Name)} now advertises {claim.Address}, which other machines cannot reach. "
+        + "Restart it with its usual flags, or with a --cluster-listen that is not on loopback.";
+
+    private string? FindUnresolvedName(Claim claim) => names.FindProblem(claim.Address) is { } problem
+        ? $"Cannot connect to the voter at {addresses.AddressOf(claim.Name)}: {problem}"
+        : null;
 
     private string Describe(Claim claim) => addresses.AddressOf(claim.Name) == claim.Address
         ? $"The voter at {claim.Address} is running, but this node cannot reach it there."
