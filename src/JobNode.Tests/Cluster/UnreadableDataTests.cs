@@ -11,6 +11,7 @@ using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Storage;
 using JobNode.Tests.Api;
+using JobNode.Tests.Enrollment;
 using JobNode.Tests.Raft;
 using JobNode.Tests.Support;
 
@@ -44,6 +45,22 @@ public sealed class UnreadableDataTests
         await cluster.UntilRejoinedAsync(0, voters: [0, 1, 2]);
         Assert.Equal(1, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
         Assert.Single(SetAsideData.List(cluster.OptionsOf(0).DataDirectory));
+    }
+
+    [Fact]
+    public async Task A_damaged_voter_that_knows_only_a_compute_only_node_follows_its_hint_to_the_leader()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 3, spares: 1);
+        SecureCluster.Succeed(await cluster.JoinAsync(3, await cluster.SucceedAsync("invite compute-only")));
+        await cluster.ServeAsync(3);
+        await cluster.Nodes.StopAsync(2);
+        Delete(cluster.Nodes, 2, "journal known-voters voters");
+        cluster.Nodes.Change(2, options => options with { Peers = [cluster.Nodes.OptionsOf(3).ClusterListen] });
+
+        await cluster.Nodes.StartAsync(2);
+
+        await cluster.Nodes.UntilRestartedAsync(2);
+        Assert.Single(SetAsideData.List(cluster.DataOf(2)));
     }
 
     [Fact]

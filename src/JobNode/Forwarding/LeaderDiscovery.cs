@@ -192,7 +192,7 @@ internal sealed class LeaderDiscovery(
         await foreach (Task<(string, GreetReply?)> completed in Task.WhenEach(replies).WithCancellation(token))
         {
             (string address, GreetReply? reply) = await completed;
-            if (reply is null || identity.IsForeign(reply) || (reply.LeaderHint ?? reply.Leader) == except)
+            if (reply is null || identity.IsForeign(reply) || reply.LeaderOrHint == except)
             {
                 continue;
             }
@@ -225,7 +225,7 @@ internal sealed class LeaderDiscovery(
     /// address.</summary>
     private async Task<bool> TryFollowAsync(GreetReply source, CancellationToken token)
     {
-        string leader = source.LeaderHint ?? source.Leader;
+        string leader = source.LeaderOrHint;
         if (leader.Length == 0)
         {
             return false;

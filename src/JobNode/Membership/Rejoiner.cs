@@ -117,7 +117,7 @@ internal sealed class Rejoiner(
         }
 
         GreetReply[] replies = [.. greetings.OfType<GreetReply>()];
-        foreach (string address in replies.Select(reply => reply.Leader).Where(leader => leader.Length > 0).Distinct())
+        foreach (string address in replies.Select(reply => reply.LeaderOrHint).Where(leader => leader.Length > 0).Distinct())
         {
             if (await discovery.GreetAsync(address, token) is { } leader)
             {

@@ -7,4 +7,7 @@ internal sealed partial class GreetReply
     /// that no code believes it by mistake. It is never sent.
     /// </summary>
     public string? LeaderHint { get; init; }
+
+    /// <summary>Where to look for the leader; empty if unknown. Greet that address before believing it.</summary>
+    public string LeaderOrHint => LeaderHint ?? Leader;
 }
