@@ -85,9 +85,14 @@ public sealed partial class RecipeTests : IDisposable
             mkdir disk && ln -s disk photos
             {Refused(start, "has no files")}
             echo sunset >photos/1.jpg && echo harbor >photos/2.jpg
+            ln -s unmounted photos/2020
+            {Refused(start, "photos/2020")}
+            rm photos/2020
             nohup bash -c '{start}' >nohup.out 2>&1
             id=$(cat archive.id)
             bash -c '{start}'
+            mkdir moved && cp archive.* moved && ln -s ../disk moved/photos
+            (cd moved && bash -c '{start}' && cmp archive.id ../archive.id)
             touch photos/3.jpg
             {Refused(start, "archive.sums")}
             test "$id" = "$(cat archive.id)"
