@@ -51,6 +51,15 @@ public sealed class VerdictTests
     }
 
     [Fact]
+    public void A_leader_on_loopback_does_not_blame_the_nodes_that_cannot_call_it()
+    {
+        ClusterStatus status = StatusOf(Node("a", "leader") with { OnLoopback = true }, Node("b") with { Alive = false });
+        status = status with { Node = status.Node with { Warnings = ["Cause."] } };
+
+        Assert.Equal(["a: Cause."], status.Verdict.Findings);
+    }
+
+    [Fact]
     public void A_node_that_is_too_old_for_this_version_is_named() => AssertVerdict(
         StatusOf(Node("a", "leader") with { Version = "0.13.0" }),
         ClusterHealth.Concern,

@@ -52,9 +52,11 @@ internal static class StatusFindings
     /// <summary>Nodes that are unreachable for the same reason share a finding.</summary>
     private static IEnumerable<string> DescribeUnreachable(IReadOnlyList<MemberStatus> nodes, int maxNames)
     {
-        static bool WasShutDown(MemberStatus node) => node.Draining && node.Refusal is null;
+        // No heartbeat reaches a leader on loopback, so silence says nothing about the others.
+        bool isLeaderOnLoopback = nodes.Any(node => node is { IsLeader: true, Alive: true, OnLoopback: true });
+        bool IsExplained(MemberStatus node) => node.Refusal is null && (node.Draining || isLeaderOnLoopback);
 
-        IEnumerable<MemberStatus> unreachable = nodes.Where(node => !node.Alive && !WasShutDown(node));
+        IEnumerable<MemberStatus> unreachable = nodes.Where(node => !node.Alive && !IsExplained(node));
         foreach (IGrouping<string?, string> group in unreachable.GroupBy(node => node.Refusal, Verdict.NameOf))
         {
             string[] names = [.. group];
