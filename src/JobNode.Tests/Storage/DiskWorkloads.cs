@@ -384,21 +384,21 @@ internal static class DiskWorkloads
 
         public override async Task PrepareAsync(string root)
         {
-            Directory.CreateDirectory($"{root}/home");
+            Directory.CreateDirectory($"{root}/state");
             await File.WriteAllTextAsync($"{root}/key", "the secret");
-            await File.WriteAllTextAsync($"{root}/home/progress", OutputFlagTests.NearlyFinishedProgress());
+            await File.WriteAllTextAsync($"{root}/state/progress", OutputFlagTests.NearlyFinishedProgress());
         }
 
         public override async Task RunAsync(string root, SimulatedDisk disk)
         {
-            CliRun run = await CliRun.OfAsync($"lock {root}/key --for 1s --progress-file {root}/home/progress -o {root}/lock");
+            CliRun run = await CliRun.OfAsync($"lock {root}/key --for 1s --progress-file {root}/state/progress -o {root}/lock");
             _isSaved = run.Code == 0;
             Assert.Equal(disk.HasPower, _isSaved);
         }
 
         public override async Task CheckAsync(string root)
         {
-            bool hasProgress = File.Exists($"{root}/home/progress");
+            bool hasProgress = File.Exists($"{root}/state/progress");
             Assert.False(_isSaved && hasProgress);
             if (!hasProgress || File.Exists($"{root}/lock"))
             {
