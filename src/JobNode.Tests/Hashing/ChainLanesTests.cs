@@ -22,6 +22,18 @@ public sealed class ChainLanesTests
         Assert.Equal(8 / eight, lanes.FullIterationsPerSecond);
     }
 
+    [Theory]
+    [InlineData(100)]
+    [InlineData(900)]
+    public void A_later_calibration_of_its_kernels_does_not_change_a_plan(double seconds)
+    {
+        LaneKernel[] kernels = [Measured(1, 300), Measured(4, 306), Measured(8, 600)];
+        var plan = new LanePlan<LaneKernel>(kernels);
+        Array.ForEach(kernels, kernel => kernel.SecondsPerStep = seconds);
+
+        Assert.Equal(4, new ChainLanes(plan, fault: null).NarrowLanes);
+    }
+
     [Fact]
     public void A_paired_kernel_may_be_the_only_one() => Assert.Equal(1, Create(Measured(1, 220, isPaired: true)).NarrowLanes);
 

@@ -77,7 +77,7 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
 
     private static int CountNarrowLanes(LanePlan<LaneKernel> plan)
     {
-        double alone = plan.Kernels.Where(kernel => !kernel.IsPaired).Min(kernel => (double?)kernel.SecondsPerStep)
+        double alone = plan.Timings.Where(timing => !timing.Kernel.IsPaired).Min(timing => (double?)timing.SecondsPerStep)
             ?? plan.SecondsPerStep(1);
         return Enumerable.Range(1, plan.Lanes).Last(chains => plan.SecondsPerStep(chains) <= MaxNarrowSlowdown * alone);
     }

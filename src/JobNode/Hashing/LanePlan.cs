@@ -16,16 +16,16 @@ internal sealed class LanePlan<T>
 
     public LanePlan(IReadOnlyList<T> kernels)
     {
-        Kernels = kernels;
+        Timings = [.. kernels.Select(kernel => (kernel, kernel.SecondsPerStep))];
         Lanes = kernels.Max(kernel => kernel.Lanes);
         _first = new T[Lanes + 1];
         _seconds = new double[Lanes + 1];
         for (int chains = 1; chains <= Lanes; chains++)
         {
             _seconds[chains] = double.PositiveInfinity;
-            foreach (T kernel in kernels)
+            foreach ((T kernel, double seconds) in Timings)
             {
-                double sum = kernel.SecondsPerStep + _seconds[Math.Max(0, chains - kernel.Lanes)];
+                double sum = seconds + _seconds[Math.Max(0, chains - kernel.Lanes)];
                 if (sum < _seconds[chains])
                 {
                     _seconds[chains] = sum;
@@ -37,7 +37,8 @@ internal sealed class LanePlan<T>
 
     public HashFunction Function => _first[1].Function;
 
-    public IReadOnlyList<T> Kernels { get; }
+    /// <summary>Catalogs share some kernels and may calibrate them again, so the plan keeps the times that it rests on.</summary>
+    public IReadOnlyList<(T Kernel, double SecondsPerStep)> Timings { get; }
 
     public int Lanes { get; }
 
