@@ -77,6 +77,7 @@ public sealed class LargeChangeTests
         await using var cluster = new ClusterUnderTest(3);
         int leader = await FillAsync(cluster);
         int entry = (leader + hops) % 3;
+        cluster.Incidents.Allow("a service stopped the node", entry);
         cluster.JobsOf(leader).Changed += events =>
         {
             // An entry's caller is answered before its events are raised, so those of the last enqueue may still arrive.

@@ -31,7 +31,9 @@ public sealed class FileLimitTests : IDisposable
             sparse.SetLength(3L << 30);
         }
 
-        foreach (string file in (string[])[$"{_directory}/huge", "/dev/zero"])
+        // A progress file must be in a writable directory.
+        File.CreateSymbolicLink($"{_directory}/endless", "/dev/zero");
+        foreach (string file in (string[])[$"{_directory}/huge", $"{_directory}/endless"])
         {
             CliRun run = await CliRun.OfAsync(command.Replace("FILE", file, StringComparison.Ordinal)
                 .Replace("SMALL", $"{_directory}/small", StringComparison.Ordinal));
