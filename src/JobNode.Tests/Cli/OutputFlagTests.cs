@@ -187,6 +187,22 @@ public sealed class OutputFlagTests : IDisposable
         Assert.Equal("binary key lock out progress", Files);
     }
 
+    [Theory]
+    [BinaryTest]
+    [InlineData("nohup: ignoring input\n", ">out 2>&1", false)]
+    [InlineData("nohup: Eingabe wird ignoriert\n", ">>out 2>&1", false)]
+    [InlineData("nohup: ignoring input\nan earlier secret", ">>out 2>&1", true)]
+    [InlineData("a log\n", ">out 2>&1", true)]
+    [InlineData("nohup: a note\n", ">out 2>errors", true)]
+    public async Task Only_nohups_own_notice_is_removed_before_a_secret(string before, string redirection, bool stays)
+    {
+        Needs.Linux();
+
+        await RunBinaryAsync($"(printf '{before}'; \"$jobnode\" unlock lock) {redirection}");
+
+        Assert.Equal(stays ? $"{before}the secret" : "the secret", await File.ReadAllTextAsync(Output));
+    }
+
     [Fact]
     [SystemTest("strace")]
     [BinaryTest]

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
@@ -73,16 +72,7 @@ internal static class LockVerb
             TimeLock created = parsed.GetValue(cluster)
                 ? await CreateOnClusterAsync(parsed, secret, time, progress!, cancellation)
                 : await CreateLocallyAsync(parsed, secret, time, progress, copies: parsed.GetValue(twice) ? 2 : 1, cancellation);
-            if (output is null)
-            {
-                Print(parsed, created, progress);
-            }
-            else
-            {
-                Write(output, created, progress!);
-            }
-
-            progress?.DeleteDurably();
+            LockOutput.Deliver(parsed, created, output, progress);
         });
     }
 
@@ -149,36 +139,6 @@ internal static class LockVerb
         return true;
     }
 
-    private static void Print(ParseResult parsed, TimeLock created, ProgressFile? progressFile)
-    {
-        string json = created.ToJson();
-        try
-        {
-            parsed.WriteDurably(Encoding.ASCII.GetBytes(json + "\n"));
-        }
-        catch (IOException error)
-        {
-            // The lock may have taken days to compute, so fall back to stderr.
-            parsed.Error.WriteLine(json);
-            string advice = progressFile is null ? "" : $" Once you have saved it, delete {progressFile.FilePath}.";
-            throw new IOException(
-                $"the lock could not be written, so it is printed here: {error.Message.TrimEnd('.')}.{advice}", error);
-        }
-    }
-
-    private static void Write(OutputFile output, TimeLock created, ProgressFile progressFile)
-    {
-        try
-        {
-            output.Write(Encoding.ASCII.GetBytes(created.ToJson() + "\n"));
-        }
-        catch (CliException error)
-        {
-            throw new CliException($"{error.Message} To keep the work that is done, repeat the command with "
-                + Shell.Flag("--progress-file", progressFile.FilePath));
-        }
-    }
-
     private static void BeginSaving(ParseResult parsed, ProgressFile progressFile, string state)
     {
         progressFile.SaveInitial(state, ProgressAdvice);
@@ -221,7 +181,7 @@ internal static class LockVerb
                 throw new CliException($"{risk} To continue, specify the cluster with --node.");
             }
 
-            parsed.WriteNotice(risk);
+            parsed.WriteWarning(risk);
         }
 
         int count = (int)Math.Clamp(TotalIterations(duration) / MinClusterIterations, MinChains, ClusterLockState.MaxChains);

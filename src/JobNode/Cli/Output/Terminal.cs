@@ -8,8 +8,6 @@ using JobNode.Client.Api;
 using JobNode.Client.Platform;
 using JobNode.Platform;
 using JobNode.Settings;
-using JobNode.Storage;
-using Microsoft.Win32.SafeHandles;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -141,19 +139,6 @@ internal static class Terminal
             else
             {
                 parsed.Out.Write(Encoding.UTF8.GetString(bytes));
-            }
-        }
-
-        /// <summary>Like WriteOrThrow, but also syncs standard output if it is a file.</summary>
-        public void WriteDurably(ReadOnlySpan<byte> bytes)
-        {
-            parsed.WriteOrThrow(bytes);
-            FileSystem files = FileSystem.Current;
-            if (parsed.Out == Console.Out && files.Stat(StandardStream.Output).Type == FileType.Regular)
-            {
-                string? path = files.Resolve(StandardStream.Output) is { } resolved ? Encoding.UTF8.GetString(resolved) : null;
-                using SafeFileHandle file = files.Open(StandardStream.Output);
-                DurableFile.Persist(file, path);
             }
         }
 

@@ -1,0 +1,60 @@
+using System.CommandLine;
+using System.Text;
+using JobNode.Platform;
+using JobNode.Storage;
+using Microsoft.Win32.SafeHandles;
+
+namespace JobNode.Cli.Output;
+
+/// <summary>Prints a lock, a secret or a proof, which the shell has usually redirected to a file.</summary>
+internal static class RedirectedOutput
+{
+    private const int MaxNoticeBytes = 200;
+
+    /// <summary>Writes to standard output, and syncs it if it is a file.</summary>
+    public static void WriteDurably(this ParseResult parsed, ReadOnlySpan<byte> bytes)
+    {
+        FileSystem files = FileSystem.Current;
+        FileStatus output = files.Stat(StandardStream.Output);
+        if (parsed.Out != Console.Out || output.Type != FileType.Regular)
+        {
+            parsed.WriteOrThrow(bytes);
+            return;
+        }
+
+        string? path = files.Resolve(StandardStream.Output) is { } resolved ? Encoding.UTF8.GetString(resolved) : null;
+        if (path is not null && output.Size is > 0 and <= MaxNoticeBytes
+            && output.IsSameRegularFile(files.Stat(StandardStream.Error)))
+        {
+            RemoveNohupNotice(path);
+        }
+
+        parsed.WriteOrThrow(bytes);
+        using SafeFileHandle file = files.Open(StandardStream.Output);
+        DurableFile.Persist(file, path);
+    }
+
+    /// <summary>
+    /// With <c>2&gt;&amp;1</c>, nohup writes "nohup: ignoring input" to the file, in the user's language, and that would become
+    /// part of a secret. The file is emptied only if it holds nothing else.
+    /// </summary>
+    private static void RemoveNohupNotice(string path)
+    {
+        try
+        {
+            ReadOnlySpan<byte> content = File.ReadAllBytes(path);
+            if (content.StartsWith("nohup: "u8) && content.IndexOf((byte)'\n') == content.Length - 1)
+            {
+                using var stream = new FileStream(FileSystem.Current.Open(StandardStream.Output), FileAccess.Write);
+                stream.SetLength(0);
+
+                // A FileStream keeps its own position, and moves the descriptor's only when it hands that out.
+                _ = stream.SafeFileHandle;
+            }
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The file may belong to another user, as under sudo. The result must still be written.
+        }
+    }
+}
