@@ -23,8 +23,27 @@ public sealed class PlainHttpTests
             Assert.Contains($"use https://{target}", await response.Content.ReadAsStringAsync());
         }
 
+        HttpRequestMessage[] probes =
+        [
+            new(HttpMethod.Get, "/livez"),
+            new(HttpMethod.Head, "/livez"),
+            new(HttpMethod.Get, "/LIVEZ/?now") { Headers = { { "Accept", "*/*" }, { "Via", "1.1 proxy" } } },
+        ];
+        foreach (HttpRequestMessage probe in probes)
+        {
+            using HttpResponseMessage response = await http.SendAsync(probe);
+            Assert.Equal($"https://{api}{probe.RequestUri!.PathAndQuery}", response.Headers.Location?.OriginalString);
+        }
+
+        Assert.Equal(0, (await CliRun.OfAsync($"healthcheck --listen {api}")).Code);
         HttpRequestMessage[] refused =
         [
+            new(HttpMethod.Get, "/readyz"),
+            new(HttpMethod.Get, "/livez/more"),
+            new(HttpMethod.Options, "/livez"),
+            new(HttpMethod.Get, "/livez") { Headers = { { "Accept", "application/json" } } },
+            FromBrowser(HttpMethod.Get, "/livez", ("X-Forwarded-Proto", "https")),
+            FromBrowser(HttpMethod.Get, "/livez", ("Authorization", $"Bearer {token}")),
             FromBrowser(HttpMethod.Get, "/status", ("Authorization", $"Bearer {token}")),
             FromBrowser(HttpMethod.Get, "/", ("X-Forwarded-Proto", "https")),
             FromBrowser(HttpMethod.Get, "/", ("X-Forwarded-For", "10.0.0.9")),

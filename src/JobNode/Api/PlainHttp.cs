@@ -57,21 +57,35 @@ internal static class PlainHttp
         return Results.Text($"{detail}\n").ExecuteAsync(http);
     }
 
-    /// <summary>
-    /// Only a browser gets a redirect. To <c>curl -f</c> and to health checkers, it would be a success, and a client library
-    /// would follow it and then complain only about the certificate.
-    /// </summary>
     private static bool MayRedirect(HttpRequest request)
     {
         bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
         bool hasBody = request.HttpContext.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
+        return isRead && !hasBody && (IsLivenessProbe(request) || IsBrowserVisit(request));
+    }
+
+    /// <summary>A container's probe may not know that the node has a certificate, and any answer shows that it lives.</summary>
+    private static bool IsLivenessProbe(HttpRequest request)
+    {
+        bool isLibrary = request.Headers.Accept.ToString().StartsWith("application/json", StringComparison.Ordinal);
+        return string.Equals(request.Path.Value?.TrimEnd('/'), "/livez", StringComparison.OrdinalIgnoreCase)
+            && !isLibrary
+            && !request.Headers.ContainsKey("X-Forwarded-Proto");
+    }
+
+    /// <summary>
+    /// To <c>curl -f</c> and to readiness probes, a redirect would be a success, and a client library would follow it and then
+    /// complain only about the certificate.
+    /// </summary>
+    private static bool IsBrowserVisit(HttpRequest request)
+    {
         bool isBrowser = request.GetTypedHeaders().Accept.Any(
             type => type.MediaType.Equals("text/html", StringComparison.OrdinalIgnoreCase) && type.Quality != 0);
 
         // A proxy that ends TLS would bring the redirect back here.
         bool isProxied = Array.Exists(_proxyHeaders, request.Headers.ContainsKey);
         bool isProbe = request.HttpContext.GetEndpoint()?.Metadata.GetMetadata<NoRedirect>() is not null;
-        return isRead && !hasBody && isBrowser && !isProxied && !isProbe;
+        return isBrowser && !isProxied && !isProbe;
     }
 
     private sealed class NoRedirect;
