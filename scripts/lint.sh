@@ -3,6 +3,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# Without a locale, as in a container, a pattern would count bytes instead of characters.
+export LC_ALL=C.UTF-8
+
 fail() {
     echo "lint: $1" >&2
     exit 1
