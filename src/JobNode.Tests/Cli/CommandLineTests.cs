@@ -280,6 +280,13 @@ public sealed class CommandLineTests
     }
 
     [Fact]
+    public async Task Only_the_JSON_of_the_version_names_the_runtime()
+    {
+        Assert.Matches(@"^jobnode \S+\s*$", (await CliRun.OfAsync("version")).Output);
+        Assert.Contains($"\"runtime\":\"{Environment.Version}\"", (await CliRun.OfAsync("version --json")).Output);
+    }
+
+    [Fact]
     public async Task The_man_page_lists_every_command_and_flag()
     {
         string page = (await CliRun.OfAsync("man")).Output.Replace("\\-", "-", StringComparison.Ordinal);

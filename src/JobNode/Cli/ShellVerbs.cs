@@ -76,12 +76,13 @@ internal static class ShellVerbs
     public static Verb CreateVersion()
     {
         var verb = new Verb("version", "Print the version.", "jobnode version");
-        verb.DefineJson("Print a line of JSON: {\"version\"}.");
+        verb.DefineJson("Print a line of JSON: {\"version\", \"runtime\"}. The runtime is the version of .NET.");
         return verb.WithAction((parsed, _) =>
         {
             string version = typeof(ShellVerbs).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!
                 .InformationalVersion;
-            return parsed.WriteAsync($"jobnode {version}", new ProgramVersion(version), CliJson.Default.ProgramVersion);
+            var versions = new ProgramVersion(version, Runtime: Environment.Version.ToString());
+            return parsed.WriteAsync($"jobnode {version}", versions, CliJson.Default.ProgramVersion);
         });
     }
 

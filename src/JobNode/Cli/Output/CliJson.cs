@@ -43,7 +43,7 @@ internal sealed record CreatedCertificate(string Certificate, string Key);
 internal sealed record FoundedCluster(string Detail, string? Node, string? Client);
 
 /// <summary>Output of <c>version --json</c>.</summary>
-internal sealed record ProgramVersion(string Version);
+internal sealed record ProgramVersion(string Version, string Runtime);
 
 /// <summary>JSON types used only by the CLI.</summary>
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
