@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using JobNode.Platform;
+using JobNode.Settings;
 using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 
@@ -42,7 +43,7 @@ internal static class RedirectedOutput
     {
         try
         {
-            ReadOnlySpan<byte> content = File.ReadAllBytes(path);
+            ReadOnlySpan<byte> content = TextFile.ReadBytes(path, FileLimit.Secret);
             if (content.StartsWith("nohup: "u8) && content.IndexOf((byte)'\n') == content.Length - 1)
             {
                 using var stream = new FileStream(FileSystem.Current.Open(StandardStream.Output), FileAccess.Write);
