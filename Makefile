@@ -27,7 +27,7 @@ SOURCES := $(shell find src/JobNode src/JobNode.Client src/JobNode.Kernel512 doc
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
 	mistakes soak kernels archive deb deb-tools dist ec2 machines kubernetes alerts lint clean install uninstall windows linux \
-	native libraries bench-hashing
+	native libraries bench-hashing bare
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -150,6 +150,12 @@ dist: native ## build a release for Linux, Windows and macOS in artifacts/dist (
 		/usr/aarch64-linux-gnu/lib/Scrt1.o=libc6-dev-arm64-cross \
 		zip npm /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 	@RELEASE="$(RELEASE)" IMAGE="$(IMAGE)" bash scripts/dist.sh
+
+# Make must not expand the command, or pass it on to its own children.
+unexport COMMAND
+bare: export BARE_COMMAND := $(value COMMAND)
+bare: linux ## run a command in a fresh clone on a minimal Debian 12, as the workflows do (COMMAND=, JOB=test)
+	@bash scripts/bare.sh "$(or $(JOB),test)" "$$BARE_COMMAND"
 
 windows: linux publish ## test the Windows build under Wine, also in a cluster with Linux nodes
 	@bash scripts/install-tools.sh wine /usr/lib/wine/wine64=wine64 curl jq python3

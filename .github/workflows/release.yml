@@ -8,18 +8,11 @@ on:
 permissions:
   contents: read
 jobs:
-  # The chart pulls the image by the version in the source, and the image is published under the tag.
   version:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v7
-      - name: Compare the tag with the version
-        run: |
-          version=$(sed -n 's|.*<VersionPrefix>\(.*\)</VersionPrefix>.*|\1|p' Directory.Build.props)
-          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
-            echo "::error::The tag is $GITHUB_REF_NAME, but the version is $version. Change one of them."
-            exit 1
-          fi
+      - run: scripts/check-tag.sh "$GITHUB_REF_NAME"
   test:
     needs: version
     uses: ./.github/workflows/test.yml
@@ -27,7 +20,7 @@ jobs:
     needs: version
     runs-on: ubuntu-latest
     # The nodes run in network namespaces, which requires a privileged container.
-    container: {image: "debian:12", options: --privileged}
+    container: {image: "debian:12", options: --privileged --init}
     steps:
       - run: apt-get update && apt-get install -y ca-certificates curl git gcc make libicu72 zlib1g-dev
       - uses: actions/checkout@v7
@@ -35,12 +28,7 @@ jobs:
       - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: git config --global --add safe.directory "$PWD"
-      - name: Upgrade a loaded cluster from the previous release
-        run: |
-          # Without an earlier tag, take the last commit that had another version.
-          previous=$(git describe --tags --abbrev=0 --match 'v*' HEAD^) ||
-            previous=$(git log -1 --format=%H -G '<VersionPrefix>' -- Directory.Build.props)^
-          make upgrade FROM="$previous"
+      - run: make upgrade FROM="$(scripts/previous-release.sh)"
   interruptions:
     needs: version
     runs-on: ubuntu-latest
@@ -71,26 +59,12 @@ jobs:
       - run: >-
           make dist RELEASE="https://github.com/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
           IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}"
+      - run: scripts/merge-images.sh
       - name: Publish one image for both processors
         env: {GH_TOKEN: "${{ github.token }}"}
         run: |
-          # Merge the two OCI layouts, whose indexes each name one platform.
-          image=artifacts/build/image
-          for machine in amd64 arm64; do
-            mkdir -p $image
-            tar -xzf artifacts/dist/jobnode-image-$machine.tar.gz -C $image
-            mv $image/index.json $image-$machine.json
-          done
-          type=application/vnd.oci.image.index.v1+json
-          jq -s --arg type $type '{schemaVersion: 2, mediaType: $type, manifests: [.[].manifests[] | del(.annotations)]}' \
-            $image-amd64.json $image-arm64.json >$image.json
-          sum=$(sha256sum <$image.json | cut -d' ' -f1)
-          cp $image.json "$image/blobs/sha256/$sum"
-          jq -n --arg type $type --arg digest "sha256:$sum" --argjson size "$(stat -c %s $image.json)" \
-            '{schemaVersion: 2, manifests: [{mediaType: $type, $digest, $size}]}' >$image/index.json
-
           skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          skopeo copy --all oci:$image "docker://ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
+          skopeo copy --all oci:artifacts/build/image "docker://ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" artifacts/dist/* --generate-notes
         env: {GH_TOKEN: "${{ github.token }}"}
       - name: Publish the .NET tool and client library

@@ -15,8 +15,9 @@ jobs:
       matrix:
         part: [quick, binary, system]
     runs-on: ubuntu-latest
-    # Some tests simulate hosts with network namespaces, which requires a privileged container.
-    container: {image: "debian:12", options: --privileged}
+    # Some tests simulate hosts with network namespaces, which requires a privileged container. Without --init, nothing would reap
+    # the processes that a test has orphaned and killed.
+    container: {image: "debian:12", options: --privileged --init}
     steps:
       - run: apt-get update && apt-get install -y ca-certificates curl git gcc make libicu72 zlib1g-dev
       - uses: actions/checkout@v7
@@ -30,15 +31,13 @@ jobs:
   # The jobs above have more tools, and compile as root. This one fails if 'make test' needs more than the README names.
   newcomer:
     runs-on: ubuntu-latest
-    container: debian:12
+    container: {image: "debian:12", options: --init}
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl libicu72 make
       - uses: actions/checkout@v7
-        with: {path: My Projects}
       - uses: actions/setup-dotnet@v6
-        with: {global-json-file: My Projects/global.json}
-      - run: useradd --create-home newcomer && chown -R newcomer .
-      - run: runuser -u newcomer -- env PATH="$PATH" REQUIRE_TOOLS=1 make -C "My Projects" test
+        with: {global-json-file: global.json}
+      - run: scripts/test-as-new-user.sh
   # As in a release, the builds for Windows and macOS are made on Linux.
   portable:
     runs-on: ubuntu-latest
