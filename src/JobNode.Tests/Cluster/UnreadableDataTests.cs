@@ -148,9 +148,17 @@ public sealed class UnreadableDataTests
         {
             cluster.Network.CutOneWay(cluster.PortOf(1), cluster.PortOf(0));
             cluster.Network.CutOneWay(cluster.PortOf(1), cluster.PortOf(2));
-            await cluster.StartAsync(1);
-            await cluster.Get<LeaderDiscovery>(0).GreetAsync($"{cluster.OptionsOf(1).ClusterListen}", default);
-            return await cluster.WaitForExitAsync(1);
+
+            // The original may greet the copy by itself, even before the copy has finished starting.
+            Task<string> exit = cluster.RunUntilExitAsync(1);
+            await ClusterUnderTest.UntilAsync(
+                async () =>
+                {
+                    await cluster.Get<LeaderDiscovery>(0).GreetAsync($"{cluster.OptionsOf(1).ClusterListen}", default);
+                    return exit.IsCompleted;
+                },
+                () => "the copy exits");
+            return await exit;
         }
     }
 
