@@ -23,7 +23,7 @@ export MSBUILDDISABLENODEREUSE := 1
 export DOTNET_TieredPGO := 0
 
 SOURCES := $(shell find src/JobNode src/JobNode.Client src/JobNode.Kernel512 docs/http.md *.props global.json -type f \
-	-not -path '*/obj/*' -not -path '*/bin/*')
+	-not -path '*/obj/*' -not -path '*/bin/*' -not -name README.md)
 
 .PHONY: help run test test-system test-tools stress promise reference chaos interruptions upgrade journeys siege bench publish \
 	mistakes soak kernels archive deb deb-tools dist ec2 machines kubernetes alerts lint clean install uninstall windows linux \
