@@ -17,8 +17,8 @@ public sealed partial class DocumentTests
         .GetFiles(Repository.PathOf("."), "*.md")
         .Concat(Directory.GetFiles(Repository.PathOf("docs"), "*.md"))
         .Concat(Directory.GetFiles(Repository.PathOf("clients"), "*.md"))
-        .Concat(Directory.GetDirectories(Repository.PathOf("src/JobNode")).SelectMany(path => Directory.GetFiles(path, "*.md")))
-        .Append(Repository.PathOf(Workarounds))
+        .Concat(Directory.GetFiles(Repository.PathOf("src/JobNode"), "README.md", SearchOption.AllDirectories))
+        .Concat(Directory.GetFiles(Repository.PathOf("src/JobNode.Client"), "README.md", SearchOption.AllDirectories))
         .Where(path => !path.EndsWith("CHANGELOG.md", StringComparison.Ordinal))
         .ToDictionary(Path.GetFullPath, File.ReadAllText);
 
