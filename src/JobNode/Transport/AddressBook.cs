@@ -41,12 +41,10 @@ internal sealed class AddressBook
         _own = self;
         _self = directory.VoterName!.Authority;
         _saved = directory.KnownVoters;
-        string[][] lines = Parse(_saved);
-        _addresses = lines.ToImmutableDictionary(fields => fields[0], fields => fields[^1]);
-        _names = ImmutableDictionary.CreateRange(
-            lines.DistinctBy(fields => fields[^1]).Select(fields => KeyValuePair.Create(fields[^1], fields[0])));
-        _protocols = lines.Where(fields => fields.Length > 2)
-            .ToImmutableDictionary(fields => fields[0], fields => uint.TryParse(fields[1], out uint known) ? known : 0);
+        VoterLine[] voters = VoterLine.ParseAll(_saved);
+        _addresses = voters.ToImmutableDictionary(voter => voter.Name, voter => voter.Address);
+        _names = voters.DistinctBy(voter => voter.Address).ToImmutableDictionary(voter => voter.Address, voter => voter.Name);
+        _protocols = voters.ToImmutableDictionary(voter => voter.Name, voter => voter.Protocol);
         _voters = [.. _addresses.Keys];
         LastOwnAddress = Find(_self);
         if (!self.IsLearned)
@@ -81,13 +79,8 @@ internal sealed class AddressBook
     /// <summary>Returns the voters that another node knows, in the form of <see cref="DataDirectory.KnownVoters"/>. Up to version
     /// 0.22, a node names none, and stands for them itself.</summary>
     public static string[] LinesOf(GreetReply node) => node.Voters.Count > 0
-        ? [.. node.Voters.Select(voter => $"{voter.Name} {voter.Address}")]
-        : [$"{VoterName.Of(node.VoterName, node.Address)} {node.Address}"];
-
-    /// <summary>Splits saved lines, "name [protocol] address", and skips corrupt ones. Up to version 0.3, a line held only the
-    /// address, which was also the name.</summary>
-    public static string[][] Parse(IEnumerable<string> lines) =>
-        [.. lines.Select(line => line.Split(' ')).Where(fields => IsAddress(fields[^1])).DistinctBy(fields => fields[0])];
+        ? [.. node.Voters.Select(voter => new VoterLine(voter.Name, voter.Address).Text)]
+        : [new VoterLine(VoterName.Of(node.VoterName, node.Address), node.Address).Text];
 
     public static bool IsAddress(string text) => Uri.TryCreate($"http://{text}/", UriKind.Absolute, out _);
 
@@ -212,9 +205,8 @@ internal sealed class AddressBook
 
     private string LineOf(string name)
     {
-        uint protocol = ProtocolOf(name);
         string address = name == _self && LastOwnAddress is { } own ? own : _addresses[name];
-        return protocol > 0 ? $"{name} {protocol} {address}" : $"{name} {address}";
+        return new VoterLine(name, address, ProtocolOf(name)).Text;
     }
 
     private void Save()

@@ -29,9 +29,9 @@ internal static class Ports
         NodeOptions options, DataDirectory directory, Action<string> onWait, TimeProvider time, CancellationToken stop)
     {
         string name = VoterName.Of(directory.NodeId).Authority;
-        List<string> used = [.. AddressBook.Parse(directory.KnownVoters)
-            .Where(fields => fields[0] == name)
-            .Select(fields => OwnAddresses.HostOf(fields[^1]))];
+        List<string> used = [.. VoterLine.ParseAll(directory.KnownVoters)
+            .Where(voter => voter.Name == name)
+            .Select(voter => OwnAddresses.HostOf(voter.Address))];
         if (NodeCredentials.Of(options) is { IsFounding: false } credentials)
         {
             Listening recorded = Listening.Read(credentials);

@@ -120,9 +120,10 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
     private void RequireAlone(DataDirectory directory)
     {
         string self = VoterName.Of(directory.NodeId).Authority;
-        string[][] voters = AddressBook.Parse(directory.KnownVoters);
-        string[] others =
-            [.. voters.Where(fields => fields.Length > 1 ? fields[0] != self : voters.Length > 1).Select(fields => fields[^1])];
+        VoterLine[] voters = VoterLine.ParseAll(directory.KnownVoters);
+        string[] others = [.. voters
+            .Where(voter => voter.IsAddressOnly ? voters.Length > 1 : voter.Name != self)
+            .Select(voter => voter.Address)];
         if (others.Length > 0)
         {
             throw new CliException(

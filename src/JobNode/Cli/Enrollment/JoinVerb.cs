@@ -121,7 +121,8 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         string signingKey = await port.ReadSigningKeyAsync(leader.Address, cancellation);
 
         // A directory that knows its voters never founds a cluster of its own.
-        string[] voters = [.. enrollment.Voters.Skip(1).Prepend(leader).Select(voter => $"{voter.Name} {voter.Address}")];
+        string[] voters =
+            [.. enrollment.Voters.Skip(1).Prepend(leader).Select(voter => new VoterLine(voter.Name, voter.Address).Text)];
         string? archive = null;
         if (isStale)
         {

@@ -152,10 +152,10 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
     {
         using X509Certificate2 certificate = CertificateFile.ReadPair(credentials.Tls.Certificate, credentials.Tls.Key).Leaf;
         var port = new ClusterPort(certificate, inviter.Ca, parsed.Time);
-        Dictionary<string, string[]> known = ReadVoters(directory);
+        Dictionary<string, VoterLine> known = ReadVoters(directory);
         string[] addresses = view.Voters.Count > 0
             ? [.. view.Voters.Select(voter => voter.Address)]
-            : [.. known.Values.Select(fields => fields[^1])];
+            : [.. known.Values.Select(voter => voter.Address)];
         ClusterPort.Greeting[] greetings = await Task.WhenAll(
             addresses.Union(addresses.Select(inviter.WithPortOf)).Select(address => port.GreetAsync(address, cancellation)));
         if (Array.Exists(greetings, greeting => greeting.Reply?.Node == directory.NodeId))
@@ -169,7 +169,7 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
         {
             // A node that may vote renews an expired certificate only when it starts.
             bool hasExpired = new DateTimeOffset(certificate.NotAfter) <= parsed.Time.GetUtcNow();
-            bool knowsAddress = addresses.Intersect(known.Values.Select(fields => fields[^1])).Any();
+            bool knowsAddress = addresses.Intersect(known.Values.Select(voter => voter.Address)).Any();
             if (!hasExpired && !knowsAddress)
             {
                 throw failure;
@@ -182,15 +182,15 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
 
         foreach (ClusterPort.Greeting voter in answered)
         {
-            string[] fields = known.GetValueOrDefault(voter.Name!, [voter.Name!, ""]);
-            known[voter.Name!] = [.. fields[..^1], voter.Address];
+            uint protocol = known.GetValueOrDefault(voter.Name!)?.Protocol ?? 0;
+            known[voter.Name!] = new VoterLine(voter.Name!, voter.Address, protocol);
         }
 
         // If two voters have the same address, the first line counts.
         directory.KnownVoters =
         [
             .. known.OrderBy(voter => !Array.Exists(answered, found => found.Name == voter.Key))
-                .Select(voter => string.Join(' ', voter.Value)),
+                .Select(voter => voter.Value.Text),
         ];
         if (IsOnOtherMachine())
         {
@@ -202,6 +202,6 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
         return JoinStatus.Member;
     }
 
-    private static Dictionary<string, string[]> ReadVoters(DataDirectory directory) =>
-        AddressBook.Parse(directory.KnownVoters).ToDictionary(fields => fields[0]);
+    private static Dictionary<string, VoterLine> ReadVoters(DataDirectory directory) =>
+        VoterLine.ParseAll(directory.KnownVoters).ToDictionary(voter => voter.Name);
 }
