@@ -275,8 +275,7 @@ internal sealed class LeaderDiscovery(
     }
 
     /// <summary>Probes all other voters and peers. Removed nodes are skipped unless no voter is reachable.</summary>
-    public IEnumerable<Task<GreetReply?>> GreetOthers(CancellationToken token) =>
-        OtherAddresses().Select(address => GreetAsync(address, token));
+    public Task<GreetReply?[]> GreetOthersAsync(CancellationToken token) => GreetAllAsync(OtherAddresses(), token);
 
     public Task<GreetReply?[]> GreetAllAsync(IEnumerable<string> nodes, CancellationToken token) =>
         Task.WhenAll(nodes.Select(address => GreetAsync(address, token)));

@@ -68,7 +68,7 @@ internal sealed class InterfaceWatch(
         if (self.IsUsable && self.Cluster != _announced)
         {
             _announced = self.Cluster;
-            await Task.WhenAll(discovery.GreetOthers(token));
+            await discovery.GreetOthersAsync(token);
         }
 
         Record();

@@ -52,7 +52,7 @@ internal sealed class NodeSearch(
         ILookup<bool, string> enrolled = ListAbsent().ToLookup(
             node => voters.Names.Any(name => name.EndsWith($"-{node.Node}", StringComparison.Ordinal)), node => node.Address);
         GreetReply?[][] replies = await Task.WhenAll(
-            Task.WhenAll(discovery.GreetOthers(token)),
+            discovery.GreetOthersAsync(token),
             GreetSomeAsync(enrolled[true].Append(addresses.MovedFrom).OfType<string>(), token),
             GreetSomeAsync(enrolled[false], token));
         IEnumerable<KnownVoter> heard =

@@ -68,7 +68,7 @@ internal sealed class QuorumWatch(
             pollsBehind = discovery.Current is null && hasQuorum && !log.HasProbedEntries ? pollsBehind + 1 : 0;
             if (!voters.IsVoter && addresses.HasVoters && discovery.Current is null)
             {
-                GreetReply?[] greetings = await Task.WhenAll(discovery.GreetOthers(token));
+                GreetReply?[] greetings = await discovery.GreetOthersAsync(token);
                 GreetReply[] members = [.. greetings.OfType<GreetReply>().Where(node => node.IsMember && discovery.IsOwn(node))];
                 _found = members.Length > 0 ? QuorumAdvice.Relay(members) : NoVoter;
             }
@@ -96,7 +96,7 @@ internal sealed class QuorumWatch(
         for (int probes = 1; isNeeded; probes++)
         {
             long startedAt = time.GetTimestamp();
-            GreetReply?[] greetings = await Task.WhenAll(discovery.GreetOthers(token));
+            GreetReply?[] greetings = await discovery.GreetOthersAsync(token);
 
             // --peers may have other names of this node, and several of another.
             replies = [.. greetings.OfType<GreetReply>().ExceptBy([directory.NodeId], reply => reply.Node)];

@@ -41,8 +41,8 @@ internal sealed class Rejoiner(
     {
         if (discovery.MayFollow && await discovery.GreetAsync(leader, token) is { } reply)
         {
-            GreetReply[] witnesses = discovery.IsOwn(reply) ? [] : await GreetOthersAsync(token);
-            TryRejoin(reply, witnesses, "the cluster removed this voter while it was down");
+            GreetReply?[] witnesses = discovery.IsOwn(reply) ? [] : await discovery.GreetOthersAsync(token);
+            TryRejoin(reply, [.. witnesses.OfType<GreetReply>()], "the cluster removed this voter while it was down");
         }
     }
 
@@ -108,7 +108,7 @@ internal sealed class Rejoiner(
 
     private async Task FindLeaderAsync(CancellationToken token)
     {
-        GreetReply?[] greetings = await Task.WhenAll(discovery.GreetOthers(token));
+        GreetReply?[] greetings = await discovery.GreetOthersAsync(token);
         if (greetings.Length > 0 && greetings.All(reply => reply?.Address == self.Cluster))
         {
             // --peers has only other names of this node.
@@ -125,9 +125,6 @@ internal sealed class Rejoiner(
             }
         }
     }
-
-    private async Task<GreetReply[]> GreetOthersAsync(CancellationToken token) =>
-        [.. (await Task.WhenAll(discovery.GreetOthers(token))).OfType<GreetReply>()];
 
     /// <param name="leader">The greeting of a node that may be the leader.</param>
     /// <param name="witnesses">Greetings of other nodes, which can vouch for a leader that this node does not know.</param>

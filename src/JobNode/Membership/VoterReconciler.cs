@@ -246,7 +246,7 @@ internal sealed partial class VoterReconciler(
     {
         if (monitor.Nodes.Any(node => node.IsUnreachable && node.Member.IsVoter))
         {
-            await Task.WhenAll(discovery.GreetOthers(CancellationToken.None));
+            await discovery.GreetOthersAsync(CancellationToken.None);
         }
     }
 
