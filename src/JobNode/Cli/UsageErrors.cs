@@ -8,6 +8,15 @@ namespace JobNode.Cli;
 /// <summary>Explains a command line that cannot be run.</summary>
 internal static class UsageErrors
 {
+    /// <summary>Refuses flags that do not apply. A variable may be meant for other commands, so only typed flags count.</summary>
+    public static void RejectFlags(ParseResult parsed, Option[] flags, string reason)
+    {
+        if (Array.Find(flags, parsed.IsTyped) is { } flag)
+        {
+            throw new CliException(ExitCode.Usage, $"{flag.Name} {reason}.");
+        }
+    }
+
     /// <summary>Prints the parser's errors, with suggestions.</summary>
     /// <exception cref="CliException">The command is unknown.</exception>
     public static void Report(ParsedArguments arguments, TextWriter output)

@@ -18,8 +18,8 @@ internal sealed partial class NodeHealth(
     TimeProvider time,
     ILogger<NodeHealth> logger) : BackgroundService, IFaultSource
 {
-    private const string CpuStarved = "Other processes are starving jobnode of CPU time, so jobs run slowly here or move to "
-        + "other nodes. Stop those processes, or give jobnode dedicated cores.";
+    private const string ContentionWarning = "Other processes are starving jobnode of CPU time, so jobs run slowly here or "
+        + "move to other nodes. Stop those processes, or give jobnode dedicated cores.";
 
     /// <summary>Only persistent warnings are logged, because some appear briefly on every startup.</summary>
     private const int SamplesBeforeLogged = 10;
@@ -38,7 +38,7 @@ internal sealed partial class NodeHealth(
     public double RelativeHashRate { get; set; } = 1;
 
     public void DeclareFaults(NodeConditions conditions) =>
-        conditions.AddWarning(WarningKind.CpuStarved, () => _contention.IsHigh ? CpuStarved : null);
+        conditions.AddWarning(WarningKind.CpuContention, () => _contention.IsHigh ? ContentionWarning : null);
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
     {

@@ -122,7 +122,8 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
                 Release(lanes, lanes.Active, TimeSpan.Zero, isUrgent: true);
             }
 
-            if ((isNarrow ? urgent : FindNextFunction(lanes)) is { } function && function != lanes.Function)
+            HashFunction function = isNarrow ? urgent! : FindNextFunction(lanes);
+            if (function != lanes.Function)
             {
                 Release(lanes, lanes.Active, TimeSpan.Zero);
                 lanes.SwitchTo(function);

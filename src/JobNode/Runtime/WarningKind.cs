@@ -31,7 +31,7 @@ internal enum WarningKind
     WorkerDiskLow,
 
     DiskSlow,
-    CpuStarved,
+    CpuContention,
 
     /// <summary>Its directory holds files of a version whose log it cannot read.</summary>
     LegacyData,

@@ -10,13 +10,15 @@ using JobNode.Protocol;
 
 namespace JobNode.Transport;
 
+internal delegate HttpMessageHandler HandlerFactory(bool acceptsComputeOnly);
+
 /// <summary>HTTP/2 connections to the other nodes: for gRPC, raft messages and forwarded API requests.</summary>
-/// <param name="createHandler">Takes whether the handler also connects to compute-only nodes.</param>
+/// <param name="createHandler">Creates a handler with its own connection pool.</param>
 /// <param name="self">This node's addresses.</param>
 /// <param name="addresses">The addresses of the voters.</param>
 /// <param name="failureClock">Measures the timeouts.</param>
 internal sealed class ClusterNetwork(
-    Func<bool, HttpMessageHandler> createHandler, OwnAddresses self, AddressBook addresses, TimeProvider failureClock)
+    HandlerFactory createHandler, OwnAddresses self, AddressBook addresses, TimeProvider failureClock)
     : IDisposable
 {
     /// <summary>The largest gRPC message that a node accepts.</summary>
@@ -33,7 +35,7 @@ internal sealed class ClusterNetwork(
     private readonly ConcurrentDictionary<(string Address, bool AcceptsComputeOnly), GrpcChannel> _channels = new();
 
     /// <summary>The client for requests other than gRPC. It has no timeout.</summary>
-    public HttpClient Http { get; } = new(createHandler(false)) { Timeout = Timeout.InfiniteTimeSpan };
+    public HttpClient Http { get; } = new(createHandler(acceptsComputeOnly: false)) { Timeout = Timeout.InfiniteTimeSpan };
 
     /// <summary>Whether a failed peer or connection can cause this exception. Which one is thrown depends on timing.</summary>
     public static bool IsTransportError(Exception error) =>
@@ -104,13 +106,13 @@ internal sealed class ClusterNetwork(
     }
 
     /// <summary>Creates a handler with its own connection pool.</summary>
-    public HttpMessageHandler CreateHandler() => createHandler(false);
+    public HttpMessageHandler CreateHandler() => createHandler(acceptsComputeOnly: false);
 
     /// <summary>Creates a client for large transfers. It sends no keep-alive pings, which would time out behind the data on a
     /// slow link.</summary>
     public HttpMessageInvoker CreateBulkClient()
     {
-        HttpMessageHandler handler = createHandler(false);
+        HttpMessageHandler handler = CreateHandler();
         SocketsHttpHandler sockets = SocketsOf(handler);
         sockets.KeepAlivePingDelay = Timeout.InfiniteTimeSpan;
         sockets.PooledConnectionIdleTimeout = BulkIdleTimeout;

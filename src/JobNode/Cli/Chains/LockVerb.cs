@@ -102,9 +102,9 @@ internal static class LockVerb
                 ExitCode.Usage, "--cluster needs --progress-file FILE or -o FILE, so that an interruption loses no work.");
         }
 
-        if (!usesCluster && Array.Find(verb.Connection!.All, parsed.IsTyped) is { } unused)
+        if (!usesCluster)
         {
-            throw new CliException(ExitCode.Usage, $"{unused.Name} needs --cluster.");
+            UsageErrors.RejectFlags(parsed, verb.Connection!.All, "needs --cluster");
         }
     }
 

@@ -94,12 +94,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
                 Isa: parsed.GetValue(isa));
             if (!parsed.GetValue(check))
             {
-                RejectFlags(parsed, [proofs, quiet, status, strict, warn, ignoreMissing], "needs --check");
+                UsageErrors.RejectFlags(parsed, [proofs, quiet, status, strict, warn, ignoreMissing], "needs --check");
                 bool hasProofFlag = options.ProofFile is not null && !parsed.IsFromVariable(proofFile);
                 return new VerifyVerb(parsed, api, options.ResolveProof(hasProofFlag)).RunAsync(cancellation);
             }
 
-            RejectFlags(parsed, [proofFile, step, result, progressFile], "cannot be used with --check");
+            UsageErrors.RejectFlags(parsed, [proofFile, step, result, progressFile], "cannot be used with --check");
             ProofDirectory? directory = parsed.GetValue(proofs) is { } path ? new ProofDirectory(path) : null;
             if (options.Id is not null || (options.Iterations is null && directory is null))
             {
@@ -115,18 +115,6 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
                 IgnoresMissing: parsed.GetValue(ignoreMissing));
             return new SumCheck(parsed, api, options, flags, directory).RunAsync(cancellation);
         });
-    }
-
-    /// <summary>A flag that a variable sets is no error, since the variable may be meant for other commands.</summary>
-    private static void RejectFlags(ParseResult parsed, Option[] flags, string reason)
-    {
-        foreach (Option flag in flags)
-        {
-            if (parsed.IsTyped(flag))
-            {
-                throw new CliException(ExitCode.Usage, $"{flag.Name} {reason}.");
-            }
-        }
     }
 
     private async Task<int> RunAsync(CancellationToken cancellation)
