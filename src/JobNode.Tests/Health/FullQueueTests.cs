@@ -58,7 +58,7 @@ public sealed class FullQueueTests
         await SendListAsync(cluster, JobsThatFit, iterations: 1_000);
         cluster.Clock.Skip(TimeSpan.FromMinutes(5));
         await cluster.PullAsync(0, top: 1);
-        await UntilRefusedAsync(cluster, "pulled jobs: each gives way ten minutes after its pull");
+        await UntilRefusedAsync(cluster, "pulled jobs: each is evicted ten minutes after its pull");
         Assert.InRange((await cluster.StatusAsync(0)).Queue.HistorySeconds, 299, 600);
 
         cluster.Clock.Skip(TimeSpan.FromMinutes(5));

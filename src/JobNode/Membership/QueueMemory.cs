@@ -24,8 +24,8 @@ internal static class QueueMemory
 
         AddIfAny(unfinished, "unfinished job", "cancelling makes room at once, except for the last job of each batch");
         AddIfAny(report.Completed, "unpulled result", "pulling makes room ten minutes later");
-        AddIfAny(report.Pulled, "pulled job", "each gives way ten minutes after its pull, or after the room has shrunk");
-        AddIfAny(report.Cancelled, "cancelled job", "each gives way within ten minutes");
+        AddIfAny(report.Pulled, "pulled job", "each is evicted ten minutes after its pull, or after the room has shrunk");
+        AddIfAny(report.Cancelled, "cancelled job", "each is evicted within ten minutes");
         sentences.Add("To hold more, give the voters more memory.");
         return string.Join(' ', sentences);
 

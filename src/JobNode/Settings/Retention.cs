@@ -41,7 +41,10 @@ internal sealed record Retention(string Jobs, JobState[] States, TimeSpan Never,
     {
         if (value == Never)
         {
-            return this == History ? $"{Jobs} never expire, but still give way to a full queue." : $"{Jobs} never expire.";
+            return this == History
+                ? $"{Jobs} never expire, but a full queue may evict them. On a disk shared with other programs, pulled jobs may "
+                    + "stay, and new jobs are then refused: see docs/sizing.md#disk."
+                : $"{Jobs} never expire.";
         }
 
         return value == TimeSpan.Zero
