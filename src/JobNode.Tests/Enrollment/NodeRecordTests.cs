@@ -220,6 +220,20 @@ public sealed class NodeRecordTests : IDisposable
         Assert.Equal(directory, StateFolders.FindServiceData(settings));
 
     [Fact]
+    public async Task A_second_init_in_a_deleted_directory_gets_one_remedy_which_works()
+    {
+        await RecordAsync(OwnPorts, "real");
+        Directory.Delete(PathOf("real"), recursive: true);
+
+        string refusal = await RefuseAsync("init", "real");
+
+        Assert.Contains($"To start afresh, delete {Recorded.FullName}.", refusal);
+        Assert.DoesNotContain("jobnode join", refusal);
+        File.Delete(Recorded.FullName);
+        await AcceptAsync($"init {OwnPorts}", "real");
+    }
+
+    [Fact]
     public async Task A_directory_that_is_newer_than_its_record_was_deleted_and_not_emptied()
     {
         await RecordAsync(OwnPorts, "real");

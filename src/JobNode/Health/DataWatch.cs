@@ -212,21 +212,19 @@ internal sealed class DataWatch(
 
         bool isAlone = directory.Voters.Names.Count == 1;
         string next = isAlone ? "Unless the files return," : $"If the other voters have a leader, {restart}. Otherwise,";
-        const string AskOthers = "start them, and follow 'jobnode status' on one that has its data.";
         if (rescue.Saved is { } backup)
         {
-            string restore = lacksCredentials
-                ? commands.Restore(backup.Path)
-                : "restore that backup as docs/recovery.md#files-were-deleted says";
-            string steps = isAlone
-                ? restore
-                : $"{AskOthers} If none has, or that names this node, {RescueFile.AdviseChoice(restore)}";
+            const string Manual = "docs/recovery.md#files-were-deleted";
+            string restore = lacksCredentials ? commands.Restore(backup.Path) : $"restore that backup as {Manual} says";
+            string steps = isAlone ? restore : $"see {Manual}, since another voter may have newer jobs";
             return $"{backup.Describe()} {next} {steps}.";
         }
 
         if (!NeedsBackup)
         {
-            string steps = isAlone ? "restart it, and follow what it then says." : AskOthers;
+            string steps = isAlone
+                ? "restart it, and follow what it then says."
+                : "start them, and follow 'jobnode status' on one that has its data.";
             return $"It has no jobs, tokens or settings, so it needs no backup. {next} {steps}";
         }
 

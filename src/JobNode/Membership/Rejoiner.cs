@@ -33,8 +33,6 @@ internal sealed class Rejoiner(
 
     private string Problem => $"The data in {directory.Root} is corrupt: {startup.Corruption}.";
 
-    private string Salvage => new NodeCommands(options.StateFolders, directory.Root).Line("recover");
-
     /// <summary>Handles a leader's notice that this voter was removed. Up to version 0.9, a leader of another cluster sends that
     /// notice, too.</summary>
     public async Task OnRemovedAsync(string leader, CancellationToken token)
@@ -97,14 +95,13 @@ internal sealed class Rejoiner(
         lifetime.Halt(
             ConditionKind.Corrupt,
             $"{Problem} This node keeps it until a leader of its cluster answers, and then copies the jobs from there. Start the "
-            + "other voters. If the cluster was restored or recovered elsewhere, stop this node, move its data directory away, "
-            + $"and {Remedies.Of(options).StartEmpty}. If no voter has intact data, stop this node, and restore a backup or see "
-            + $"which jobs are left with '{Salvage}'.");
+            + "other voters. If none has intact data, or the cluster was restored elsewhere, see "
+            + "docs/recovery.md#data-is-corrupt.");
     }
 
     private void FailAlone() => lifetime.Fail(
         $"{Problem} There is no other node to copy it from. Start from a backup with 'jobnode restore', or see which jobs are "
-        + $"left: {Salvage}");
+        + $"left: {new NodeCommands(options.StateFolders, directory.Root).Line("recover")}");
 
     private async Task FindLeaderAsync(CancellationToken token)
     {

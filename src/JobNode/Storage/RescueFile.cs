@@ -13,12 +13,6 @@ internal sealed record RescueFile(string Path, DateTime SavedAt, BackupSummary S
     public static RescueFile? Read(string path) =>
         BackupSummary.Read(path) is { } summary ? new RescueFile(path, File.GetLastWriteTimeUtc(path), summary) : null;
 
-    /// <summary>A clause. A voter knows only its own backup, and the others may have accepted jobs after it halted.</summary>
-    /// <param name="restore">A clause with the steps that restore this node's backup.</param>
-    public static string AdviseChoice(string restore) =>
-        "compare the backups of all voters, since another may have newer jobs. Restore the one with the highest index, on one "
-        + $"node only, and let the others join it. To restore this one, {restore}";
-
     /// <summary>A sentence whose subject is the node.</summary>
     public string Describe()
     {

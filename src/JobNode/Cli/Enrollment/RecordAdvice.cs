@@ -57,6 +57,13 @@ internal static class RecordAdvice
         };
     }
 
+    /// <summary>Whether a node looks like a trial that its user has thrown away: it is not the service, its whole directory was
+    /// deleted, and it has left no rescue backup.</summary>
+    public static bool IsDiscarded(RecordFile file, StateFolders folders) =>
+        file is { IsTrusted: true, Node: { IsDeleted: true } node }
+        && !folders.BelongsToService(node.Directory)
+        && new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt) is null;
+
     private static string DescribeLoss(RecordFile file, NodeRecord node, NodeCommands commands, StateFolders folders)
     {
         string rejoin = commands.Rejoin(node.IsComputeOnly);
@@ -76,11 +83,11 @@ internal static class RecordAdvice
 
         if (new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt) is { } backup)
         {
-            return $"{lost} {backup.Describe()} If no other voter has its data, "
-                + $"{RescueFile.AdviseChoice(commands.Restore(backup.Path))}.";
+            // A voter knows only its own backup, and the others may have accepted jobs after it halted.
+            return $"{lost} {backup.Describe()} If no other voter has its data, compare the backups of all voters, and restore "
+                + $"the one with the highest index, on one node only. To restore this one, {commands.Restore(backup.Path)}.";
         }
 
-        return $"{lost} If no other voter has the jobs, leave it running until its log names a backup or says that it needs "
-            + "none. Restore that backup or your own: see docs/recovery.md#files-were-deleted.";
+        return $"{lost} If no other voter has the jobs, first read docs/recovery.md#files-were-deleted.";
     }
 }

@@ -154,6 +154,12 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
     private string DescribeRefusal(RecordFile first, IEnumerable<RecordFile> objecting)
     {
         string records = HumanFormat.List([.. objecting.Select(file => Shell.Quote(file.FullName))]);
+        if (verb == NodeVerb.Init && Classify(first) == Recorded.Here && RecordAdvice.IsDiscarded(first, options.StateFolders))
+        {
+            return $"this machine's node on port {first.Port} has lost its data in {_wanted.Directory}. To start afresh, delete "
+                + $"{records}. If you need that node, or it still runs, see docs/machines.md#the-machines-record.";
+        }
+
         string naming = Classify(first) == Recorded.Here || IsService
             ? ""
             : " To found another cluster, name its directory with --data-dir.";
