@@ -33,7 +33,7 @@ internal static class ComputeOnlyCommands
     /// <param name="protocol">What all voters support, as far as the leader knows yet. An older voter halts at more.</param>
     public static bool Allows(Command command, uint protocol)
     {
-        // No cluster can enroll a node with less.
+        // A new leader may not know the voters' versions yet. But this node is enrolled, which needs LogProtocol.Config.
         uint supported = Math.Max(protocol, LogProtocol.Config);
         return IsValid(command)
             && IsClient(command.Caller)

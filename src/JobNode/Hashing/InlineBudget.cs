@@ -12,8 +12,9 @@ internal sealed class InlineBudget(TimeProvider time)
     private long _endedAt;
 
     /// <summary>
-    /// Runs a short call on this thread, at normal priority. Unless it is even shorter than a handover, as much time must have
-    /// passed since the last one. With thousands of short jobs in a row, every second call is thus left to the idle thread.
+    /// Runs a short call on this thread. That is at normal priority, so thousands in a row would starve other threads. A call
+    /// therefore runs here only if expected ≤ max(HandoverDuration, min(MaxInlineDuration, time since the last one)), which
+    /// leaves every second call of such a row to the idle thread.
     /// </summary>
     public bool TryRun(KernelCall call, TimeSpan expected)
     {

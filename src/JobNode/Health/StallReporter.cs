@@ -15,7 +15,9 @@ internal sealed class StallReporter(
     private const string CannotCommit = "The leader is not committing this node's commands, so it can neither accept jobs "
         + "nor deliver results. Check the disks of the voters, and the network between the nodes.";
 
-    /// <summary>This filters out short latency spikes, such as during a backup.</summary>
+    /// <summary>
+    /// Latency has short spikes, as during a backup. So a disk counts as slow only after this many slow samples in a row.
+    /// </summary>
     private const int SamplesBeforeSlow = 5;
 
     private volatile int _slowSamples;

@@ -30,7 +30,8 @@ internal static class AccessControl
             nodes.Use(app.Services.GetRequiredService<AddressLearner>().ObserveAsync);
         });
 
-        // Otherwise a compute-only node could forge a log, and in it an invitation that gets it the signing key.
+        // A compute-only node that could call the voters' endpoints could forge a log, and in it an invitation that gets it the
+        // signing key. So these need the certificate of a node that may vote.
         Task CheckVoterAsync(HttpContext http, RequestDelegate next) =>
             http.Allowed?.Audience == Audience.Voter && !certificates.MayVote(http.Features.Get<NodeIdentity>())
                 ? Problems.Forbidden("A compute-only node takes no part in raft.").ExecuteAsync(http)

@@ -30,7 +30,7 @@ internal sealed class AdvertiseConflict(
 
     private bool HasLeader => monitor.SinceReport < Interval;
 
-    /// <summary>Otherwise, the node has bound the address itself.</summary>
+    /// <summary>No other node can have an address that this one has bound, so only a different one needs the check.</summary>
     private bool IsNeeded => options.Advertise is not null && self.Cluster != self.Listening;
 
     /// <summary>Describes an address at which another node answers, with the remedy.</summary>

@@ -24,7 +24,10 @@ internal sealed class LoopbackCheck(
     NodeOptions options,
     ObserverLoop loop) : BackgroundService, IFaultSource
 {
-    /// <summary>A leader calls a voter several times a second, and a node that waits for its peers at least once.</summary>
+    /// <summary>
+    /// Only the lack of calls shows that no tunnel leads here. A leader calls a voter several times a second, and a node that
+    /// waits for its peers at least once, so a few silent rounds suffice.
+    /// </summary>
     private const int RoundsBeforeWarning = 3;
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -41,7 +44,9 @@ internal sealed class LoopbackCheck(
         WarningKind.LoopbackPort,
         () => (voters.IsVoter || monitor.Report is null) && !conditions.Has(ConditionKind.Loading) ? Problem : null);
 
-    /// <summary>A probe names no caller, and may be this node's own.</summary>
+    /// <summary>
+    /// This node's own probe would pass for a call from outside. So a greeting counts only if it names another node.
+    /// </summary>
     public void OnGreeted(GreetRequest request)
     {
         if (request.Address.Length > 0 && request.Address != self.Cluster)

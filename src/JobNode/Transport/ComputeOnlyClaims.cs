@@ -39,7 +39,7 @@ internal sealed class ComputeOnlyClaims(
     {
         RequireOwnName(reply.Node, reply.VoterName, reply.Address);
 
-        // A node exits if another one answers with its address.
+        // A node exits if another one answers with its address, so a worker could stop a voter by claiming that.
         if (reply.Address == self.Cluster && addresses.IsVoter(directory.VoterName!.Authority) && !options.ComputeOnly)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, "A compute-only node claims this voter's address."));
@@ -99,7 +99,10 @@ internal sealed class ComputeOnlyClaims(
         }
     }
 
-    /// <summary>Only a compute-only node can be a copy of one, and so have its name.</summary>
+    /// <summary>
+    /// A worker under a voter's name could make that voter exit as a duplicate. This node's own name is allowed only if it is
+    /// compute-only too, since the caller may then be a real copy of it.
+    /// </summary>
     private bool MayUseName(string node, string voterName, string address)
     {
         try

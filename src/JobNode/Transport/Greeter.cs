@@ -15,7 +15,7 @@ namespace JobNode.Transport;
 internal sealed class Greeter(
     ClusterNetwork network, ComputeOnlyClaims claims, OwnAddresses self, [FailureClock] TimeProvider failureClock)
 {
-    /// <summary>This allows for a new connection with its handshakes.</summary>
+    /// <summary>A probe opens a new connection, so its timeout must cover the handshakes too.</summary>
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
     /// <param name="client">A client for the node, which refuses compute-only nodes.</param>

@@ -22,7 +22,10 @@ namespace JobNode.Cli.Chains;
 /// </remarks>
 internal sealed class ClusterLock
 {
-    /// <summary>If nine in ten of this many comparisons fail, more attempts would only waste the cluster's time.</summary>
+    /// <summary>
+    /// A cluster that always miscalculates would be sent jobs forever. So the command gives up once comparisons ≥ this and
+    /// mismatches > 0.9 × comparisons.
+    /// </summary>
     private const int MinComparisons = 100;
 
     private readonly ParseResult _parsed;
@@ -52,7 +55,7 @@ internal sealed class ClusterLock
         _progressFile = progressFile;
         _retries = Retries.ForWait(parsed);
 
-        // The first start is the only one that the lock publishes.
+        // Others can see a batch's name, so it must reveal nothing. It derives from the first start, which the lock publishes.
         _batch = new PieceBatch(parsed, api, TimeLock.ChainFunction, $"lock-{(ulong)TextKey.Of($"{state.Starts[0]}"):x16}")
         {
             OnPulled = result => _pulled[result.Id] = result.Result,

@@ -10,7 +10,10 @@ namespace JobNode.Cli.Operations;
 /// <summary>Finds the member that a command names by its ID, an ID prefix or one of its addresses.</summary>
 internal static class MemberLookup
 {
-    /// <summary>By then, a new leader has heard from every voter, or reports it as unreachable.</summary>
+    /// <summary>
+    /// A new leader's status lacks the IDs of the voters that have not reported yet. Within this time, each has reported or
+    /// counts as unreachable.
+    /// </summary>
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);

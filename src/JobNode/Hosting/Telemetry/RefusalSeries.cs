@@ -19,11 +19,11 @@ internal sealed class RefusalSeries
     /// <summary>Middleware for both ports, before any that may refuse a request.</summary>
     public async Task LimitAsync(HttpContext http, RequestDelegate next)
     {
-        // HEAD is served as GET.
+        // Later middleware turns HEAD into GET, so the method is read first.
         string method = http.Request.Method;
         await next(http);
 
-        // 429 shows that real clients have reached a quota.
+        // Operators must see when real clients reach a quota, so 429 always gets its series.
         int code = http.Response.StatusCode;
         if (code is < 300 or >= 500 or StatusCodes.Status429TooManyRequests)
         {

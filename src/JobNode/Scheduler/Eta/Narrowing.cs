@@ -30,7 +30,10 @@ internal sealed record Narrowing(HashFunction Function, NodeSpeed Speed, int Job
         return new Narrowing(function, speed, runner.Urgent.Count, rate, runner.Urgent.Max(job => job.Left) / rate);
     }
 
-    /// <summary>The mean speed of a job that is not urgent, over the iterations that it has left.</summary>
+    /// <summary>
+    /// The mean speed of a job that is not urgent. It is slowed only until the urgent jobs end, so this is left / (time beside
+    /// them + time for the rest at its usual rate).
+    /// </summary>
     /// <param name="left">Those iterations.</param>
     /// <param name="chains">The started jobs of the function on the node.</param>
     public double MeanRateOf(double left, int chains)
