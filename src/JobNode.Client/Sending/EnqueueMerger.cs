@@ -19,11 +19,16 @@ internal sealed class EnqueueMerger(RetryingConnection cluster)
     /// <summary>The longest line that is merged. No valid job has a longer one.</summary>
     public const int MaxLineBytes = 4 << 10;
 
-    /// <summary>With two, the next request is on its way while the cluster commits the last. More would be smaller.</summary>
+    /// <summary>
+    /// One request at a time would leave the connection idle during each commit, and many would each carry few jobs. With two,
+    /// the next is on its way while the cluster commits the last.
+    /// </summary>
     private const int Slots = 2;
     private const int MaxJobsPerRequest = 512;
 
-    /// <summary>Bounds the connections to a node that does not answer.</summary>
+    /// <summary>
+    /// Slots time out, so requests to a node that does not answer would pile up. This bounds their connections.
+    /// </summary>
     private const int MaxRequests = 64;
 
     /// <summary>A request gives up its slot after this time, so that calls do not wait for a distant or stuck node.</summary>
@@ -107,7 +112,7 @@ internal sealed class EnqueueMerger(RetryingConnection cluster)
             JobNodeException? failure = null;
             if (Interlocked.Increment(ref _requests) <= MaxRequests && calls.Count > 1)
             {
-                // Nothing is hidden: if the failure lasts, each call meets it again, and reports it.
+                // A failure of the merged request is not reported here. If it lasts, each call meets it alone, and reports it.
                 Task sending = Tracing.RunLinkedAsync("send merged", calls.Select(call => call.Trace), () => SendAsync(calls));
                 await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 failure = sending.Exception?.InnerException as JobNodeException;
