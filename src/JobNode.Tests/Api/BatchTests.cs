@@ -45,10 +45,9 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("--data-binary")]
     public async Task Curl_needs_no_content_type(string way)
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await File.WriteAllTextAsync(file, "{\"text\":\"a\",\"iterations\":2}");
         string response = await OneNode.CurlAsync("-X", "POST", $"{node.Url}/jobs", way, way == "-T" ? file : $"@{file}");
-        File.Delete(file);
         Assert.Equal("id", TypeOf(response));
     }
 

@@ -61,6 +61,8 @@ internal static class Browser
 /// <summary>A temporary directory of files to upload.</summary>
 internal sealed class UploadDirectory : IDisposable
 {
+    private readonly TempPath _root = TempPath.CreateDirectory();
+
     public UploadDirectory(params string[] names)
     {
         foreach (string name in names)
@@ -71,11 +73,11 @@ internal sealed class UploadDirectory : IDisposable
         }
     }
 
-    public string Root { get; } = Directory.CreateTempSubdirectory("page").FullName;
+    public string Root => _root;
 
     public string PathOf(string name) => Path.Combine(Root, name);
 
-    public void Dispose() => Directory.Delete(Root, recursive: true);
+    public void Dispose() => _root.Dispose();
 }
 
 /// <summary>A page under test. Records script errors, console errors, and requests to any origin but its node.</summary>

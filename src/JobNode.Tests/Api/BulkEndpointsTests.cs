@@ -2,6 +2,7 @@ using System.Net.Http.Headers;
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -60,7 +61,7 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task Only_an_admin_token_can_change_the_jobs_of_other_clients()
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await File.WriteAllLinesAsync(file, [$"{Admin} admin operator", $"{Ana} enqueue ana", $"{Ben} enqueue ben"]);
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { ApiTokenFile = file });
         await cluster.StartAsync();
@@ -77,7 +78,6 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal(new ChangedJobs(2, "2 jobs of client ana cancelled."), own);
         ChangedJobs all = (await SendAsync(HttpMethod.Post, "/jobs/cancel?client=ben", Admin)).Read(ApiJson.Default.ChangedJobs);
         Assert.Equal(1, all.Jobs);
-        File.Delete(file);
 
         async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path, string token)
         {

@@ -14,7 +14,7 @@ namespace JobNode.Tests.Api;
 [SystemTest(Browser.Program)]
 public sealed class DashboardSelectionTests : IAsyncLifetime
 {
-    private readonly string _tokenFile = Path.GetTempFileName();
+    private readonly TempPath _tokenFile = TempPath.CreateFile();
     private ClusterUnderTest _cluster = null!;
 
     public async ValueTask InitializeAsync()
@@ -36,7 +36,7 @@ public sealed class DashboardSelectionTests : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
-        File.Delete(_tokenFile);
+        _tokenFile.Dispose();
     }
 
     [Fact]

@@ -12,6 +12,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -22,7 +23,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
     public async Task The_documented_curl_commands_work()
     {
         await TakeAllAsync();
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await File.WriteAllTextAsync(file, "payload");
         string url = $"{node.Url}/enqueue?iterations=1";
         await OneNode.CurlAsync("-X", "PUT", url, "-F", $"data=@{file}");
@@ -31,7 +32,6 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         await OneNode.CurlAsync("-T", file, url);
         string id = await OneNode.CurlAsync("-H", "Accept: text/plain", "-T", file, url);
         Assert.True(JobId.TryParse(id.AsSpan().TrimEnd('\n'), out _), id);
-        File.Delete(file);
 
         string pulled = await OneNode.CurlAsync("-X", "POST", $"{node.Url}/pullCompleted?top=10");
         Assert.EndsWith("]\n", pulled, StringComparison.Ordinal);
@@ -43,7 +43,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("-F")]
     public async Task Curl_sees_the_problem_instead_of_a_broken_pipe_when_a_large_upload_is_rejected(string form)
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await using (FileStream large = File.OpenWrite(file))
         {
             large.SetLength(30 << 20);
@@ -55,8 +55,6 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
                 "-X", "PUT", "-H", expect, $"{node.Url}/enqueue?iterations=0", form, form == "-F" ? $"data=@{file}" : file);
             Assert.Contains("/problems/iterations-invalid", text, StringComparison.Ordinal);
         }
-
-        File.Delete(file);
     }
 
     [Fact]

@@ -41,7 +41,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
     private static readonly string[] Ways =
         ["query", "form", "URL-encoded form", "bulk query", "bulk form", "line", "digest", "file", "CLI"];
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     public static TheoryData<string> Fields => [.. Samples.Keys];
 
@@ -168,7 +168,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         Assert.InRange(LogProtocol.RequiredBy(command), 0u, LogProtocol.Current);
     });
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     /// <summary>Returns a job with one field's sample, or with none.</summary>
     private static NewJob Parse(string? field)

@@ -8,6 +8,7 @@ using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Raft;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Hosting.Internal;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
@@ -16,7 +17,7 @@ namespace JobNode.Tests.Api;
 
 public sealed class JobWaitersTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode-").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     [Fact]
     public async Task A_waiter_wakes_when_a_snapshot_replaces_its_job()
@@ -46,5 +47,5 @@ public sealed class JobWaitersTests : IDisposable
         await waiting.WaitAsync(TimeSpan.FromMinutes(1));
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 }

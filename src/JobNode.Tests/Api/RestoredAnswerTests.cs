@@ -9,6 +9,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -18,7 +19,7 @@ public sealed partial class RestoredAnswerTests : IDisposable
     private static readonly string[] Unrelated =
         ["/backup", "/ca.pem", "/caller", "/events", "/livez", "/metrics", "/openapi.json", "/readyz", "/readyz/voter"];
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     [Fact]
     public async Task Every_route_answers_the_same_after_a_restart_from_a_snapshot_and_after_a_restore()
@@ -48,7 +49,7 @@ public sealed partial class RestoredAnswerTests : IDisposable
         Assert.Equal(await PullAllAsync(original), await PullAllAsync(restored));
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private static async Task ApplyRandomLogAsync(ClusterUnderTest cluster)
     {

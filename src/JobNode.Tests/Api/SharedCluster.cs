@@ -4,6 +4,7 @@ using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -21,7 +22,7 @@ internal sealed class SharedCluster : IAsyncDisposable
         ["visitor"] = "enqueue,pull,own",
     };
 
-    private readonly string _file = Path.GetTempFileName();
+    private readonly TempPath _file = TempPath.CreateFile();
     private int _node;
 
     private SharedCluster(int nodes)
@@ -81,7 +82,7 @@ internal sealed class SharedCluster : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Cluster.DisposeAsync();
-        File.Delete(_file);
+        _file.Dispose();
     }
 
     private static string TokenOf(string name) => $"{name}-0123456789abcdef";

@@ -6,6 +6,7 @@ using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -128,16 +129,9 @@ public sealed class StatusViewTests
 
     private static long ReadDurableCommitIndex(SimulatedDisk disk)
     {
-        string copy = Directory.CreateTempSubdirectory("jobnode").FullName;
-        try
-        {
-            disk.CopySurvivors(copy);
-            using var journal = new Journal(Path.Combine(copy, "journal"), _ => { });
-            return journal.CommitIndex;
-        }
-        finally
-        {
-            Directory.Delete(copy, recursive: true);
-        }
+        using var copy = TempPath.CreateDirectory();
+        disk.CopySurvivors(copy);
+        using var journal = new Journal(Path.Combine(copy, "journal"), _ => { });
+        return journal.CommitIndex;
     }
 }

@@ -100,7 +100,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task Fields_of_a_form_are_settings_of_the_job()
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         string response = await OneNode.CurlAsync(
             $"{node.Url}/enqueue",
             "-F",
@@ -111,7 +111,6 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
             "batch=photos",
             "-F",
             "priority=5");
-        File.Delete(file);
         JobView job = await node.ReadAsync(response.Split('"')[3]);
         Assert.Equal((4UL, "photos", 5, "a\"b%41.txt"), (job.Iterations, job.Batch, job.Priority, job.Name));
     }
@@ -147,7 +146,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task Curl_sends_a_field_or_a_file_with_the_same_content_type()
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         byte[] large = [.. "a=b\n"u8, .. new byte[3 << 20]];
         await File.WriteAllBytesAsync(file, large);
         string url = $"{node.Url}/enqueue?iterations=1";
@@ -159,7 +158,6 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
         Assert.EndsWith(
             " connects: 0", await OneNode.CurlAsync("-w", " connects: %{num_connects}", "-d", "message=Hello", url, url));
         Assert.Contains("iterations-missing", await OneNode.CurlAsync("--data-binary", $"@{file}", $"{node.Url}/enqueue"));
-        File.Delete(file);
 
         async Task<string?> ResultAsync(params string[] arguments) =>
             (await node.ReadAsync((await OneNode.CurlAsync(arguments)).Split('"')[3])).Result;
@@ -172,7 +170,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     {
         byte[] data = new byte[length];
         new Random(length).NextBytes(data);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await File.WriteAllBytesAsync(file, data);
         foreach (string[] fields in (string[][])[
             ["-d", setting, "--data-urlencode", $"data@{file}"], ["--data-urlencode", $"data@{file}", "-d", setting]])
@@ -183,7 +181,6 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
 
         await File.WriteAllBytesAsync(file, [.. "data="u8, .. data]);
         Assert.Contains("octet-stream", await OneNode.CurlAsync("--data-binary", $"@{file}", $"{node.Url}/enqueue?iterations=1"));
-        File.Delete(file);
     }
 
     [Fact]

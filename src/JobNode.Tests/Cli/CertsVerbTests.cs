@@ -6,7 +6,7 @@ namespace JobNode.Tests.Cli;
 
 public sealed class CertsVerbTests : IDisposable
 {
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-certs-");
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     [Fact]
     public async Task Certificates_are_signed_by_the_ca_and_never_overwritten_by_default()
@@ -67,7 +67,7 @@ public sealed class CertsVerbTests : IDisposable
     [InlineData("a --address b/c")]
     public async Task A_name_must_be_a_valid_host_name(string name) => await RunAsync($"node {name}", 2);
 
-    public void Dispose() => _directory.Delete(recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     private X509Certificate2 Read(string name) =>
         X509Certificate2.CreateFromPemFile(

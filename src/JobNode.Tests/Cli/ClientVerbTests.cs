@@ -232,17 +232,16 @@ public sealed class ClientVerbTests
     public async Task Only_its_owner_can_read_a_backup()
     {
         Needs.Unix();
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         await using FakeNode node = await FakeNode.StartAsync(_ => "results");
         Assert.Equal(0, (await node.RunAsync($"backup {directory}/jobs.backup")).Code);
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode($"{directory}/jobs.backup"));
-        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
     public async Task Several_backups_to_one_file_do_not_mix()
     {
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         int count = 0;
         await using FakeNode node = await FakeNode.StartAsync(
             _ => new string((char)('a' + Interlocked.Increment(ref count)), 5_000_000));
@@ -251,26 +250,24 @@ public sealed class ClientVerbTests
         Assert.All(runs, run => Assert.Equal((0, ""), (run.Code, run.Errors)));
         string saved = await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(directory)));
         Assert.Equal(new string(saved[0], 5_000_000), saved);
-        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
     public async Task A_failed_backup_leaves_only_the_old_one()
     {
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         await File.WriteAllTextAsync($"{directory}/jobs.backup", "old");
         await using FakeNode node = await FakeNode.StartAsync(_ => FakeNode.BreaksOff);
         CliRun run = await node.RunAsync($"backup {directory}/jobs.backup");
         Assert.Equal((3, ""), (run.Code, run.Output));
         Assert.Equal("old", await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(directory))));
-        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
     public async Task A_backup_can_go_into_a_pipe_or_through_a_link()
     {
         Needs.Unix();
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         await using FakeNode node = await FakeNode.StartAsync(_ => "results");
         using (var make = System.Diagnostics.Process.Start("mkfifo", $"{directory}/pipe"))
         {
@@ -287,31 +284,23 @@ public sealed class ClientVerbTests
         Assert.Equal(0, (await node.RunAsync($"backup {directory}/latest")).Code);
         Assert.Equal("results", await File.ReadAllTextAsync($"{directory}/tuesday.backup"));
         Assert.Equal("tuesday.backup", new FileInfo($"{directory}/latest").LinkTarget);
-        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
     public async Task Verify_recomputes_the_result()
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         byte[] digest = SHA512.HashData(SHA512.HashData("payload"u8));
-        try
-        {
-            await File.WriteAllTextAsync(file, "payload");
-            await using FakeNode node = await FakeNode.StartAsync(_ => JsonOf(
-                JobOf("completed", 1) with { Iterations = 2, Result = Convert.ToHexStringLower(digest) }));
-            CliRun run = await node.RunAsync($"verify {file} {Id}");
-            Assert.Equal(0, run.Code);
-            Assert.StartsWith("Right", run.Output, StringComparison.Ordinal);
-            digest[0]++;
-            run = await node.RunAsync($"verify {file} {Id}");
-            Assert.Equal(1, run.Code);
-            Assert.StartsWith("WRONG", run.Output, StringComparison.Ordinal);
-        }
-        finally
-        {
-            File.Delete(file);
-        }
+        await File.WriteAllTextAsync(file, "payload");
+        await using FakeNode node = await FakeNode.StartAsync(_ => JsonOf(
+            JobOf("completed", 1) with { Iterations = 2, Result = Convert.ToHexStringLower(digest) }));
+        CliRun run = await node.RunAsync($"verify {file} {Id}");
+        Assert.Equal(0, run.Code);
+        Assert.StartsWith("Right", run.Output, StringComparison.Ordinal);
+        digest[0]++;
+        run = await node.RunAsync($"verify {file} {Id}");
+        Assert.Equal(1, run.Code);
+        Assert.StartsWith("WRONG", run.Output, StringComparison.Ordinal);
     }
 
     [Theory]

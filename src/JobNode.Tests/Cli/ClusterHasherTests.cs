@@ -10,9 +10,9 @@ namespace JobNode.Tests.Cli;
 [SystemTest]
 public sealed class ClusterHasherTests : IDisposable
 {
-    private readonly string _file = Path.GetTempFileName();
+    private readonly TempPath _file = TempPath.CreateFile();
 
-    public void Dispose() => File.Delete(_file);
+    public void Dispose() => _file.Dispose();
 
     [Theory]
     [InlineData("sha512")]

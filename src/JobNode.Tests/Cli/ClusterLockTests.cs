@@ -13,7 +13,7 @@ public sealed class ClusterLockTests : IDisposable
 {
     private const int Chains = 100;
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     /// <summary>The jobs in the order of their arrival. The node takes one request at a time.</summary>
     private readonly List<FakeJob> _jobs = [];
@@ -27,7 +27,7 @@ public sealed class ClusterLockTests : IDisposable
 
     private string Command => $"lock {_directory}/key --for 1s --cluster --progress-file {Progress}";
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Fact]
     public async Task Each_chain_is_sent_again_only_after_its_result_was_read_and_until_two_results_agree()

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
@@ -302,16 +303,9 @@ public sealed class CommandLineTests
     [Fact]
     public async Task Arguments_are_never_response_files_or_Windows_switches()
     {
-        string list = Path.GetTempFileName();
-        try
-        {
-            await File.WriteAllTextAsync(list, "--compute-only");
-            Assert.Equal($"@{list}", (await CliRun.OfAsync($"serve --zone @{list}")).Served!.Zone);
-        }
-        finally
-        {
-            File.Delete(list);
-        }
+        using var list = TempPath.CreateFile();
+        await File.WriteAllTextAsync(list, "--compute-only");
+        Assert.Equal($"@{list}", (await CliRun.OfAsync($"serve --zone @{list}")).Served!.Zone);
 
         foreach (string name in (string[])["/h", "/?", "@/h", "-- -h", "-- --json=x"])
         {

@@ -1,4 +1,5 @@
 using System.Text;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;
@@ -6,7 +7,7 @@ namespace JobNode.Tests.Cli;
 /// <summary><c>jobnode enqueue</c> against nodes that fail or refuse.</summary>
 public sealed class EnqueueFailureTests : IDisposable
 {
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-enqueue-");
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     public EnqueueFailureTests()
     {
@@ -87,7 +88,7 @@ public sealed class EnqueueFailureTests : IDisposable
         Assert.Equal(string.Concat(names.Intersect(accepted).Select(name => $"{result}  {_directory}/{name}\n")), run.Output);
     }
 
-    public void Dispose() => _directory.Delete(recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     /// <summary>The body is buffered, so the read completes at once.</summary>
     private static string[] ReadLines(HttpContext http)

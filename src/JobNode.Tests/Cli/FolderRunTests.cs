@@ -17,7 +17,7 @@ public sealed class FolderRunTests : IAsyncLifetime
     /// <summary>One needs no computing, one is finished on arrival, and one is scheduled.</summary>
     private static readonly int[] Counts = [1, 3, 100];
 
-    private readonly string _root = SymbolicLinks.Resolve(Directory.CreateTempSubdirectory("jobnode-folder-").FullName);
+    private readonly TempPath _root = TempPath.CreateDirectory(SymbolicLinks.Resolve);
     private readonly ClusterUnderTest _cluster = new(1, adapt: (options, _) => options with { Threads = 1 });
     private readonly HttpClient _http = new();
     private readonly List<string> _history = [];
@@ -50,7 +50,7 @@ public sealed class FolderRunTests : IAsyncLifetime
         _http.Dispose();
         await _proxy.DisposeAsync();
         await _cluster.DisposeAsync();
-        Directory.Delete(_root, recursive: true);
+        _root.Dispose();
     }
 
     [Theory]

@@ -1,13 +1,14 @@
 using System.Text;
 using JobNode.Cli.Files;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
 public sealed class InputSourceTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode-source-").FullName.Replace('\\', '/');
+    private readonly TempPath _folder = TempPath.CreateDirectory(path => path.Replace('\\', '/'));
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [InlineData("a.pdf", "a.pdf .b.pdf output.pdf", null)]

@@ -1,3 +1,5 @@
+using JobNode.Tests.Support;
+
 namespace JobNode.Tests.Cli;
 
 /// <summary>Where <c>jobnode serve</c> listens. A row has a command line, and then the API's and the cluster's address.</summary>
@@ -103,20 +105,13 @@ public sealed class ListenDefaultTests
     [InlineData("--listen 127.0.0.1:5000 --cluster-listen 127.0.0.1:5001", $"{Peers} --insecure", null)]
     public async Task An_enrolled_node_keeps_its_recorded_addresses(string init, string line, string? addresses)
     {
-        DirectoryInfo parent = Directory.CreateTempSubdirectory();
-        try
-        {
-            (string, string) data = ("JOBNODE_DATA_DIR", Path.Combine(parent.FullName, "data"));
-            Assert.Equal(0, (await CliRun.OfAsync($"init {init}", data)).Code);
+        using var parent = TempPath.CreateDirectory();
+        (string, string) data = ("JOBNODE_DATA_DIR", Path.Combine(parent.FullName, "data"));
+        Assert.Equal(0, (await CliRun.OfAsync($"init {init}", data)).Code);
 
-            CliRun run = await CliRun.OfAsync($"serve {line}", data);
+        CliRun run = await CliRun.OfAsync($"serve {line}", data);
 
-            Assert.Equal(addresses, run.Code == 2 ? null : AddressesOf(run));
-        }
-        finally
-        {
-            parent.Delete(recursive: true);
-        }
+        Assert.Equal(addresses, run.Code == 2 ? null : AddressesOf(run));
     }
 
     private static Task<CliRun> ServeAsync(string line)

@@ -14,13 +14,13 @@ public sealed class LockVerbTests : IDisposable
 {
     private const string Secret = "correct horse battery staple";
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     private string Locked => $"{_directory}/lock.json";
 
     private string Progress => $"{Locked}.place";
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Fact]
     public async Task A_lock_is_all_that_is_printed_and_its_chains_are_as_long_as_promised()

@@ -1,5 +1,6 @@
 using JobNode.Api.Legacy;
 using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
@@ -8,7 +9,7 @@ public sealed class OldClusterTests : IDisposable
 {
     private const string Advice = "Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.";
 
-    private readonly string _file = Path.GetTempFileName();
+    private readonly TempPath _file = TempPath.CreateFile();
 
     [Theory]
     [InlineData("enqueue FILE -i 3")]
@@ -67,5 +68,5 @@ public sealed class OldClusterTests : IDisposable
         Assert.Equal(listings, node.Calls.Count(call => call.StartsWith("GET /jobs?", StringComparison.Ordinal)));
     }
 
-    public void Dispose() => File.Delete(_file);
+    public void Dispose() => _file.Dispose();
 }

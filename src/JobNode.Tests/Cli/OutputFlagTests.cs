@@ -13,7 +13,7 @@ public sealed class OutputFlagTests : IDisposable
 {
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     public OutputFlagTests()
     {
@@ -32,7 +32,7 @@ public sealed class OutputFlagTests : IDisposable
 
     private string Files => string.Join(' ', Directory.GetFiles(_directory).Select(Path.GetFileName).Order());
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Fact]
     public async Task A_lock_replaces_an_empty_file_and_what_a_kill_has_left_but_no_lock()

@@ -8,12 +8,12 @@ namespace JobNode.Tests.Cli;
 
 public sealed class PullExecTests : IDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     /// <summary>Shell code that runs until the test calls <see cref="Finish"/>, or ends.</summary>
     private string Work => $"touch {_directory}/begun; while [ -e {_directory}/begun ]; do sleep 0.05; done";
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Fact]
     public async Task A_result_is_acknowledged_if_its_command_succeeds_and_otherwise_redelivered()

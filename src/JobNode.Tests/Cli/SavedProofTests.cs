@@ -12,7 +12,7 @@ namespace JobNode.Tests.Cli;
 [SystemTest]
 public sealed class SavedProofTests : IAsyncLifetime
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode-proofs-").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
     private readonly ClusterUnderTest _cluster = new(1, adapt: (options, _) => options with { Threads = 1 });
     private WebApplication _proxy = null!;
 
@@ -44,7 +44,7 @@ public sealed class SavedProofTests : IAsyncLifetime
     {
         await _proxy.DisposeAsync();
         await _cluster.DisposeAsync();
-        Directory.Delete(_root, recursive: true);
+        _root.Dispose();
     }
 
     public static TheoryData<string> Pulls =>

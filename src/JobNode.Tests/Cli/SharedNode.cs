@@ -9,7 +9,7 @@ namespace JobNode.Tests.Cli;
 /// </summary>
 public sealed class SharedNode : IAsyncLifetime
 {
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-cli-");
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     internal string Address => Cluster.Api(0, "/").Authority;
 
@@ -29,7 +29,7 @@ public sealed class SharedNode : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await Cluster.DisposeAsync();
-        _directory.Delete(recursive: true);
+        _directory.Dispose();
     }
 
     internal static string[] LinesOf(CliRun run) => run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
@@ -41,7 +41,7 @@ public sealed class SharedNode : IAsyncLifetime
     /// <summary>Creates a directory whose files are named 0, 1 and so on, and all differ from any other.</summary>
     internal string MakeFiles(int count)
     {
-        string directory = _directory.CreateSubdirectory($"{Guid.NewGuid():N}").FullName;
+        string directory = Directory.CreateDirectory(Path.Combine(_directory, $"{Guid.NewGuid():N}")).FullName;
         for (int i = 0; i < count; i++)
         {
             File.WriteAllText($"{directory}/{i}", $"{directory}/{i}");

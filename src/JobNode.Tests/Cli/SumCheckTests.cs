@@ -10,11 +10,11 @@ namespace JobNode.Tests.Cli;
 /// <summary>Tests <c>jobnode verify --check</c>. The expected output is that of sha512sum from GNU coreutils 9.1.</summary>
 public sealed class SumCheckTests : IDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName.Replace('\\', '/');
+    private readonly TempPath _directory = TempPath.CreateDirectory(path => path.Replace('\\', '/'));
 
     private string List => $"{_directory}/sums";
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Theory]
     [InlineData("HEX  a b", "a b")]

@@ -19,11 +19,11 @@ public sealed class VerifyVerbTests : IDisposable
 
     private static readonly string Result = Vectors.Read("proofs/good.txt").TrimEnd()[^128..];
 
-    private readonly string _file = Path.GetTempFileName();
+    private readonly TempPath _file = TempPath.CreateFile();
 
     public VerifyVerbTests() => File.WriteAllText(_file, Data);
 
-    public void Dispose() => File.Delete(_file);
+    public void Dispose() => _file.Dispose();
 
     [Fact]
     public async Task The_proof_of_a_job_is_checked_and_a_wrong_line_is_named()
@@ -259,15 +259,13 @@ public sealed class VerifyVerbTests : IDisposable
     public async Task A_proof_may_be_saved_by_an_editor_or_from_a_clipboard()
     {
         string proof = Vectors.Read("proofs/good.txt");
-        string saved = Path.GetTempFileName();
+        using var saved = TempPath.CreateFile();
         foreach (string text in (string[])
             [proof.TrimEnd(), $"\n{proof}\n\n", proof.Replace("\n", " \r\n", StringComparison.Ordinal)])
         {
             await File.WriteAllTextAsync(saved, text);
             Assert.StartsWith("Right", (await CliRun.OfAsync($"verify {_file} --iterations 50k --proof-file {saved}")).Output);
         }
-
-        File.Delete(saved);
     }
 
     [Theory]
@@ -297,7 +295,7 @@ public sealed class VerifyVerbTests : IDisposable
         string text, string encoding, string form, string command)
     {
         await File.WriteAllTextAsync(_file, text, Encoding.GetEncoding(encoding));
-        string proof = Path.GetTempFileName();
+        using var proof = TempPath.CreateFile();
         await File.WriteAllTextAsync(proof, $"jobnode-proof 1 sha256\n1 {After(1)}\n9 {After(9)}\n");
 
         string[] claims = [$"-i 1 --result {After(1)}", $"-i 9 --result {After(9)}", $"-i 9 --proof-file {proof}"];
@@ -307,8 +305,6 @@ public sealed class VerifyVerbTests : IDisposable
             AssertNoVerdict($"the input is {form}, but the chain starts from", run);
             Assert.EndsWith(command, run.Errors.TrimEnd(), StringComparison.Ordinal);
         }
-
-        File.Delete(proof);
 
         static string After(int count) => Convert.ToHexStringLower(TestChain.Iterate("sha256", [.. "a seed."u8], count));
     }

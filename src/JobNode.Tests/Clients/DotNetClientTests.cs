@@ -22,7 +22,7 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
     private readonly JobNodeClient _client;
     private readonly ConcurrentQueue<string> _warnings = new();
     private readonly string _batch = $"night/{Guid.NewGuid():N} &";
-    private readonly string _file = Path.GetTempFileName();
+    private readonly TempPath _file = TempPath.CreateFile();
 
     public DotNetClientTests(OneNode node)
     {
@@ -41,7 +41,7 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
     public void Dispose()
     {
         _client.Dispose();
-        File.Delete(_file);
+        _file.Dispose();
     }
 
     [Fact]

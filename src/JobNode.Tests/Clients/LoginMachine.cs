@@ -53,7 +53,7 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
     private readonly Dictionary<string, string[]> _words =
         description.Split(' ').Select(word => word.Split('=')).ToDictionary(parts => parts[0], parts => parts[^1].Split(','));
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
     private readonly Dictionary<string, int> _ports = new() { ["dead"] = FreePorts.Take(1)[0] };
     private readonly Dictionary<string, string> _certificates = [];
     private readonly Dictionary<string, string> _variables = [];
@@ -163,7 +163,7 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
             await server.DisposeAsync();
         }
 
-        Directory.Delete(_root, recursive: true);
+        _root.Dispose();
     }
 
     private static X509Certificate2 CreateCa()

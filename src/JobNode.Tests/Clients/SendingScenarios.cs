@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using JobNode.Harness;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 
@@ -17,7 +18,7 @@ public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, I
 
     private const int Files = 5;
 
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-network-");
+    private readonly TempPath _directory = TempPath.CreateDirectory();
     private readonly List<ScriptedProxy> _proxies = [];
 
     private protected abstract ClientDriver Driver { get; }
@@ -57,7 +58,7 @@ public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, I
             await proxy.DisposeAsync();
         }
 
-        _directory.Delete(recursive: true);
+        _directory.Dispose();
         GC.SuppressFinalize(this);
     }
 

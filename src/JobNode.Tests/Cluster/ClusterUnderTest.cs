@@ -36,7 +36,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
     private readonly NodeOptions[] _options;
     private readonly NodeUnderTest?[] _nodes;
     private readonly Calm _calm;
@@ -386,7 +386,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         Http.Dispose();
         await Task.WhenAll(Running.ToArray().Select(StopAsync));
-        Directory.Delete(_root, recursive: true);
+        _root.Dispose();
         Incidents.AssertAllDeclared();
     }
 

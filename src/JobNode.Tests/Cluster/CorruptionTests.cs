@@ -13,7 +13,7 @@ namespace JobNode.Tests.Cluster;
 /// <summary>A node detects corrupt and missing data on its disk.</summary>
 public sealed class CorruptionTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     /// <summary>Avoids waiting for real syncs.</summary>
     private readonly SimulatedDisk _disk;
@@ -260,7 +260,7 @@ public sealed class CorruptionTests : IDisposable
     public void Dispose()
     {
         _disk.Dispose();
-        Directory.Delete(_root, recursive: true);
+        _root.Dispose();
     }
 
     private async Task WriteAsync(long bytesPerFile = 64 << 20)

@@ -9,7 +9,7 @@ namespace JobNode.Tests.Cluster;
 [SystemTest]
 public sealed class RestoreTests : IDisposable
 {
-    private readonly string _backup = Path.GetTempFileName();
+    private readonly TempPath _backup = TempPath.CreateFile();
 
     [Fact]
     public async Task All_nodes_can_be_started_as_usual_after_a_restore()
@@ -53,7 +53,7 @@ public sealed class RestoreTests : IDisposable
         Assert.Equal(cluster.Get<RaftLog>(2).ClusterId, cluster.Get<RaftLog>(1).ClusterId);
     }
 
-    public void Dispose() => File.Delete(_backup);
+    public void Dispose() => _backup.Dispose();
 
     /// <summary>Starts three nodes with three jobs, and backs them up.</summary>
     private async Task<ClusterUnderTest> ClusterWithBackupAsync()

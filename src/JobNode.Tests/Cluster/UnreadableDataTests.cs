@@ -234,7 +234,7 @@ public sealed class UnreadableDataTests
     public async Task An_old_copy_that_is_written_over_the_journal_is_noticed(bool isAppendedTo)
     {
         Needs.Unix();
-        string root = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var root = TempPath.CreateDirectory();
         await using (LogUnderTest log = await LogUnderTest.OpenAsync(root))
         {
             string segment = Assert.Single(Directory.GetFiles(log.Folder.Journal));
@@ -253,8 +253,6 @@ public sealed class UnreadableDataTests
 
             Assert.Equal([segment, segment], (string?[])[log.Log.FindLostFile(), log.Log.FindLostFile()]);
         }
-
-        Directory.Delete(root, recursive: true);
     }
 
     [Fact]

@@ -44,7 +44,7 @@ public sealed class Ec2Tests : IDisposable
 
     private const string VerifyStrictly = "openssl verify -x509_strict -CAfile ~/.aws/jobnode-eu-central-1/ca.pem ~/node.pem";
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     public Ec2Tests()
     {
@@ -136,7 +136,7 @@ public sealed class Ec2Tests : IDisposable
 
     private string Calls => Path.Combine(_directory, "calls");
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Fact]
     public void The_user_data_fits_the_16_KB_limit_of_EC2() =>

@@ -12,9 +12,9 @@ namespace JobNode.Tests.Documents;
 [BinaryTest]
 public sealed partial class RecipeTests : IDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Fact]
     public async Task A_lock_outlasts_its_command_a_consumer_the_leader_and_a_node_that_sometimes_miscalculates()

@@ -28,14 +28,14 @@ public sealed class NodeRecordTests : IDisposable
 
     private static readonly string Backup = Repository.PathOf("src/JobNode.Tests/Storage/Legacy/Formats/0.26.backup");
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
     private StateFolders _machine;
 
     public NodeRecordTests() => _machine = new() { Home = PathOf("state"), TrustedUsers = [FileOwner.Of(_root).User] };
 
     private RecordFile Recorded => Assert.Single(RecordFile.List(_machine));
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     /// <summary>The whole rule. <see cref="ArrangeDirectoryAsync"/> and <see cref="ArrangeRecordAsync"/> explain the words.
     /// </summary>
@@ -510,7 +510,7 @@ public sealed class NodeRecordTests : IDisposable
 
     private async Task<string[]> FollowAsync(int? port, bool hasOtherDefault = false)
     {
-        StateFolders folders = _machine with { DefaultData = hasOtherDefault ? _root : null };
+        StateFolders folders = _machine with { DefaultData = hasOtherDefault ? _root.FullName : null };
 
         // The lookup must not probe whatever this machine runs on the recorded ports.
         foreach (string nodes in Directory.GetFiles(_root, SavedLogin.NodesFile, SearchOption.AllDirectories))

@@ -5,13 +5,14 @@ using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Enrollment;
 
 /// <summary>A cluster in this process whose nodes are set up by the CLI, and a laptop that may log in to it.</summary>
 internal sealed class SecureCluster(int nodes) : IAsyncDisposable
 {
-    private readonly DirectoryInfo _home = Directory.CreateTempSubdirectory("jobnode-home");
+    private readonly TempPath _home = TempPath.CreateDirectory();
 
     public ClusterUnderTest Nodes { get; } = new(nodes, adapt: (options, _) => options with { Peers = [] });
 
@@ -51,7 +52,8 @@ internal sealed class SecureCluster(int nodes) : IAsyncDisposable
 
     public string DataOf(int node) => Nodes.OptionsOf(node).DataDirectory;
 
-    public StateFolders MachineOf(int node) => new() { Machine = _home.CreateSubdirectory($"machine-{node}").FullName };
+    public StateFolders MachineOf(int node) =>
+        new() { Machine = Directory.CreateDirectory(Path.Combine(_home, $"machine-{node}")).FullName };
 
     public NodeCredentials CredentialsOf(int node) => NodeCredentials.Find(DataOf(node))!;
 
@@ -97,7 +99,7 @@ internal sealed class SecureCluster(int nodes) : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Nodes.DisposeAsync();
-        _home.Delete(recursive: true);
+        _home.Dispose();
     }
 
     private string FlagsOf(int node)

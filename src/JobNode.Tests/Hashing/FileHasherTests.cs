@@ -19,7 +19,7 @@ public sealed partial class FileHasherTests : IDisposable
     /// <summary>The width and the thread of the latest calls of the kernels in <see cref="RecordingPlan"/>.</summary>
     private static readonly ConcurrentQueue<(int Lanes, int Thread)> s_calls = [];
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode-files").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
     private readonly CancellationTokenSource _stop = new(TimeSpan.FromMinutes(1));
     private readonly ConcurrentQueue<SafeFileHandle> _opened = [];
 
@@ -28,7 +28,7 @@ public sealed partial class FileHasherTests : IDisposable
         _stop.Cancel();
         SpinWait.SpinUntil(() => _opened.All(file => file.IsClosed), TimeSpan.FromSeconds(10));
         _stop.Dispose();
-        Directory.Delete(_directory, recursive: true);
+        _directory.Dispose();
     }
 
     [Theory]

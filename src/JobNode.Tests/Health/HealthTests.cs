@@ -123,7 +123,8 @@ public sealed class HealthTests
     [InlineData(true)]
     public async Task Nodes_that_reject_each_other_report_why_instead_of_advising_a_restart(bool isRestarted)
     {
-        string[] files = [.. Enumerable.Range(0, 3).Select(_ => Path.GetTempFileName())];
+        using TempPath first = TempPath.CreateFile(), second = TempPath.CreateFile(), third = TempPath.CreateFile();
+        string[] files = [first, second, third];
         Array.ForEach(files, file => File.WriteAllText(file, "the-first-of-the-tokens"));
         await using ClusterUnderTest cluster = await StartAsync(
             (options, node) => options with { JoinTokenFile = files[node] });
@@ -148,7 +149,6 @@ public sealed class HealthTests
         string[] others = [.. Enumerable.Range(0, 2).Select(node => cluster.OptionsOf(node)).Select(
             options => isRestarted ? $"{options.ClusterListen} (cluster port)" : $"{options.Listen}")];
         await WaitForVerdictAsync(cluster, 2, "Stopped.", $"{string.Join(" and ", others)} are {Reason}");
-        Array.ForEach(files, File.Delete);
     }
 
     [Fact]

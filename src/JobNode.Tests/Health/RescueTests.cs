@@ -112,7 +112,7 @@ public sealed class RescueTests
     [Fact]
     public void The_last_readable_backup_since_the_last_start_is_described_with_its_jobs_time_and_index()
     {
-        DirectoryInfo root = Directory.CreateTempSubdirectory();
+        using var root = TempPath.CreateDirectory();
         var files = new RescueFiles(OwnFiles, Path.Combine(root.FullName, "data"));
         var savedAt = new DateTime(2026, 3, 4, 5, 6, 7, DateTimeKind.Utc);
         string path = Path.Combine(root.FullName, files.CreateName(new DateTimeOffset(savedAt)));
@@ -123,7 +123,6 @@ public sealed class RescueTests
 
         string? described = files.FindLast(savedAt.AddSeconds(-1))?.Describe();
         RescueFile? outlived = files.FindLast(savedAt.AddSeconds(1));
-        root.Delete(recursive: true);
 
         Assert.Equal(
             $"It has saved {summary.Jobs} jobs to {path} at 2026-03-04 05:06:07 UTC (index {summary.Index}).", described);

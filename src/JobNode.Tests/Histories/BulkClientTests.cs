@@ -2,6 +2,7 @@ using System.Net;
 using JobNode.Chaos;
 using JobNode.Chaos.Load;
 using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Histories;
 
@@ -17,7 +18,7 @@ public sealed class BulkClientTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("success", "returned {\"jobs\":1}")]
     public async Task A_false_refusal_or_a_false_success_is_found(string lie, string? finding)
     {
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         using (var report = new Report(directory, lie))
         {
             using var http = new HttpClient(new Liar(lie) { InnerHandler = new SocketsHttpHandler() });
@@ -32,7 +33,6 @@ public sealed class BulkClientTests(OneNode node) : IClassFixture<OneNode>
         }
 
         string log = await File.ReadAllTextAsync(Path.Combine(directory, "run.log"));
-        Directory.Delete(directory, recursive: true);
         Assert.True(finding is null ? log.Length == 0 : log.Contains(finding, StringComparison.Ordinal), log);
         Assert.Equal(0, (await node.Cluster.StatusAsync(0)).Queue.Pending);
     }

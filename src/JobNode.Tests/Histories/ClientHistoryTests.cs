@@ -43,7 +43,7 @@ public sealed class ClientHistoryTests
         await cluster.WaitForLeaderAsync();
         await cluster.UntilHealthyAsync();
 
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         using var report = new Report(directory, $"seed {seed}");
         var history = new History(report);
         var power = new PowerFailures { InnerHandler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(1) } };
@@ -91,7 +91,6 @@ public sealed class ClientHistoryTests
         history.CheckJobs();
         report.Dispose();
         string? failure = report.IsClean ? null : await File.ReadAllTextAsync(Path.Combine(directory, "run.log"));
-        Directory.Delete(directory, recursive: true);
         return failure is null ? null : cluster.Log.SaveFailure("history", seed, failure);
     }
 

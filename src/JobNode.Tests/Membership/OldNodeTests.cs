@@ -77,7 +77,7 @@ public sealed class OldNodeTests
                 });
             },
             listen: port => port.Protocols = HttpProtocols.Http2);
-        DirectoryInfo data = Directory.CreateTempSubdirectory("jobnode");
+        using var data = TempPath.CreateDirectory();
         var options = new NodeOptions
         {
             DataDirectory = data.FullName,
@@ -95,8 +95,6 @@ public sealed class OldNodeTests
                 isOld ? $"This node cannot run beside {options.Peers[0]}: it runs a jobnode {Advice}" : null, error?.Message);
             Assert.False(directory.HasLog);
         }
-
-        data.Delete(recursive: true);
     }
 
     private static Member OldNode() => new() { Id = "old", Address = "10.0.0.9:5001", Version = "0.13.0", Protocol = 7 };

@@ -1,12 +1,13 @@
 using System.Net;
 using System.Net.Sockets;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Mistakes;
 
 /// <summary>The machines of one story, the jobs that they have acknowledged, and what was done to them.</summary>
 internal sealed class Site : IDisposable
 {
-    private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("jobnode-mistakes-");
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     /// <summary>Bound but not listening, so that connections are refused and no other server gets the port.</summary>
     private readonly Socket _dead = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
@@ -82,6 +83,6 @@ internal sealed class Site : IDisposable
     {
         Array.ForEach(Nodes, node => node.Dispose());
         _dead.Dispose();
-        _root.Delete(recursive: true);
+        _root.Dispose();
     }
 }

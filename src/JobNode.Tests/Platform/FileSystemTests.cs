@@ -11,9 +11,9 @@ public sealed class FileSystemTests : IDisposable
 {
     private static readonly FileSystem Files = FileSystem.Current;
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName.Replace('\\', '/');
+    private readonly TempPath _root = TempPath.CreateDirectory(path => path.Replace('\\', '/'));
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     [Fact]
     public void A_file_that_is_replaced_has_another_status_even_with_the_same_size_and_time()

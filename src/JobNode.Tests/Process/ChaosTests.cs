@@ -119,7 +119,7 @@ public sealed class ChaosTests(ITestOutputHelper output)
     /// <summary>Runs a Python script on a simulated disk, with the shim preloaded as it is for nodes.</summary>
     private static async Task RunOnDiskAsync(string script)
     {
-        string dir = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var dir = TempPath.CreateDirectory();
         await File.WriteAllTextAsync(Path.Join(dir, "test.py"), script);
         (int exitCode, string text) = await RunAsync($"""
             exec 2>&1
@@ -127,7 +127,6 @@ public sealed class ChaosTests(ITestOutputHelper output)
             truncate -s 4096 control && export CHAOS_DISK=disk CHAOS_SYNCED=synced CHAOS_CONTROL=control &&
             LD_PRELOAD=./shim.so python3 test.py
             """);
-        Directory.Delete(dir, recursive: true);
         Assert.True(exitCode == 0, text);
     }
 

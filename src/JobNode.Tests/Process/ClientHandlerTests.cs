@@ -154,7 +154,7 @@ public sealed class ClientHandlerTests
     public async Task Stopping_ends_a_long_poll_and_releases_what_it_may_have_leased(string program, string code)
     {
         var results = new FakeResults(1);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             string answer = results.Answer(http);
@@ -235,7 +235,7 @@ public sealed class ClientHandlerTests
     public async Task A_refusal_ends_the_call_once_the_running_handlers_have_ended(string program, string code)
     {
         var results = new FakeResults(1);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         int pulls = 0;
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
@@ -278,7 +278,7 @@ public sealed class ClientHandlerTests
     public async Task A_prefetched_result_whose_lease_was_lost_is_skipped(string program, string code)
     {
         var results = new FakeResults(5);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         int renewals = 0;
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
@@ -331,7 +331,7 @@ public sealed class ClientHandlerTests
     {
         var results = new FakeResults(10);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         Task<string> run = RunAsync(JavaScript, node.Address, $$"""
             performance.now = () => 0;
             await cluster.process(({ id, deliveries }) => {
@@ -340,16 +340,10 @@ public sealed class ClientHandlerTests
               while (id === "6" && fs.existsSync("{{file}}")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
             }, { count: 8, onFailure() {} });
             """);
-        try
-        {
-            await ClusterUnderTest.UntilAsync(() => results.Nacks == 3, "the other three are handed back");
-            Assert.Equal("7", Assert.Single(results.Pull(1, "another", lease: null)).Id);
-        }
-        finally
-        {
-            File.Delete(file);
-        }
+        await ClusterUnderTest.UntilAsync(() => results.Nacks == 3, "the other three are handed back");
+        Assert.Equal("7", Assert.Single(results.Pull(1, "another", lease: null)).Id);
 
+        File.Delete(file);
         Assert.Equal("1:1 2:1 3:1 4:1 5:1 6:1 8:1 9:1 10:1", (await run).TrimEnd());
     }
 
@@ -385,7 +379,7 @@ public sealed class ClientHandlerTests
     public async Task A_javascript_handler_that_blocks_its_thread_does_not_hold_what_a_poll_leases_meanwhile()
     {
         var results = new FakeResults(3);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             string answer = results.Answer(http);

@@ -56,7 +56,7 @@ public sealed class ClientRepeatTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task JavaScript_rewinds_or_refuses_a_stream_that_has_been_read()
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await File.WriteAllTextAsync(file, "data");
 
         string output = await RunAsync(JavaScript, Node, $$"""
@@ -76,7 +76,6 @@ public sealed class ClientRepeatTests(OneNode node) : IClassFixture<OneNode>
             await handle.close();
             """);
 
-        File.Delete(file);
         Assert.Equal(Lines(["data", "data", "data", .. Enumerable.Repeat("-", 10), "", "", ""]), output);
     }
 

@@ -19,7 +19,7 @@ namespace JobNode.Tests.Processes;
 public sealed class ClientRunTests : IAsyncLifetime
 {
     private readonly ClusterUnderTest _cluster = new(1, adapt: (options, _) => options with { Threads = 1 });
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode-run-").FullName;
+    private readonly TempPath _folder = TempPath.CreateDirectory();
     private WebApplication _proxy = null!;
 
     /// <summary>The last byte of the address from which the node sees requests come.</summary>
@@ -44,7 +44,7 @@ public sealed class ClientRunTests : IAsyncLifetime
     {
         await _proxy.DisposeAsync();
         await _cluster.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Theory]
@@ -166,7 +166,7 @@ public sealed class ClientRunTests : IAsyncLifetime
             _address++;
             File.Delete($"{_folder}/{name}");
             return wildcard is null ? ["/."] : [.. Directory.GetFiles(_folder, wildcard)
-                .Select(path => path[_folder.Length..]).Where(path => path[1] != '.').Order(StringComparer.Ordinal)];
+                .Select(path => path[_folder.FullName.Length..]).Where(path => path[1] != '.').Order(StringComparer.Ordinal)];
         }
 
         Task<CliRun> EnqueueAsync(string[] paths) => CliAsync($"enqueue -i 1 -b b {_folder}{string.Join($" {_folder}", paths)}");

@@ -76,14 +76,13 @@ public sealed class ClientSelectionTests
         """)]
     public async Task Two_clients_share_a_batch_and_each_acts_on_its_own_jobs(string program, string code)
     {
-        string tokens = Path.GetTempFileName();
+        using var tokens = TempPath.CreateFile();
         await File.WriteAllTextAsync(
             tokens, "anaanaanaanaanaanaanaana enqueue,pull ana\nbobbobbobbobbobbobbobbob enqueue,pull bob");
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = tokens });
         await cluster.StartAsync();
         string node = $"{cluster.OptionsOf(0).Listen}";
         string output = await RunAsync(program, node, code.Replace("NODE", node, StringComparison.Ordinal));
-        File.Delete(tokens);
         Assert.Equal(
             """
             150 151 ana bob

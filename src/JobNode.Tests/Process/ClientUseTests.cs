@@ -123,14 +123,13 @@ public sealed class ClientUseTests
     public async Task A_file_need_not_fit_into_memory(string program, string code)
     {
         await using var server = new EarlyResponseServer(bytes: 400 << 20, "200 OK", "{\"id\":\"the job\"}");
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         using (FileStream sparse = File.OpenWrite(file))
         {
             sparse.SetLength(400 << 20);
         }
 
         string kilobytes = await RunAsync(program.TrimEnd() + $" {file}", server.Address, code);
-        File.Delete(file);
         Assert.InRange(int.Parse(kilobytes), 1000, 300_000);
     }
 

@@ -38,7 +38,7 @@ public sealed class ClientWaitTests(OneNode node) : IClassFixture<OneNode>
     public async Task A_finished_job_does_not_queue_behind_other_waits_and_a_stop_ends_those(
         string program, string code, string error)
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         int polls = 0;
         await using ScriptedProxy proxy = await ScriptedProxy.StartAsync(node.Http);
         proxy.Script = request =>

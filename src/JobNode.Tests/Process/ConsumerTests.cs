@@ -195,24 +195,18 @@ public sealed class ConsumerTests
     {
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         Task run = Shell.RunAsync(Fill(program, node, arguments, body.Replace("FILE", file, StringComparison.Ordinal)));
-        try
+        for (int turn = 0; turn < 3; turn++)
         {
-            for (int turn = 0; turn < 3; turn++)
-            {
-                int renewals = results.Renewals;
-                await ClusterUnderTest.UntilAsync(() => results.Renewals > renewals || run.IsFaulted, "the lease is renewed");
-                Assert.False(run.IsCompleted, run.Exception?.Message);
-                results.Time.Advance(TimeSpan.FromSeconds(0.9));
-                Assert.Empty(results.Pull(1, $"{turn}", lease: null));
-            }
-        }
-        finally
-        {
-            File.Delete(file);
+            int renewals = results.Renewals;
+            await ClusterUnderTest.UntilAsync(() => results.Renewals > renewals || run.IsFaulted, "the lease is renewed");
+            Assert.False(run.IsCompleted, run.Exception?.Message);
+            results.Time.Advance(TimeSpan.FromSeconds(0.9));
+            Assert.Empty(results.Pull(1, $"{turn}", lease: null));
         }
 
+        File.Delete(file);
         await run;
         Assert.Equal(["1"], results.Acknowledged);
     }
@@ -222,7 +216,7 @@ public sealed class ConsumerTests
     public async Task A_blocked_javascript_loop_renews_its_lease_at_a_discovered_address_only_in_its_own_cluster()
     {
         var results = new FakeResults(1);
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await using FakeNode foreign = await FakeNode.StartAsync(_ => "[]");
         await using FakeNode peer = await FakeNode.StartAsync(results.Answer);
         int pulls = 0;
@@ -233,15 +227,9 @@ public sealed class ConsumerTests
         string body = $"while (existsSync(\"{file}\")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)";
 
         Task run = Shell.RunAsync(Fill(JavaScript, given, "1, { lease: 1 }", body));
-        try
-        {
-            await ClusterUnderTest.UntilAsync(() => results.Renewals > 0 || run.IsCompleted, "the lease is renewed");
-        }
-        finally
-        {
-            File.Delete(file);
-        }
+        await ClusterUnderTest.UntilAsync(() => results.Renewals > 0 || run.IsCompleted, "the lease is renewed");
 
+        File.Delete(file);
         await run;
         Assert.NotEmpty(peer.Calls);
         Assert.Empty(foreign.Calls);

@@ -21,11 +21,10 @@ public sealed class ExampleTests
     [InlineData("two-halves-at-once", "20000", "WRONG: line 13")]
     public async Task A_proof_can_be_checked_without_jobnode(string proof, string iterations, string? error)
     {
-        string file = Path.GetTempFileName();
+        using var file = TempPath.CreateFile();
         await File.WriteAllTextAsync(file, "a chain for everybody to check\n");
         string path = Vectors.PathOf($"proofs/{proof}.txt");
         (string output, string errors) = await RunAsync("examples/verify.py", file, iterations, path);
-        File.Delete(file);
         Assert.Equal(error is null ? (await File.ReadAllTextAsync(path))[^129..] : "", output);
         Assert.Contains(error ?? "are right", errors, StringComparison.Ordinal);
     }
@@ -34,7 +33,9 @@ public sealed class ExampleTests
     public async Task A_proof_of_SHA256_can_be_checked_without_jobnode()
     {
         var chain = new TestChain("sha256", pieces: 5, step: 10);
-        (string data, string proof) = (chain.SaveSeed(Path.GetTempFileName()), Path.GetTempFileName());
+        using var data = TempPath.CreateFile();
+        using var proof = TempPath.CreateFile();
+        chain.SaveSeed(data);
         async Task<(string Output, string Errors)> VerifyAsync(string text)
         {
             await File.WriteAllTextAsync(proof, text);
@@ -45,8 +46,6 @@ public sealed class ExampleTests
         Assert.Contains("SHA-512 or SHA-256", (await VerifyAsync("jobnode-proof 1 md5\n")).Errors);
         chain.FlipBit(3);
         Assert.Contains("line 5 of the proof: wrong digest", (await VerifyAsync(chain.ToProof())).Errors);
-        File.Delete(data);
-        File.Delete(proof);
     }
 
     [Theory]
@@ -56,7 +55,7 @@ public sealed class ExampleTests
     [InlineData("utf-16BE", "\r", " ")]
     public async Task Proofs_and_locks_may_be_saved_by_an_editor_or_a_shell(string encoding, string lineEnd, string end)
     {
-        DirectoryInfo directory = Directory.CreateTempSubdirectory();
+        using var directory = TempPath.CreateDirectory();
         string Save(string vector)
         {
             string path = Path.Combine(directory.FullName, Path.GetFileName(vector));
@@ -69,7 +68,6 @@ public sealed class ExampleTests
         await File.WriteAllTextAsync(data, "a chain for everybody to check\n");
         (string result, _) = await RunAsync("examples/verify.py", data, "50000", Save("proofs/good.txt"));
         (string secret, _) = await RunAsync("examples/unlock.py", Save("locks/good.json"));
-        directory.Delete(recursive: true);
         Assert.Equal(Vectors.Read("proofs/good.txt")[^129..], result);
         Assert.Equal(Vectors.ReadJson("locks.json").Get<string>("secret"), secret);
     }
@@ -89,12 +87,11 @@ public sealed class ExampleTests
     [Fact]
     public async Task Text_around_a_lock_is_skipped_unless_it_is_another_lock()
     {
-        string path = Path.GetTempFileName();
+        using var path = TempPath.CreateFile();
         await File.WriteAllTextAsync(path, "jobnode: {a} {\n" + Vectors.Read("locks/good.json") + "jobnode: }\n");
         (string secret, _) = await RunAsync("examples/unlock.py", path);
         await File.AppendAllTextAsync(path, Vectors.Read("locks/one-chain-empty-secret.json"));
         (_, string errors) = await RunAsync("examples/unlock.py", path);
-        File.Delete(path);
         Assert.Equal(Vectors.ReadJson("locks.json").Get<string>("secret"), secret);
         Assert.Contains("several locks", errors);
     }

@@ -15,7 +15,7 @@ public sealed class MainJobTests : IDisposable
 {
     private const int Nodes = 3;
 
-    private readonly string _file = Path.GetTempFileName();
+    private readonly TempPath _file = TempPath.CreateFile();
     private readonly Dictionary<string, string> _expected = [];
 
     [Fact]
@@ -27,7 +27,7 @@ public sealed class MainJobTests : IDisposable
     public Task Three_nodes_of_the_quick_build_return_every_result_once_although_their_leader_is_killed() =>
         RunAsync(Needs.QuickBuild(), new() { ["DOTNET_EnableWriteXorExecute"] = "0", ["DOTNET_TC_CallCounting"] = "0" });
 
-    public void Dispose() => File.Delete(_file);
+    public void Dispose() => _file.Dispose();
 
     private async Task RunAsync(string binary, Dictionary<string, string> variables)
     {

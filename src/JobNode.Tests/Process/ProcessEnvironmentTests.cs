@@ -14,12 +14,12 @@ namespace JobNode.Tests.Processes;
 [BinaryTest]
 public sealed class ProcessEnvironmentTests : IDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
     private readonly int[] _ports = FreePorts.Take(2);
 
     private string Log => $"{_directory}/log";
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Theory]
     [InlineData("exec NODE <&- >&- 2>&-")]

@@ -32,7 +32,7 @@ public sealed class PublishedBinaryTests
     public async Task It_runs_without_OpenSSL()
     {
         Needs.NativeBinary();
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var folder = TempPath.CreateDirectory();
         foreach (string version in new[] { "3", "1.1", "1.0.2", "1.0.0", "10" })
         {
             // The loader finds this empty file first and gives up.
@@ -42,7 +42,6 @@ public sealed class PublishedBinaryTests
         using PublishedCluster node = await PublishedCluster.StartAsync(1, new() { ["LD_LIBRARY_PATH"] = folder });
         using var http = new HttpClient();
         Assert.Contains("<script", await http.GetStringAsync($"http://{node.Api(0)}/"), StringComparison.Ordinal);
-        Directory.Delete(folder, recursive: true);
     }
 
     /// <summary>On a busy machine, a SCHED_IDLE thread can starve for seconds, so nothing may wait for one.</summary>
@@ -62,13 +61,12 @@ public sealed class PublishedBinaryTests
         Needs.Linux();
         Needs.Root();
         string binary = Needs.Binary();
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var folder = TempPath.CreateDirectory();
         string command = $"cd {folder} && chmod 755 . && cp {binary} . && mkdir data && echo 0123456789abcdef >data/node-id && "
             + $"setpriv --reuid=65534 --regid=65534 --clear-groups ./jobnode check {folder}/data 2>&1";
         using var check = Process.Start(new ProcessStartInfo("bash", ["-c", command]) { RedirectStandardOutput = true })!;
         string output = await check.StandardOutput.ReadToEndAsync();
         await check.WaitForExitAsync();
-        Directory.Delete(folder, recursive: true);
         Assert.Matches(
             $@"^jobnode: {folder}/data belongs to root, but jobnode is running as \w+\. .*: chown -R \w+ {folder}/data\n$",
             output);
@@ -79,7 +77,7 @@ public sealed class PublishedBinaryTests
     {
         Needs.Linux();
         string binary = Needs.Binary();
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var folder = TempPath.CreateDirectory();
         int[] ports = FreePorts.Take(2);
         string command = $"exec timeout --foreground --preserve-status 240 {binary} serve --data-dir {folder} "
             + $"--listen 127.0.0.1:{ports[0]} --cluster-listen 127.0.0.1:{ports[1]} 2>&1";
@@ -101,7 +99,6 @@ public sealed class PublishedBinaryTests
         Assert.All(
             Directory.EnumerateFileSystemEntries(folder, "*", SearchOption.AllDirectories),
             path => Assert.Equal(UnixFileMode.None, File.GetUnixFileMode(path) & Others));
-        Directory.Delete(folder, recursive: true);
         Assert.Equal(0, node.ExitCode);
         Assert.Contains("is running", output, StringComparison.Ordinal);
         Assert.Contains("Stopping: it got a signal", output, StringComparison.Ordinal);

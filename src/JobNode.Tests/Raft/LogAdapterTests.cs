@@ -6,13 +6,14 @@ using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft;
 
 /// <summary>Tests what raft requires of a log.</summary>
 public sealed class LogAdapterTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     private string DataPath => Path.Combine(_root, "node");
 
@@ -253,5 +254,5 @@ public sealed class LogAdapterTests : IDisposable
         Assert.Contains("belongs to another node", error.Message, StringComparison.Ordinal);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 }

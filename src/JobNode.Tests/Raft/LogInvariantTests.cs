@@ -1,11 +1,12 @@
 using JobNode.Raft;
 using JobNode.Storage;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft;
 
 public sealed class LogInvariantTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     public static TheoryData<string> Invariants => [.. Violations.Keys];
 
@@ -32,5 +33,5 @@ public sealed class LogInvariantTests : IDisposable
         Assert.EndsWith(invariant, node.Log.Failure?.Message);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 }

@@ -61,30 +61,23 @@ public sealed class LogProtocolTests
     [Fact]
     public void The_protocols_of_the_voters_survive_a_restart()
     {
-        string root = Directory.CreateTempSubdirectory("jobnode").FullName;
-        try
-        {
-            using var directory = new DataDirectory(root);
-            directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
-            directory.KnownVoters = ["node-a 10.0.0.2:5001", "10.0.0.3:5001"];
-            var self = new OwnAddresses("10.0.0.1:5001", "10.0.0.1:5001", "10.0.0.1:5000", []);
-            var addresses = new AddressBook(directory, self);
-            Assert.Equal(0U, addresses.ProtocolOf("node-a"));
+        using var root = TempPath.CreateDirectory();
+        using var directory = new DataDirectory(root);
+        directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+        directory.KnownVoters = ["node-a 10.0.0.2:5001", "10.0.0.3:5001"];
+        var self = new OwnAddresses("10.0.0.1:5001", "10.0.0.1:5001", "10.0.0.1:5000", []);
+        var addresses = new AddressBook(directory, self);
+        Assert.Equal(0U, addresses.ProtocolOf("node-a"));
 
-            addresses.LearnProtocols([new() { VoterName = "http://node-a/", Protocol = 2 }, new() { Address = "10.0.0.3:5001" }]);
-            addresses.LearnProtocols([new() { VoterName = "http://node-a/" }]);
+        addresses.LearnProtocols([new() { VoterName = "http://node-a/", Protocol = 2 }, new() { Address = "10.0.0.3:5001" }]);
+        addresses.LearnProtocols([new() { VoterName = "http://node-a/" }]);
 
-            addresses = new AddressBook(directory, self);
-            Assert.Equal((2U, 0U), (addresses.ProtocolOf("node-a"), addresses.ProtocolOf("10.0.0.3:5001")));
-            Assert.Equal(["10.0.0.2:5001", "10.0.0.3:5001"], addresses.VoterAddresses.Order());
+        addresses = new AddressBook(directory, self);
+        Assert.Equal((2U, 0U), (addresses.ProtocolOf("node-a"), addresses.ProtocolOf("10.0.0.3:5001")));
+        Assert.Equal(["10.0.0.2:5001", "10.0.0.3:5001"], addresses.VoterAddresses.Order());
 
-            // Older versions read only the first and last words of each line.
-            Assert.Contains("node-a 2 10.0.0.2:5001", directory.KnownVoters);
-        }
-        finally
-        {
-            Directory.Delete(root, recursive: true);
-        }
+        // Older versions read only the first and last words of each line.
+        Assert.Contains("node-a 2 10.0.0.2:5001", directory.KnownVoters);
     }
 
     [Fact]

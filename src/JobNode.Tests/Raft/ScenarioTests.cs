@@ -17,7 +17,7 @@ public sealed class ScenarioTests : IDisposable
 
     private const int EntriesPerSnapshot = 3;
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
     private readonly StringBuilder _text = new();
     private readonly Dictionary<int, string> _printed = [];
     private readonly Queue<(int From, int To, AppendRequest Message)> _delayed = [];
@@ -57,7 +57,7 @@ public sealed class ScenarioTests : IDisposable
         Assert.Equal(expected, actual);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private async Task PlayAsync(string[] step)
     {

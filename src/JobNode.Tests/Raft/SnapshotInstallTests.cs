@@ -5,13 +5,14 @@ using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft;
 
 /// <summary>Installing a snapshot holds only one state in memory, and loses nothing if it fails.</summary>
 public sealed class SnapshotInstallTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     private string DataPath => Path.Combine(_root, "node");
 
@@ -57,7 +58,7 @@ public sealed class SnapshotInstallTests : IDisposable
         Assert.Empty(Directory.GetFiles(reopened.Folder.Snapshots));
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private static byte[] BytesOf(LogUnderTest log)
     {

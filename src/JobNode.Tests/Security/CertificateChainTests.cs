@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Security;
 
@@ -10,7 +11,7 @@ namespace JobNode.Tests.Security;
 /// </summary>
 public sealed class CertificateChainTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
+    private readonly TempPath _folder = TempPath.CreateDirectory();
     private readonly DateTimeOffset _now = DateTimeOffset.UtcNow;
     private readonly Dictionary<string, ECDsa> _keys =
         "root issuing node other".Split(' ').ToDictionary(name => name, _ => ECDsa.Create(ECCurve.NamedCurves.nistP256));
@@ -18,7 +19,7 @@ public sealed class CertificateChainTests : IDisposable
     public void Dispose()
     {
         Array.ForEach([.. _keys.Values], key => key.Dispose());
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Theory]

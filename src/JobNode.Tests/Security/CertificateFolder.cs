@@ -1,13 +1,14 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Security;
 
 /// <summary>A temporary directory with a cluster's CA and certificates signed by it.</summary>
 internal sealed class CertificateFolder : IDisposable
 {
-    private readonly string _path = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
+    private readonly TempPath _path = TempPath.CreateDirectory();
     private readonly X509Certificate2 _authority;
     private readonly X509Certificate2 _intermediate;
 
@@ -41,7 +42,7 @@ internal sealed class CertificateFolder : IDisposable
         return files;
     }
 
-    public void Dispose() => Directory.Delete(_path, recursive: true);
+    public void Dispose() => _path.Dispose();
 
     private static CertificateRequest Request(string name, ECDsa key, bool isAuthority)
     {

@@ -22,8 +22,8 @@ namespace JobNode.Tests.Security;
 
 public sealed class TokenTests : IDisposable
 {
-    private readonly string _file = Path.GetTempFileName();
-    private readonly DirectoryInfo _data = Directory.CreateTempSubdirectory("jobnode-");
+    private readonly TempPath _file = TempPath.CreateFile();
+    private readonly TempPath _data = TempPath.CreateDirectory();
     private readonly FakeTimeProvider _time = new();
     private readonly RecordedLog _log = new();
     private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
@@ -64,7 +64,7 @@ public sealed class TokenTests : IDisposable
     {
         await File.WriteAllTextAsync(_file, file);
         await using WebApplication node = await StartAsync(
-            new NodeOptions { DataDirectory = "", ApiTokenFile = file is null ? null : _file });
+            new NodeOptions { DataDirectory = "", ApiTokenFile = file is null ? null : _file.FullName });
         CallerView caller = (await CallAsync(node, "/caller", token)).Read(ApiJson.Default.CallerView);
         Assert.Equal((name, may), (caller.Name, string.Join(' ', caller.May)));
     }
@@ -115,7 +115,7 @@ public sealed class TokenTests : IDisposable
         Needs.Linux();
         await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
         await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
-        string next = Path.GetTempFileName();
+        using var next = TempPath.CreateFile();
         await File.WriteAllTextAsync(next, "the-other-of-the-tokens pull");
         File.SetLastWriteTimeUtc(next, File.GetLastWriteTimeUtc(_file));
         using (var replace = System.Diagnostics.Process.Start("bash", ["-c", $"{command} {next} {_file}"]))
@@ -123,7 +123,6 @@ public sealed class TokenTests : IDisposable
             await replace.WaitForExitAsync();
         }
 
-        File.Delete(next);
         _time.Advance(TimeSpan.FromSeconds(2));
         Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/read", "the-other-of-the-tokens")).StatusCode);
     }
@@ -190,7 +189,7 @@ public sealed class TokenTests : IDisposable
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with
         {
             AllowedHosts = ["jobs.example.com"],
-            ApiTokenFile = hasTokens ? _file : null,
+            ApiTokenFile = hasTokens ? _file.FullName : null,
         });
         await cluster.StartAsync();
         using var preflight = new HttpRequestMessage(HttpMethod.Options, cluster.Api(0, "/enqueue?iterations=3"));
@@ -253,7 +252,7 @@ public sealed class TokenTests : IDisposable
         var http = new DefaultHttpContext { Connection = { RemoteIpAddress = IPAddress.Parse("::ffff:10.0.0.2") } };
         http.SetEndpoint(new Endpoint(null, new EndpointMetadataCollection(), null));
         http.Request.Headers.Authorization = "Bearer the-token-of-the-shop";
-        var options = new NodeOptions { DataDirectory = "", ApiTokenFile = file is null ? null : _file };
+        var options = new NodeOptions { DataDirectory = "", ApiTokenFile = file is null ? null : _file.FullName };
 
         await TokensOf(options).CheckAsync(http, _ => Task.CompletedTask);
 
@@ -379,8 +378,8 @@ public sealed class TokenTests : IDisposable
 
     public void Dispose()
     {
-        File.Delete(_file);
-        _data.Delete(recursive: true);
+        _file.Dispose();
+        _data.Dispose();
     }
 
     private static async Task<HttpResponseMessage> CallAsync(

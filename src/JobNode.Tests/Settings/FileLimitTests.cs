@@ -10,9 +10,9 @@ public sealed class FileLimitTests : IDisposable
     private static readonly string[] CheckedFolders = ["Cli", "Settings", "Security"];
     private static readonly string[] UnlimitedReads = ["File.ReadAll", "File.ReadLines", ".ReadToEnd", "PemFile(", "FromFile("];
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Theory]
     [InlineData("unlock FILE", 1, "a lock has at most 8 MiB")]

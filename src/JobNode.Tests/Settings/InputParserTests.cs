@@ -1,5 +1,6 @@
 using JobNode.Client.Settings;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Settings;
 
@@ -203,11 +204,11 @@ public sealed class InputParserTests
     [Fact]
     public void A_path_that_exists_is_taken_literally()
     {
-        string path = Path.Combine(Directory.CreateTempSubdirectory("jobnode-test-").FullName, "'my $data' #1");
+        using var root = TempPath.CreateDirectory();
+        string path = Path.Combine(root, "'my $data' #1");
         Directory.CreateDirectory(path);
         Assert.True(InputParser.TryParsePath(path, out string read, out _));
         Assert.Equal(path, read);
-        Directory.Delete(Path.GetDirectoryName(path)!, recursive: true);
     }
 
     private static void AssertHint(string? expected, string? hint)

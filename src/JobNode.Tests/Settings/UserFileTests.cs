@@ -1,13 +1,14 @@
 using System.Security.Cryptography;
 using JobNode.Tests.Cli;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Settings;
 
 public sealed class UserFileTests : IDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Theory]
     [InlineData("verify FILE --iterations 1 --result SUM", "Right: ")]

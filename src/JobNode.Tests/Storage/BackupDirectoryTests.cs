@@ -6,6 +6,7 @@ using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Storage;
@@ -16,7 +17,7 @@ public sealed class BackupDirectoryTests : IDisposable
     private const string Newer = "jobnode-20020101T000000Z.backup";
     private const string Future = "jobnode-29990101T000000Z.backup";
 
-    private readonly string _directory = Directory.CreateTempSubdirectory().FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     [Theory]
     [InlineData(1, new string[0])]
@@ -180,7 +181,7 @@ public sealed class BackupDirectoryTests : IDisposable
         Assert.Contains($"older ones: {Newer}, {Old}.", error.Message, StringComparison.Ordinal);
     }
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     private string PathOf(string name) => Path.Combine(_directory, name);
 

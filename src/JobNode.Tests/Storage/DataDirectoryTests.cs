@@ -15,7 +15,7 @@ public sealed class DataDirectoryTests
     public void A_pipe_in_place_of_a_file_is_rejected_without_blocking()
     {
         Needs.Unix();
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         string pipe = Path.Combine(directory, "node-id");
         using (var make = System.Diagnostics.Process.Start(new ProcessStartInfo("mkfifo", [pipe]))!)
         {
@@ -23,7 +23,6 @@ public sealed class DataDirectoryTests
         }
 
         Assert.Contains(pipe, Assert.Throws<IOException>(() => new DataDirectory(directory)).Message, StringComparison.Ordinal);
-        Directory.Delete(directory, recursive: true);
     }
 
     [Theory]
@@ -31,9 +30,9 @@ public sealed class DataDirectoryTests
     [InlineData("cannot be used: ", "/lock/data")]
     public void The_error_for_an_unusable_directory_gives_the_reason_and_the_flag(string reason, string path)
     {
-        using var directory = new DataDirectory(Directory.CreateTempSubdirectory("jobnode").FullName);
+        using var root = TempPath.CreateDirectory();
+        using var directory = new DataDirectory(root);
         string message = Assert.Throws<IOException>(() => new DataDirectory(directory.Root + path)).Message;
-        Directory.Delete(directory.Root, recursive: true);
         Assert.Contains($"{directory.Root}{path} {reason}", message, StringComparison.Ordinal);
         Assert.Contains("--data-dir", message, StringComparison.Ordinal);
     }
@@ -41,8 +40,8 @@ public sealed class DataDirectoryTests
     [Fact]
     public async Task Root_leaves_files_that_the_owner_of_the_directory_can_use()
     {
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
-        string backup = Path.GetTempFileName();
+        using var directory = TempPath.CreateDirectory();
+        using var backup = TempPath.CreateFile();
         DurableFile.Write(backup, new JobSnapshot(new JobStateMachine().Tables).Write);
         new FileOwner(User: 65534, Group: 65534).ChownTree(directory);
         uint owner = FileOwner.Of(directory).User;
@@ -64,9 +63,6 @@ public sealed class DataDirectoryTests
         uint other = FileOwner.Of($"{data}/of-another-user").User;
         Assert.Equal(1, (await CliRun.OfAsync($"check {data}")).Code);
         Assert.Equal(other, FileOwner.Of($"{data}/of-another-user").User);
-
-        Directory.Delete(directory, recursive: true);
-        File.Delete(backup);
     }
 
     [Theory]

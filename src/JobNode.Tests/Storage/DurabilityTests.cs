@@ -99,7 +99,7 @@ public sealed partial class DurabilityTests
     [Fact]
     public async Task A_leader_commits_no_entry_before_its_own_disk_has_it()
     {
-        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var directory = TempPath.CreateDirectory();
         using (var disk = new SimulatedDisk(directory))
         {
             await using LogUnderTest log = await LogUnderTest.OpenAsync(directory);
@@ -111,8 +111,6 @@ public sealed partial class DurabilityTests
             await log.Raft.WaitForApplyAsync(1);
             Assert.Equal(0, commitIndexWhileHung);
         }
-
-        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]

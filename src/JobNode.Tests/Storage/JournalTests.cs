@@ -2,13 +2,14 @@ using DotNext.IO.Log;
 using JobNode.Jobs;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Storage;
 
 public sealed class JournalTests : IDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
     [Fact]
     public async Task A_segment_that_holds_only_votes_does_not_block_compaction()
@@ -200,7 +201,7 @@ public sealed class JournalTests : IDisposable
         Assert.Equal([7, 8], replayed.Vote.Vote.ToArray());
     }
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     /// <summary>Returns the end of the last data block. Any blocks after it hold only the commit index.</summary>
     internal static int FindLastWrite(byte[] journal)

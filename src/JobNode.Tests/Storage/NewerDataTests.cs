@@ -8,13 +8,14 @@ using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Raft;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Storage;
 
 /// <summary>Data names the version that it needs, and data of a newer version is never taken for corrupt.</summary>
 public sealed class NewerDataTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     private string DataPath => Path.Combine(_root, "node");
 
@@ -141,7 +142,7 @@ public sealed class NewerDataTests : IDisposable
         Assert.True(versions[^1] <= Version.Parse(BuildInfo.Version));
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private static JobSnapshot NewerSnapshot() => new(new JobTables(), new SnapshotHeader { NeededVersion = "9.1" });
 

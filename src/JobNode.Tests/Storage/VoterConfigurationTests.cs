@@ -1,5 +1,6 @@
 using JobNode.Storage;
 using JobNode.Tests.Storage.Legacy;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Storage;
 
@@ -27,7 +28,7 @@ public sealed class VoterConfigurationTests
     [Fact]
     public void The_encoding_is_the_one_that_DotNext_wrote_for_older_versions()
     {
-        string root = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var root = TempPath.CreateDirectory();
         FormatTests.Unpack("0.14", root);
         using (var directory = new DataDirectory(root))
         {
@@ -38,7 +39,5 @@ public sealed class VoterConfigurationTests
             Assert.Equal([VoterName.Of(directory.NodeId)], directory.Voters.Uris);
             Assert.Equal(written, File.ReadAllBytes(directory.SavedVoters));
         }
-
-        Directory.Delete(root, recursive: true);
     }
 }

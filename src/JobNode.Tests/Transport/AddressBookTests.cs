@@ -1,14 +1,20 @@
 using JobNode.Settings;
 using JobNode.Storage;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Transport;
 
 public sealed class AddressBookTests : IDisposable
 {
-    private readonly DataDirectory _directory = new(Directory.CreateTempSubdirectory("jobnode").FullName);
+    private readonly TempPath _root = TempPath.CreateDirectory();
+    private readonly DataDirectory _directory;
 
-    public AddressBookTests() => _directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+    public AddressBookTests()
+    {
+        _directory = new DataDirectory(_root);
+        _directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+    }
 
     private string Self => _directory.VoterName!.Authority;
 
@@ -113,7 +119,7 @@ public sealed class AddressBookTests : IDisposable
     public void Dispose()
     {
         _directory.Dispose();
-        Directory.Delete(_directory.Root, recursive: true);
+        _root.Dispose();
     }
 
     private AddressBook Open(string address) => new(_directory, new OwnAddresses(address, address, "", []));

@@ -17,7 +17,7 @@ namespace JobNode.Tests.Transport;
 [SystemTest]
 public sealed class PeerListenerTests : IDisposable
 {
-    private readonly string _tokens = Path.GetTempFileName();
+    private readonly TempPath _tokens = TempPath.CreateFile();
     private readonly CertificateFolder _certificates = new();
 
     public PeerListenerTests() => File.WriteAllText(_tokens, "first-secret-of-the-cluster\nsecond-secret-of-the-cluster\n");
@@ -98,7 +98,7 @@ public sealed class PeerListenerTests : IDisposable
 
     public void Dispose()
     {
-        File.Delete(_tokens);
+        _tokens.Dispose();
         _certificates.Dispose();
     }
 

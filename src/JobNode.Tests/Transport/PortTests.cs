@@ -40,7 +40,7 @@ public sealed class PortTests
     [InlineData("192.0.2.2", false)]
     public async Task A_node_waits_for_a_missing_address_only_if_it_has_listened_there(string host, bool waits)
     {
-        string root = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var root = TempPath.CreateDirectory();
         using var stop = new CancellationTokenSource();
         using (var directory = new DataDirectory(root))
         {
@@ -55,8 +55,6 @@ public sealed class PortTests
             Assert.Equal(waits, !await waiting);
             Assert.Equal(waits, said.Contains($"lacks its address {host}", StringComparison.Ordinal));
         }
-
-        Directory.Delete(root, recursive: true);
     }
 
     private static string MessageFor(HostPort endpoint)

@@ -20,7 +20,7 @@ namespace JobNode.Tests.Api.Legacy;
 [SystemTest]
 public sealed class LegacyFieldsTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     [Fact]
     public async Task No_node_of_a_new_cluster_computes_old_keys_or_buckets()
@@ -81,7 +81,7 @@ public sealed class LegacyFieldsTests : IDisposable
         }
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private static async Task<NewJob> ParseKeyedEnqueueAsync(ClusterUnderTest cluster, int node)
     {

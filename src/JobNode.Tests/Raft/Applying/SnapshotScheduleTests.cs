@@ -4,6 +4,7 @@ using JobNode.Raft.Applying;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Raft.Applying;
@@ -12,9 +13,9 @@ public sealed class SnapshotScheduleTests : IDisposable
 {
     private const int EntryBytes = 100_000;
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _directory = TempPath.CreateDirectory();
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose() => _directory.Dispose();
 
     [Theory]
     [InlineData(64 << 20)]

@@ -2,20 +2,21 @@ using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Storage.Legacy;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft.DotNextFaults;
 
 /// <summary>DotNext's own write-ahead log in a temporary directory. A test can act before each commit and each read.</summary>
 internal sealed class BareLog : WriteAheadLog, IPersistentState
 {
-    private readonly string _directory;
+    private readonly TempPath _directory;
 
     public BareLog()
-        : this(Directory.CreateTempSubdirectory("jobnode").FullName)
+        : this(TempPath.CreateDirectory())
     {
     }
 
-    private BareLog(string directory)
+    private BareLog(TempPath directory)
         : base(LegacyLog.OptionsFor(directory), IStateMachine.CreateNoOp()) => _directory = directory;
 
     public Func<CancellationToken, Task> OnCommit { get; set; } = _ => Task.CompletedTask;
@@ -47,6 +48,6 @@ internal sealed class BareLog : WriteAheadLog, IPersistentState
     protected override async ValueTask DisposeAsyncCore()
     {
         await base.DisposeAsyncCore();
-        Directory.Delete(_directory, recursive: true);
+        _directory.Dispose();
     }
 }

@@ -10,6 +10,7 @@ using JobNode.Tests.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft.Proposing;
 
@@ -17,7 +18,7 @@ public sealed class CommandPreparerTests : IDisposable
 {
     private const string Hidden = "hidden-directory";
 
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     [Fact]
     public async Task No_journal_holds_the_absolute_path_of_a_file_however_it_was_sent()
@@ -107,7 +108,7 @@ public sealed class CommandPreparerTests : IDisposable
         Assert.Equal(mayHaveContentKeys, machine.Tables.LegacyRules.MayHaveContentKeys);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private static async Task SendOverHttpAsync(ClusterUnderTest cluster, int node, List<string> names)
     {

@@ -5,6 +5,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Protocol;
 using JobNode.Raft.Replication;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -13,7 +14,7 @@ namespace JobNode.Tests.Raft.Replication;
 /// <summary>A misbehaving voter or connection must not harm the leader.</summary>
 public sealed class PeerReplicatorTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     [Theory]
     [InlineData("connect")]
@@ -82,7 +83,7 @@ public sealed class PeerReplicatorTests : IDisposable
         }
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private static void Fail(Exception? error)
     {

@@ -10,7 +10,7 @@ namespace JobNode.Tests.Raft.Replication;
 /// <summary>Tests streaming replication, mostly on bare logs without a network.</summary>
 public sealed class ReplicatorTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     [Theory]
     [Seeds(3, quick: 3)]
@@ -91,7 +91,7 @@ public sealed class ReplicatorTests : IDisposable
         Assert.Equal([1, 2, 2, 2], await log.ReadTermsAsync());
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     /// <returns>The number of committed entries.</returns>
     private async Task<int> RunAsync(int voters, int seed)

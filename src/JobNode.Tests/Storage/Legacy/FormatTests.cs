@@ -26,7 +26,7 @@ namespace JobNode.Tests.Storage.Legacy;
 /// </summary>
 public sealed class FormatTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     private string DataPath => Path.Combine(_root, "my node");
 
@@ -355,7 +355,7 @@ public sealed class FormatTests : IDisposable
         Assert.Equal(JobsOfBackup(version), ListJobs(ReadState()));
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     internal static string Sample(string name) => Repository.PathOf($"src/JobNode.Tests/Storage/Legacy/Formats/{name}");
 

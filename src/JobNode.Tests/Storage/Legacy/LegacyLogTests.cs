@@ -6,13 +6,14 @@ using JobNode.Storage;
 using JobNode.Storage.Legacy;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Raft;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Storage.Legacy;
 
 /// <summary>Tests that data directories of jobnode 0.2 still open.</summary>
 public sealed class LegacyLogTests : IDisposable
 {
-    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly TempPath _root = TempPath.CreateDirectory();
 
     private string DataPath => Path.Combine(_root, "node");
 
@@ -82,7 +83,7 @@ public sealed class LegacyLogTests : IDisposable
         Assert.Equal(7, afterwards.Log.LastIndex);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose() => _root.Dispose();
 
     private static async Task AppendAsync(WriteAheadLog log, long startIndex, params long[] terms) =>
         await ((IPersistentState)log).AppendAsync(
