@@ -38,9 +38,11 @@ const readPipes = new Set();
 /**
  * Returns the items of a source that cannot be rewound, so that a repeated call does not take the rest of an input for all of it.
  * Refuses one that an earlier call has begun, and one that anybody has exhausted. A source that was empty stays valid.
- * @template T @param {AsyncIterable<T> | Iterable<T>} source @returns {Promise<AsyncIterable<T>>}
+ * @template T @param {AsyncIterable<T> | Iterable<T>} source
+ * @param {(item: T) => boolean} hasContent An empty job counts, but an empty block of a job's data does not.
+ * @returns {Promise<AsyncIterable<T>>}
  */
-export async function readOnce(source) {
+export async function readOnce(source, hasContent = () => true) {
   const earlier = reads.get(source), stream = /** @type {Input} */ (source);
   if (earlier === "partly" || stream.locked) throw new TypeError(ALREADY_READ);
   const isStream = stream.pipe || stream.getReader;
@@ -49,7 +51,7 @@ export async function readOnce(source) {
     let isEmpty = true;
     reads.set(source, "partly");
     for await (const item of source) {
-      isEmpty = false;
+      if (hasContent(item)) isEmpty = false;
       yield item;
     }
     reads.set(source, isEmpty && !isUsed ? "empty" : "wholly");
@@ -72,7 +74,7 @@ async function openFile(path, stream) {
   const [{ mkdtemp, open, rm, writeFile }, { tmpdir }] = await Promise.all([load("fs/promises"), load("os")]);
   const file = path ? await open(path) : undefined, stats = await file?.stat();
   if (stats?.isFile()) return file;
-  const blocks = file ? file.createReadStream() : await readOnce(stream);
+  const blocks = file ? file.createReadStream() : await readOnce(stream, block => block?.length !== 0);
   const folder = await mkdtemp(`${tmpdir()}/jobnode-`);
   const copy = await open(`${folder}/data`, "wx+");
   try {

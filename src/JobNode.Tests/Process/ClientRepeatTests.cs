@@ -68,7 +68,7 @@ public sealed class ClientRepeatTests(OneNode node) : IClassFixture<OneNode>
             for (const data of [fs.createReadStream(file), handle, new Blob(["data"]), fs.createReadStream(file, { start: 2 }),
                 Readable.from(["data"]), new Response("data").body, ["data"].values(), (async function* () { yield "data"; })(),
                 read.body, drained, piped, read, new Request("http://127.0.0.1/", request),
-                Readable.from([]), new Blob([]).stream(), [].values()]) {
+                Readable.from([]), Readable.from([""]), new Blob([]).stream(), [].values()]) {
               await cluster.enqueue(data, 0).catch(() => {});
               const result = cluster.enqueue(data, 1).then(async job => (await cluster.wait(job)).result);
               console.log(await result.catch(error => error instanceof TypeError ? "-" : error));
@@ -76,7 +76,7 @@ public sealed class ClientRepeatTests(OneNode node) : IClassFixture<OneNode>
             await handle.close();
             """);
 
-        Assert.Equal(Lines(["data", "data", "data", .. Enumerable.Repeat("-", 10), "", "", ""]), output);
+        Assert.Equal(Lines(["data", "data", "data", .. Enumerable.Repeat("-", 10), "", "", "", ""]), output);
     }
 
     /// <summary>Another client repeats the call, as after a restart, so only the key connects the two.</summary>
