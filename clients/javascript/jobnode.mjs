@@ -1837,6 +1837,9 @@ const MAX_LEASE = 12 * 3600;
 /** How long a consumer that is stopped tries to acknowledge and release its results. */
 const RELEASE_MS = 5000;
 
+/** A signal to a whole process group can end a handler's child before the program has turned it into a stop. */
+const STOP_GRACE_MS = 500;
+
 /** A pull is about a second of work. What has not been started after this long is left to other consumers. */
 const MAX_WAITING_MS = 2000;
 
@@ -1981,6 +1984,7 @@ class Consumer {
   #expiredTaken = 0;
   #maxTop = Infinity;
   #hasReportedRetries = false;
+  #hasWaitedForStop = false;
   /** @type {Delivery[]} */
   #waiting = [];
   /** @type {Map<Result, Delivery>} */
@@ -2013,6 +2017,19 @@ class Consumer {
   /** Returns how many seconds a result stays out of the queue if this delivery fails. @param {{ deliveries?: number }} result */
   backoff({ deliveries = 1 }) {
     return Math.max(MIN_LEASE, this.#retryDelay, Math.min(this.#retryDelay * 2 ** Math.min(deliveries - 1, 64), 3600));
+  }
+
+  /**
+   * Returns whether a handler's error is a failure, and not the effect of a stop.
+   *
+   * Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
+   */
+  async confirmFailure() {
+    if (!this.#hasWaitedForStop) {
+      await sleep(STOP_GRACE_MS, this.#signal);
+      this.#hasWaitedForStop = true;
+    }
+    return !this.#signal?.aborted;
   }
 
   /** Waits for a result. Returns undefined once enough have succeeded, or the consumer has stopped. */
@@ -2366,9 +2383,11 @@ const readPipes = new Set();
 /**
  * Returns the items of a source that cannot be rewound, so that a repeated call does not take the rest of an input for all of it.
  * Refuses one that an earlier call has begun, and one that anybody has exhausted. A source that was empty stays valid.
- * @template T @param {AsyncIterable<T> | Iterable<T>} source @returns {Promise<AsyncIterable<T>>}
+ * @template T @param {AsyncIterable<T> | Iterable<T>} source
+ * @param {(item: T) => boolean} hasContent An empty job counts, but an empty block of a job's data does not.
+ * @returns {Promise<AsyncIterable<T>>}
  */
-async function readOnce(source) {
+async function readOnce(source, hasContent = () => true) {
   const earlier = reads.get(source), stream = /** @type {Input} */ (source);
   if (earlier === "partly" || stream.locked) throw new TypeError(ALREADY_READ);
   const isStream = stream.pipe || stream.getReader;
@@ -2377,7 +2396,7 @@ async function readOnce(source) {
     let isEmpty = true;
     reads.set(source, "partly");
     for await (const item of source) {
-      isEmpty = false;
+      if (hasContent(item)) isEmpty = false;
       yield item;
     }
     reads.set(source, isEmpty && !isUsed ? "empty" : "wholly");
@@ -2400,7 +2419,7 @@ async function openFile(path, stream) {
   const [{ mkdtemp, open, rm, writeFile }, { tmpdir }] = await Promise.all([load("fs/promises"), load("os")]);
   const file = path ? await open(path) : undefined, stats = await file?.stat();
   if (stats?.isFile()) return file;
-  const blocks = file ? file.createReadStream() : await readOnce(stream);
+  const blocks = file ? file.createReadStream() : await readOnce(stream, block => block?.length !== 0);
   const folder = await mkdtemp(`${tmpdir()}/jobnode-`);
   const copy = await open(`${folder}/data`, "wx+");
   try {
@@ -2738,8 +2757,7 @@ async function runHandlers(consumer, handler, onFailure, signal) {
       if (/Generator$/.test(Object(returned)[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
       else delay = undefined;
     } catch (error) {
-      // Ctrl-C can end a handler's child process before the program's own listener has run.
-      hasFailed = !signal.aborted && Object(error).signal !== "SIGINT";
+      hasFailed = await consumer.confirmFailure();
       if (signal.aborted && (error === signal.reason || Object(error).name === "AbortError")) {
         delay = MIN_LEASE;
       } else if (onFailure) {

@@ -16,6 +16,9 @@ export const MAX_LEASE = 12 * 3600;
 /** How long a consumer that is stopped tries to acknowledge and release its results. */
 const RELEASE_MS = 5000;
 
+/** A signal to a whole process group can end a handler's child before the program has turned it into a stop. */
+const STOP_GRACE_MS = 500;
+
 /** A pull is about a second of work. What has not been started after this long is left to other consumers. */
 const MAX_WAITING_MS = 2000;
 
@@ -160,6 +163,7 @@ export class Consumer {
   #expiredTaken = 0;
   #maxTop = Infinity;
   #hasReportedRetries = false;
+  #hasWaitedForStop = false;
   /** @type {Delivery[]} */
   #waiting = [];
   /** @type {Map<Result, Delivery>} */
@@ -192,6 +196,19 @@ export class Consumer {
   /** Returns how many seconds a result stays out of the queue if this delivery fails. @param {{ deliveries?: number }} result */
   backoff({ deliveries = 1 }) {
     return Math.max(MIN_LEASE, this.#retryDelay, Math.min(this.#retryDelay * 2 ** Math.min(deliveries - 1, 64), 3600));
+  }
+
+  /**
+   * Returns whether a handler's error is a failure, and not the effect of a stop.
+   *
+   * Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
+   */
+  async confirmFailure() {
+    if (!this.#hasWaitedForStop) {
+      await sleep(STOP_GRACE_MS, this.#signal);
+      this.#hasWaitedForStop = true;
+    }
+    return !this.#signal?.aborted;
   }
 
   /** Waits for a result. Returns undefined once enough have succeeded, or the consumer has stopped. */

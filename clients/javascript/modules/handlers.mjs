@@ -31,8 +31,7 @@ export async function runHandlers(consumer, handler, onFailure, signal) {
       if (/Generator$/.test(Object(returned)[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
       else delay = undefined;
     } catch (error) {
-      // Ctrl-C can end a handler's child process before the program's own listener has run.
-      hasFailed = !signal.aborted && Object(error).signal !== "SIGINT";
+      hasFailed = await consumer.confirmFailure();
       if (signal.aborted && (error === signal.reason || Object(error).name === "AbortError")) {
         delay = MIN_LEASE;
       } else if (onFailure) {

@@ -35,6 +35,9 @@ _MAX_LEASE_SECONDS = 12 * 3600
 # How long a consumer that is stopped tries to acknowledge and release its results.
 _RELEASE_SECONDS = 5
 
+# A signal to a whole process group can end a handler's child before the program has turned it into a stop.
+_STOP_GRACE_SECONDS = 0.5
+
 # A pull is about a second of work. What has not been started after this long is left to other consumers.
 _MAX_WAITING_SECONDS = 2
 
@@ -129,6 +132,7 @@ class _Consumer:
         self._process = os.getpid()
         self._warning = ""
         self._has_reported_retries = False
+        self._has_waited_for_stop = False
         # The first ends the search for results, and the second all other requests.
         self._stopped = _Abort()
         self._closed = _Abort()
@@ -151,9 +155,15 @@ class _Consumer:
         self._success_times: collections.deque[float] = collections.deque(maxlen=1000)
         self._error: BaseException | None = None
 
-    @property
-    def is_stopping(self) -> bool:
-        return self._stop.is_set() or self._stopped.is_set()
+    def confirm_failure(self) -> bool:
+        """Returns whether a handler's error is a failure, and not the effect of a stop.
+
+        Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
+        """
+        if not self._has_waited_for_stop and not self._stop.is_set():
+            self._stopped.wait(_STOP_GRACE_SECONDS)
+            self._has_waited_for_stop = True
+        return not self._stop.is_set() and not self._stopped.is_set()
 
     def backoff(self, result: Result) -> float:
         """Returns how many seconds a result stays out of the queue if this delivery fails."""

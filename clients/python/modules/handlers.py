@@ -28,8 +28,8 @@ def _run_handlers(
                 delay = _MIN_LEASE_SECONDS
                 raise
             except Exception as error:
-                # Ctrl-C can end a handler's child process before the main thread has noticed it.
-                has_failed = not consumer.is_stopping and getattr(error, "returncode", None) != -signal.SIGINT
+                # Ctrl-C becomes a stop only once the main thread's handler has cleaned up, which may take long.
+                has_failed = getattr(error, "returncode", None) != -signal.SIGINT and consumer.confirm_failure()
                 if on_failure:
                     _require_finished(_await_futures(on_failure(result, error)))
                 else:

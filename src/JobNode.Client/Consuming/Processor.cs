@@ -12,6 +12,9 @@ namespace JobNode.Client.Consuming;
 internal sealed class Processor(
     Consumer consumer, Func<PulledJob, CancellationToken, Task> handler, Action<PulledJob, Exception> onFailure)
 {
+    /// <summary>A signal to a process group can end a handler's child before the program has turned it into a stop.</summary>
+    public static readonly TimeSpan StopGrace = TimeSpan.FromMilliseconds(500);
+
     /// <summary>Whether each handler has succeeded. The loop that reads it owns the three fields below.</summary>
     private readonly Channel<bool> _outcomes = Channel.CreateUnbounded<bool>();
     private readonly List<Task> _leases = [];
@@ -20,6 +23,8 @@ internal sealed class Processor(
 
     /// <summary>The first error that ends the processor.</summary>
     private ExceptionDispatchInfo? _failure;
+
+    private volatile bool _hasWaitedForStop;
 
     public int Concurrency { get; init; } = 1;
 
@@ -135,14 +140,27 @@ internal sealed class Processor(
         }
         catch (Exception error)
         {
-            // A stop can also surface as any other error, as when its signal has ended a child process.
-            results.Return(job, consumer.BackoffOf(job), hasFailed: !stop.IsCancellationRequested);
+            bool hasFailed = await ConfirmFailureAsync(stop).ConfigureAwait(false);
+            results.Return(job, consumer.BackoffOf(job), hasFailed);
             onFailure(job, error);
             return false;
         }
 
         results.Complete(job);
         return true;
+    }
+
+    /// <summary>Returns whether a handler's error is a failure, and not the effect of a stop.</summary>
+    /// <remarks>Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.</remarks>
+    private async Task<bool> ConfirmFailureAsync(CancellationToken stop)
+    {
+        if (!_hasWaitedForStop)
+        {
+            await Task.Delay(StopGrace, consumer.Time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _hasWaitedForStop = true;
+        }
+
+        return !stop.IsCancellationRequested;
     }
 
     /// <summary>Awaits a task, and ends the processor if it fails.</summary>

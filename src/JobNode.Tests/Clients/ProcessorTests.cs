@@ -54,6 +54,7 @@ public sealed class ProcessorTests : IDisposable
         var slow = new TaskCompletionSource();
         Task run = RunAsync(job => job.Id switch { "0" => slow.Task, "1" => Fail(), _ => Task.CompletedTask }, concurrency: 2);
 
+        await _time.FireAsync(Processor.StopGrace);
         await UntilAsync(() => _queue.Acknowledged.Count == 2 && _queue.AwayFor("1") == TimeSpan.FromSeconds(1));
         foreach (int seconds in (int[])[1, 2, 4, 8])
         {
@@ -147,6 +148,7 @@ public sealed class ProcessorTests : IDisposable
         _queue.Add(1);
         Task run = RunAsync(job => job.Deliveries == 1 ? Fail() : Task.CompletedTask, count: 1);
 
+        await _time.FireAsync(Processor.StopGrace);
         await UntilAsync(() => _queue.AwayFor("0") == TimeSpan.FromSeconds(1));
         Assert.Empty(_queue.Acknowledged);
         _time.Advance(TimeSpan.FromSeconds(1));
@@ -185,6 +187,7 @@ public sealed class ProcessorTests : IDisposable
         _queue.Add(2);
         Task run = RunAsync(job => job.Id == "0" ? Fail() : InterruptAsync());
 
+        await _time.FireAsync(Processor.StopGrace);
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => run);
 
         Assert.Equal(
@@ -196,6 +199,20 @@ public sealed class ProcessorTests : IDisposable
             await _stop.CancelAsync();
             await (endsAsCancelled ? Task.FromCanceled(_stop.Token) : Fail());
         }
+    }
+
+    [Fact]
+    public async Task An_error_just_before_a_stop_is_handed_back_as_part_of_that_stop()
+    {
+        _queue.Add(2);
+        Task run = RunAsync(_ => Fail());
+
+        await _time.WaitForTimerAsync(Processor.StopGrace);
+        await StopAsync(run);
+
+        NackRequest nack = Assert.Single(_queue.Nacks);
+        Assert.Equal(TimeSpan.FromSeconds(1), nack.Delay);
+        Assert.Null(nack.ToHttp().Preference);
     }
 
     [Fact]
@@ -240,8 +257,10 @@ public sealed class ProcessorTests : IDisposable
     {
         _queue.Add(2);
         var processor = new Processor(CreateConsumer(), (_, _) => Fail(), (_, error) => throw new AggregateException(error));
+        Task run = processor.RunAsync(default);
 
-        await Assert.ThrowsAsync<AggregateException>(() => processor.RunAsync(default));
+        await _time.FireAsync(Processor.StopGrace);
+        await Assert.ThrowsAsync<AggregateException>(() => run);
 
         Assert.Empty(_queue.Acknowledged);
     }

@@ -93,7 +93,7 @@ public sealed class ClientHandlerTests
         Assert.All(rest, result => Assert.Equal(result.Id == "5" ? 2 : 1, result.Deliveries));
     }
 
-    /// <summary>Each program is interrupted in four ways, and then has a handler fail.</summary>
+    /// <summary>Each program is interrupted in several ways, the last just after an error. Then a handler fails.</summary>
     [Theory]
     [InlineData(Python, """
         import contextlib, signal, subprocess, threading
@@ -103,22 +103,24 @@ public sealed class ClientHandlerTests
         with contextlib.suppress(KeyboardInterrupt): cluster.process(lambda result: signal.default_int_handler(2, None))
         cluster.process(lambda result: stop.set() or 1 / 0, stop=stop)
         for result in cluster.results(2): break
+        late, jobnode._STOP_GRACE_SECONDS = threading.Event(), 240
+        cluster.process(lambda result: threading.Timer(0.05, late.set).start() or 1 / 0, concurrency=2, count=1, stop=late)
+        jobnode._STOP_GRACE_SECONDS = 0
         with contextlib.suppress(SystemExit): cluster.process(lambda result: 1 / 0, on_failure=lambda *_: sys.exit())
-        """)]
+        """, 5)]
     [InlineData(JavaScript, """
         for (const error of [undefined, new Error("killed")]) {
           const stop = new AbortController();
           await cluster.process(() => { stop.abort(); throw error ?? stop.signal.reason; }, { signal: stop.signal });
         }
         for await (const result of cluster.results(2)) break;
-        for (const error of [Object.assign(new Error("child"), { signal: "SIGINT" }), new Error()]) {
-          const stop = new AbortController();
-          await cluster.process(() => Promise.reject(error), { onFailure: () => stop.abort(), signal: stop.signal });
-        }
-        """)]
-    public async Task Only_a_failure_before_a_stop_asks_for_a_retry_ahead_of_the_backlog(string program, string code)
+        const late = new AbortController(), stop = new AbortController();
+        await cluster.process(() => { setTimeout(() => late.abort(), 50); throw new Error(); }, { signal: late.signal });
+        await cluster.process(() => Promise.reject(new Error()), { onFailure: () => stop.abort(), signal: stop.signal });
+        """, 4)]
+    public async Task Only_a_failure_before_a_stop_asks_for_a_retry_ahead_of_the_backlog(string program, string code, int stops)
     {
-        var results = new FakeResults(5);
+        var results = new FakeResults(stops + 1);
         List<string> preferences = [];
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
@@ -132,7 +134,7 @@ public sealed class ClientHandlerTests
 
         await RunAsync(program, node.Address, code);
 
-        Assert.Equal(["", "", "", "", "first-retry-ahead"], preferences);
+        Assert.Equal([.. Enumerable.Repeat("", stops), "first-retry-ahead"], preferences);
     }
 
     /// <summary>The node holds each long poll for as long as the client does. It stops the program through a file.</summary>

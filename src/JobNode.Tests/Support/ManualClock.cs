@@ -26,8 +26,13 @@ internal sealed class ManualClock : FakeTimeProvider
     /// <summary>Waits until a timer is due in exactly <paramref name="dueTime"/>, then advances the clock by that much.</summary>
     public async Task FireAsync(TimeSpan dueTime)
     {
-        await ClusterUnderTest.UntilAsync(IsSet, $"a timer is due in {dueTime}");
+        await WaitForTimerAsync(dueTime);
         Advance(dueTime);
+    }
+
+    public Task WaitForTimerAsync(TimeSpan dueTime)
+    {
+        return ClusterUnderTest.UntilAsync(IsSet, $"a timer is due in {dueTime}");
 
         bool IsSet()
         {
