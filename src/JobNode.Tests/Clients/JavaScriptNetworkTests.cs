@@ -7,13 +7,14 @@ namespace JobNode.Tests.Clients;
 [SystemTest("node")]
 public sealed class JavaScriptNetworkTests(OneNode node) : LibraryScenarios(node)
 {
-    private const string Program = """
+    private const string Program = $$"""
         import { readFileSync, statSync } from "node:fs";
         import { Cluster } from "./clients/javascript/jobnode.mjs";
 
         const { PACE, SKIP_FILE, KIND, OPERATION } = process.env;
         const { setTimeout: realTimeout, clearTimeout: realClear } = globalThis, now = performance.now.bind(performance);
         const longTimers = new Map();
+        {{ClientProgram.WritableClock}}
         performance.now = () => now() + 1000 * (statSync(SKIP_FILE, { throwIfNoEntry: false })?.size ?? 0);
         globalThis.setTimeout = (callback, ms, ...more) => {
           const timer = realTimeout(() => {

@@ -129,7 +129,7 @@ public sealed class ClientConnectionTests : IAsyncLifetime
         const string Code = """
             const cluster = new Cluster();
             const form = new FormData();
-            form.set("data", new Blob(["x"]));
+            form.set("data", "x");
             for (const data of ["x", form]) await cluster.wait(await cluster.enqueue(data, 1));
             await cluster.enqueueMany(["x"], 1, { batch: "b" });
             const seen = new Set();

@@ -74,7 +74,8 @@ public sealed class ClientTests
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         string output = await Shell.RunAsync($$"""
-            node --input-type=module -e '
+            # Node.js 18 warns that a form's files are experimental.
+            node --no-warnings --input-type=module -e '
                 // This is the legacy file name of the module.
                 import { Cluster } from "./clients/javascript/jobnode.js";
                 const cluster = new Cluster("{{cluster.Api(0)}}");

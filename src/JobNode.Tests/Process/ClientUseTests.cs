@@ -23,9 +23,15 @@ public sealed class ClientUseTests
     private const string PythonAddress = "PYTHONPATH=clients/python python3 -c '"
         + "import jobnode, sys; print(jobnode.Cluster(sys.argv[1])._connection._nodes.given[0])' ";
 
+    /// <summary>
+    /// With the defaults of Node.js 18, the client would not use fetch for a name. Any other way to connect ends the program.
+    /// </summary>
     private const string JavaScriptAddress = """
         node --input-type=module -e '
+        import net from "node:net";
         import { Cluster } from "./clients/javascript/jobnode.mjs";
+        net.setDefaultAutoSelectFamily(true);
+        net.Socket.prototype.connect = () => { console.trace("The client has bypassed fetch."); process.exit(1); };
         globalThis.fetch = async url => { console.log(url.replace("/status?", "")); process.exit(); };
         await new Cluster(process.argv[1]).status()' --
         """;

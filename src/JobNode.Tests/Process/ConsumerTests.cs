@@ -27,6 +27,7 @@ public sealed class ConsumerTests
         {{ClientProgram.RunJavaScript}} '
         import { existsSync } from "node:fs";
         import { Cluster } from "./clients/javascript/jobnode.mjs";
+        {{ClientProgram.WritableClock}}
         for await (const result of new Cluster("{0}").results({1})) {
             {2}
         }'

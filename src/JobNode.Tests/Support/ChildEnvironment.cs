@@ -38,5 +38,8 @@ public sealed class ChildEnvironment
         // Python compiles the client once for all tests, and keeps the bytecode out of the source tree.
         Environment.SetEnvironmentVariable("PYTHONDONTWRITEBYTECODE", null);
         Environment.SetEnvironmentVariable("PYTHONPYCACHEPREFIX", Repository.PathOf("artifacts/pycache"));
+
+        // The tests read a program's output and its warnings from one pipe, and expect them in the order of writing.
+        Environment.SetEnvironmentVariable("PYTHONUNBUFFERED", "1");
     }
 }
