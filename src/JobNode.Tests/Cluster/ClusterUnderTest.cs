@@ -279,10 +279,21 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         foreach (int node in Running)
         {
-            await UntilAsync(
-                async () => await StatusAsync(node) is { Verdict.Health: ClusterHealth.Well } status
-                    && status.Nodes.All(known => known.ApiAddress is not null),
-                () => $"all is well\n{Describe()}");
+            await UntilAsync(() => IsHealthyAsync(node), () => $"all is well\n{Describe()}");
+        }
+
+        async Task<bool> IsHealthyAsync(int node)
+        {
+            try
+            {
+                return await StatusAsync(node) is { Verdict.Health: ClusterHealth.Well } status
+                    && status.Nodes.All(known => known.ApiAddress is not null);
+            }
+            catch (HttpRequestException error) when (error.HttpRequestError == HttpRequestError.ConnectionError)
+            {
+                // The node is restarting. Unless the test has declared that, it fails at its end.
+                return false;
+            }
         }
     }
 
