@@ -10,7 +10,7 @@ namespace JobNode.Tests.Runtime;
 
 public sealed class ObserverLoopTests : IDisposable
 {
-    /// <summary>These only observe or advise, so they run in the <see cref="ObserverLoop"/>.</summary>
+    /// <summary>These can retry a failed round, so they run in the <see cref="ObserverLoop"/>.</summary>
     private static readonly string[] Observers =
     [
         "AbsentPeers", "AdvertiseConflict", "CertificateRenewal", "DataWatch", "DiskBudget", "EventHistorySync", "EventLog",

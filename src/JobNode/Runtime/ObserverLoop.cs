@@ -3,7 +3,7 @@ using System.Collections.Concurrent;
 namespace JobNode.Runtime;
 
 /// <summary>
-/// Runs the work of the services that only observe or advise. A restart would cost more than their absence, so a failure is
+/// Runs the services that check something in rounds. A restart would cost more than a missed round, so a failure is
 /// logged, and the next round tries again. Any other service lets its exception restart the node.
 /// </summary>
 internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLoop> logger) : IFaultSource
