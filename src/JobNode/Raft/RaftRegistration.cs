@@ -51,7 +51,7 @@ internal static class RaftRegistration
                 () => provider.GetRequiredService<VoterSet>().Protocol,
                 memory.UsualRoom))
             .AddSingleton<LogApplier>()
-            .AddSingleton<Migrations>()
+            .AddSingleton<DataMigrations>()
             .AddSingleton<Proposer>()
             .AddSingleton<FollowerEndpoint>()
             .AddSingleton<IPeerHandler>(provider => provider.GetRequiredService<FollowerEndpoint>())

@@ -318,7 +318,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         }
 
         ExpireRevocations();
-        Migration.AvoidStragglers(Runners, Revoke);
+        JobMigration.AvoidStragglers(Runners, Revoke);
         InvalidatePlacements();
     }
 
@@ -358,7 +358,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         {
             foreach (HashFunction function in HashFunction.All)
             {
-                Migration.Migrate(Runners, Jobs, function, _tick, Revoke);
+                JobMigration.Migrate(Runners, Jobs, function, _tick, Revoke);
             }
 
             ShareCpuTime();

@@ -112,7 +112,7 @@ internal sealed class Placement(IReadOnlyCollection<RunnerState> runners, HashFu
         private void Rebuild()
         {
             _isValid = true;
-            _fastest = Migration.FastestChainRate(runners, function);
+            _fastest = JobMigration.FastestChainRate(runners, function);
             foreach (RunnerState runner in runners)
             {
                 Add(runner);

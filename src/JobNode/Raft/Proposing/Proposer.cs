@@ -24,7 +24,7 @@ internal sealed class Proposer(
     EntryClock clock,
     AdmissionControl admission,
     EvictionNotices notices,
-    Migrations migrations,
+    DataMigrations migrations,
     TimeProvider time)
 {
     private const int MaxCommandsPerEntry = 4_096;

@@ -5,7 +5,7 @@ using JobNode.Scheduler.Runners;
 namespace JobNode.Scheduler;
 
 /// <summary>Takes jobs away from runners that are too slow for them. <see cref="Placement"/> then assigns them again.</summary>
-internal static class Migration
+internal static class JobMigration
 {
     /// <summary>
     /// Revokes all jobs of stragglers: starved runners that are far slower than the fastest. A straggler gets no jobs until it

@@ -6,7 +6,7 @@ using JobNode.Settings;
 namespace JobNode.Raft.Legacy;
 
 /// <summary>The commands that switch the state machine to newer rules. The leader logs each once all voters support it.</summary>
-internal sealed class Migrations(VoterSet voters, NodeOptions options)
+internal sealed class DataMigrations(VoterSet voters, NodeOptions options)
 {
     public void AddDue(Entry entry, JobTables tables)
     {
