@@ -19,7 +19,7 @@ internal static class PlainHttp
         var options = app.ApplicationServices.GetRequiredService<NodeOptions>();
         if (options is { ApiTls: not null, ApiAlsoPlain: false })
         {
-            app.Use((http, next) => http.Request.IsHttps || Port.Of(http) == Port.Cluster
+            app.Use((http, next) => http.Request.IsHttps || ListenerKind.Of(http) == ListenerKind.Cluster
                 ? next(http)
                 : AnswerAsync(http, options.IsEnrolled));
         }

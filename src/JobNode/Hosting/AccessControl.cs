@@ -6,7 +6,7 @@ using JobNode.Transport;
 namespace JobNode.Hosting;
 
 /// <summary>
-/// Decides after routing whether a connection may reach an endpoint, by the <see cref="Port"/> of the one and the
+/// Decides after routing whether a connection may reach an endpoint, by the <see cref="ListenerKind"/> of the one and the
 /// <see cref="Audience"/> of the other. It never looks at a path, which can be spelled in many ways. If the endpoint is for
 /// clients, <see cref="ApiTokens"/> then checks the caller's token and scope.
 /// </summary>
@@ -21,7 +21,10 @@ internal static class AccessControl
         app.Use((http, next) => FindWrongEntrance(http) is { } refusal ? refusal.ExecuteAsync(http) : next(http));
 
         // A forwarded request comes from a node too.
-        app.UseWhen(http => Port.Of(http) == Port.Cluster && http.Allowed?.Audience != Audience.UnprovenNode, nodes =>
+        static bool NeedsProof(HttpContext http) =>
+            ListenerKind.Of(http) == ListenerKind.Cluster && http.Allowed?.Audience != Audience.UnprovenNode;
+
+        app.UseWhen(NeedsProof, nodes =>
         {
             nodes.Use(app.Services.GetRequiredService<JoinToken>().CheckAsync);
             nodes.Use(app.Services.GetRequiredService<Revocation>().CheckAsync);
@@ -60,7 +63,7 @@ internal static class AccessControl
     /// </summary>
     private static Problem? FindWrongEntrance(HttpContext http)
     {
-        bool isFromClient = Port.Of(http) == Port.Api || Caller.Of(http).IsForwarded;
+        bool isFromClient = ListenerKind.Of(http) == ListenerKind.Api || Caller.Of(http).IsForwarded;
         if (isFromClient)
         {
             return http.IsForNodes ? Problems.PathUnknown() : null;

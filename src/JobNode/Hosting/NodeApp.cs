@@ -61,17 +61,17 @@ internal static class NodeApp
             var certificates = kestrel.ApplicationServices.GetRequiredService<Certificates>();
             var time = kestrel.ApplicationServices.GetRequiredService<TimeProvider>();
             var logger = kestrel.ApplicationServices.GetRequiredService<ILogger<ConnectionLimits>>();
-            Ports.Listen(kestrel, options.Listen, port =>
+            PortBinding.Listen(kestrel, options.Listen, port =>
             {
                 new ConnectionLimits(options.MaxConnections, time, logger).UseOn(port);
-                AddFeatures(port, Port.Api);
+                AddFeatures(port, ListenerKind.Api);
                 certificates.UseOnApiPort(port);
             });
-            Ports.Listen(kestrel, options.ClusterListen, port =>
+            PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
                 new ConnectionLimits(max: null, time, logger).UseOn(port);
-                AddFeatures(port, Port.Cluster);
+                AddFeatures(port, ListenerKind.Cluster);
                 certificates.UseOnClusterPort(port);
             });
         });
@@ -140,7 +140,7 @@ internal static class NodeApp
             return System.Diagnostics.Activity.Current is { } trace ? TraceStatusAsync(trace, http, next) : next(http);
         });
         app.Use(ConnectionLimits.CheckAsync);
-        app.Use((http, next) => Port.Of(http) == Port.Api ? RequestMetrics.CountAsync(http, next) : next(http));
+        app.Use((http, next) => ListenerKind.Of(http) == ListenerKind.Api ? RequestMetrics.CountAsync(http, next) : next(http));
         app.Use(ProblemException.HandleAsync);
         app.UseWhen(http => !http.IsForNodes, clients => clients.UseApiChecks());
     }
@@ -160,7 +160,7 @@ internal static class NodeApp
     }
 
     /// <summary>Sets the features that all requests on a connection share.</summary>
-    private static void AddFeatures(ListenOptions port, Port kind) => port.Use(next => connection =>
+    private static void AddFeatures(ListenOptions port, ListenerKind kind) => port.Use(next => connection =>
     {
         connection.Features.Set(kind);
 

@@ -22,12 +22,13 @@ internal static partial class NodeHost
         ResourceLimits.RequireEnough();
         using var directory = new DataDirectory(options.DataDirectory);
         RequireCluster(options);
-        if (!await Ports.WaitForAddressesAsync(options, directory, Console.Error.WriteLine, TimeProvider.System, signals.Stop))
+        if (!await PortBinding.WaitForAddressesAsync(
+            options, directory, Console.Error.WriteLine, TimeProvider.System, signals.Stop))
         {
             return 0;
         }
 
-        Ports.RequireUsable(options);
+        PortBinding.RequireUsable(options);
         options = FitLog(options);
         KernelCatalog kernel = KernelCatalog.Create(
             options.Isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));

@@ -46,7 +46,7 @@ internal sealed class LeaderProxy(
     /// <summary>Middleware before routing: rewrites a forwarded request so that the API, with its checks, serves it.</summary>
     public static Task AcceptForwardedAsync(HttpContext http, RequestDelegate next)
     {
-        if (Port.Of(http) == Port.Api)
+        if (ListenerKind.Of(http) == ListenerKind.Api)
         {
             return next(http);
         }

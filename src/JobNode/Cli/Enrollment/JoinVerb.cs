@@ -113,7 +113,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
         }
 
         using X509Certificate2 certificate = X509Certificate2.CreateFromPem(enrollment.Certificate).CopyWithPrivateKey(key);
-        var port = new ClusterPort(certificate, inviter.Ca, parsed.Time);
+        var port = new ClusterPortClient(certificate, inviter.Ca, parsed.Time);
         VoterView leader = enrollment.Voters[0];
         leader = leader with { Address = await FindLeaderAsync(port, inviter, leader, cancellation) };
 
@@ -196,7 +196,7 @@ internal sealed class JoinVerb(ParseResult parsed, ListenFlags flags, Invitation
     /// which its API has. A leader that has only guessed its address learns the right one from this call.</summary>
     /// <exception cref="CliException">It answers at neither.</exception>
     private static async Task<string> FindLeaderAsync(
-        ClusterPort port, Inviter inviter, VoterView leader, CancellationToken cancellation)
+        ClusterPortClient port, Inviter inviter, VoterView leader, CancellationToken cancellation)
     {
         if ((await port.GreetAsync(leader.Address, cancellation)).Failure is not { } failure)
         {

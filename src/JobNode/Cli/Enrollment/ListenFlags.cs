@@ -116,7 +116,7 @@ internal sealed class ListenFlags(Verb verb)
     {
         try
         {
-            Ports.RequireUsable(options);
+            PortBinding.RequireUsable(options);
             return null;
         }
         catch (IOException problem)

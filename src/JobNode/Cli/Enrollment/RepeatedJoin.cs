@@ -151,19 +151,19 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
         Inviter inviter, DataDirectory directory, EnrollmentView view, CancellationToken cancellation)
     {
         using X509Certificate2 certificate = CertificateFile.ReadPair(credentials.Tls.Certificate, credentials.Tls.Key).Leaf;
-        var port = new ClusterPort(certificate, inviter.Ca, parsed.Time);
+        var port = new ClusterPortClient(certificate, inviter.Ca, parsed.Time);
         Dictionary<string, VoterLine> known = ReadVoters(directory);
         string[] addresses = view.Voters.Count > 0
             ? [.. view.Voters.Select(voter => voter.Address)]
             : [.. known.Values.Select(voter => voter.Address)];
-        ClusterPort.Greeting[] greetings = await Task.WhenAll(
+        ClusterPortClient.Greeting[] greetings = await Task.WhenAll(
             addresses.Union(addresses.Select(inviter.WithPortOf)).Select(address => port.GreetAsync(address, cancellation)));
         if (Array.Exists(greetings, greeting => greeting.Reply?.Node == directory.NodeId))
         {
             return JoinStatus.Stale;
         }
 
-        ClusterPort.Greeting[] answered =
+        ClusterPortClient.Greeting[] answered =
             [.. greetings.Where(greeting => greeting.Reply is not null).DistinctBy(found => found.Name)];
         if (answered.Length == 0 && greetings is [{ Failure: { } failure }, ..])
         {
@@ -180,7 +180,7 @@ internal sealed class RepeatedJoin(ParseResult parsed, Invitation invitation, st
                 : failure.Message);
         }
 
-        foreach (ClusterPort.Greeting voter in answered)
+        foreach (ClusterPortClient.Greeting voter in answered)
         {
             uint protocol = known.GetValueOrDefault(voter.Name!)?.Protocol ?? 0;
             known[voter.Name!] = new VoterLine(voter.Name!, voter.Address, protocol);

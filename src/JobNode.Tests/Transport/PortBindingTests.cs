@@ -8,7 +8,7 @@ using JobNode.Transport;
 
 namespace JobNode.Tests.Transport;
 
-public sealed class PortTests
+public sealed class PortBindingTests
 {
     [Theory]
     [InlineData("127.0.0.1")]
@@ -49,7 +49,7 @@ public sealed class PortTests
             string said = "";
 
             Task<bool> waiting =
-                Ports.WaitForAddressesAsync(options, directory, text => said = text, new ManualClock(), stop.Token);
+                PortBinding.WaitForAddressesAsync(options, directory, text => said = text, new ManualClock(), stop.Token);
             await stop.CancelAsync();
 
             Assert.Equal(waits, !await waiting);
@@ -61,9 +61,9 @@ public sealed class PortTests
     {
         var free = new HostPort("127.0.0.1", 0);
         var options = new NodeOptions { DataDirectory = "", Listen = endpoint, ClusterListen = free };
-        string api = Assert.Throws<IOException>(() => Ports.RequireUsable(options)).Message;
+        string api = Assert.Throws<IOException>(() => PortBinding.RequireUsable(options)).Message;
         string cluster = Assert.Throws<IOException>(
-            () => Ports.RequireUsable(options with { Listen = free, ClusterListen = endpoint })).Message;
+            () => PortBinding.RequireUsable(options with { Listen = free, ClusterListen = endpoint })).Message;
         Assert.StartsWith($"--listen {endpoint} ", api, StringComparison.Ordinal);
         Assert.StartsWith($"--cluster-listen {endpoint} ", cluster, StringComparison.Ordinal);
         return api;

@@ -8,7 +8,7 @@ using JobNode.Protocol;
 namespace JobNode.Cli.Enrollment;
 
 /// <summary>Calls the cluster ports of nodes that may vote, with the certificate of this machine's node.</summary>
-internal sealed class ClusterPort(X509Certificate2 certificate, X509Certificate2 ca, TimeProvider time)
+internal sealed class ClusterPortClient(X509Certificate2 certificate, X509Certificate2 ca, TimeProvider time)
 {
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
 

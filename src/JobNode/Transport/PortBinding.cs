@@ -10,7 +10,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
 namespace JobNode.Transport;
 
-internal static class Ports
+internal static class PortBinding
 {
     /// <summary>Test-binds both ports, because Kestrel's bind errors do not say which flag to change.</summary>
     /// <exception cref="IOException">A port cannot be bound. The message gives the cause and the remedy.</exception>
