@@ -5,18 +5,18 @@ using JobNode.Raft;
 
 namespace JobNode.Health;
 
-/// <summary>Samples this node's commands for a <see cref="CommitProbe"/>, and sends the probes that it asks for.</summary>
+/// <summary>Samples this node's commands for a <see cref="ProbeSchedule"/>, and sends the probes that it asks for.</summary>
 internal sealed class CommitProber(
     RaftLog log, StallTracker stalls, CommandRouter router, LeaderDiscovery discovery, ClusterMonitor monitor, TimeProvider time)
     : BackgroundService
 {
     private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
-    private readonly CommitProbe _probe = new();
+    private readonly ProbeSchedule _schedule = new();
     private Task _probing = Task.CompletedTask;
 
-    /// <inheritdoc cref="CommitProbe.Stall"/>
-    public TimeSpan Stall => _probe.Stall;
+    /// <inheritdoc cref="ProbeSchedule.Stall"/>
+    public TimeSpan Stall => _schedule.Stall;
 
     /// <summary>The leader's last log index. It stops advancing when commits do, since the leader replicates one entry at a time.
     /// </summary>
@@ -40,7 +40,7 @@ internal sealed class CommitProber(
         bool isLeader = discovery.IsSelf;
         long leaderIndex = isLeader ? log.AppliedIndex : LeaderIndexIn(report);
         int nodes = (int?)report.Totals?.Alive ?? report.Members.Count;
-        bool isDue = _probe.Advance(TickInterval, new(stalls.PendingCommands, stalls.Replies, leaderIndex, isLeader, nodes));
+        bool isDue = _schedule.Advance(TickInterval, new(stalls.PendingCommands, stalls.Replies, leaderIndex, isLeader, nodes));
         if (isDue && _probing.IsCompleted)
         {
             await _probing;

@@ -2,11 +2,11 @@ using JobNode.Health;
 
 namespace JobNode.Tests.Health;
 
-public sealed class CommitProbeTests
+public sealed class ProbeScheduleTests
 {
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
-    private readonly CommitProbe _probe = new();
+    private readonly ProbeSchedule _schedule = new();
 
     [Theory]
     [InlineData(true, 4)]
@@ -26,23 +26,23 @@ public sealed class CommitProbeTests
     {
         Assert.Null(
             SecondsUntilProbe(second => new(Pending: 50, Replies: second, LeaderIndex: second, IsLeader: true, Nodes: 3)));
-        Assert.Equal(TimeSpan.Zero, _probe.Stall);
+        Assert.Equal(TimeSpan.Zero, _schedule.Stall);
     }
 
     [Fact]
     public void A_stall_outlasts_the_commands_that_revealed_it_and_ends_with_a_reply()
     {
-        var waiting = new CommitProbe.Sample(Pending: 1, Replies: 0, LeaderIndex: 1, IsLeader: false, Nodes: 3);
-        Assert.False(_probe.Advance(Second, waiting));
+        var waiting = new ProbeSchedule.Sample(Pending: 1, Replies: 0, LeaderIndex: 1, IsLeader: false, Nodes: 3);
+        Assert.False(_schedule.Advance(Second, waiting));
 
         // The client has given up, while other nodes' commands keep committing.
-        Assert.True(_probe.Advance(Second, waiting with { Pending = 0, LeaderIndex = 2 }));
-        Assert.Equal(2 * Second, _probe.Stall);
+        Assert.True(_schedule.Advance(Second, waiting with { Pending = 0, LeaderIndex = 2 }));
+        Assert.Equal(2 * Second, _schedule.Stall);
 
-        Assert.False(_probe.Advance(Second, waiting with { Pending = 0, Replies = 1, LeaderIndex = 3 }));
-        Assert.Equal(TimeSpan.Zero, _probe.Stall);
+        Assert.False(_schedule.Advance(Second, waiting with { Pending = 0, Replies = 1, LeaderIndex = 3 }));
+        Assert.Equal(TimeSpan.Zero, _schedule.Stall);
     }
 
-    private int? SecondsUntilProbe(Func<int, CommitProbe.Sample> sampleAt) =>
-        Enumerable.Range(1, 1_000).Cast<int?>().FirstOrDefault(second => _probe.Advance(Second, sampleAt(second!.Value)));
+    private int? SecondsUntilProbe(Func<int, ProbeSchedule.Sample> sampleAt) =>
+        Enumerable.Range(1, 1_000).Cast<int?>().FirstOrDefault(second => _schedule.Advance(Second, sampleAt(second!.Value)));
 }

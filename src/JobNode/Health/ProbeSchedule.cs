@@ -7,7 +7,7 @@ namespace JobNode.Health;
 /// probes, an idle node could not tell whether it can commit. An idle cluster of any size writes one or two entries per
 /// <see cref="Interval"/>.
 /// </summary>
-internal sealed class CommitProbe
+internal sealed class ProbeSchedule
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(4);
 
