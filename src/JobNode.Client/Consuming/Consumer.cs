@@ -26,7 +26,7 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
     /// <summary>The timestamps of the latest successes, oldest first. It is its own lock.</summary>
     private readonly Queue<long> _successes = [];
 
-    private readonly ExpiredResults _expired = new();
+    private readonly CrashIsolation _isolation = new();
 
     /// <summary>What the last pull has said.</summary>
     private bool _canNack;
@@ -66,7 +66,7 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
         while (true)
         {
             cancellation.ThrowIfCancellationRequested();
-            int top = _canNack ? (int)Math.Clamp(CountRecentSuccesses(), 1, Math.Min(limit, _expired.MaxTop)) : 1;
+            int top = _canNack ? (int)Math.Clamp(CountRecentSuccesses(), 1, Math.Min(limit, _isolation.MaxTop)) : 1;
             var request = new LeaseRequest($"{PullKeys.OncePrefix}{Guid.NewGuid():N}", top, Lease);
             try
             {
@@ -90,7 +90,7 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
     private async Task<LeasedResults> LeaseAsync(LeaseRequest request, CancellationToken cancellation)
     {
         List<PulledJob> jobs = await queue.LeaseAsync(request with { Wait = LongPoll }, cancellation).ConfigureAwait(false);
-        int admitted = _expired.Admit(jobs);
+        int admitted = _isolation.Admit(jobs);
         await HandBackAsync(request, jobs[admitted..], cancellation).ConfigureAwait(false);
         jobs = jobs[..admitted];
         if (jobs is [var only] && ChooseLease(only) is var lease && lease > Lease)

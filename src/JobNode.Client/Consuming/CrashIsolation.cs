@@ -7,7 +7,7 @@ namespace JobNode.Client.Consuming;
 /// One crash can leave thousands, and a pull for each would be slow. So the pulls grow with the number that this process has
 /// survived.
 /// </remarks>
-internal sealed class ExpiredResults
+internal sealed class CrashIsolation
 {
     /// <summary>A pull with an expired result has at most 1 + (expired results taken so far) / this many results.</summary>
     private const int SurvivalsPerResult = 16;
