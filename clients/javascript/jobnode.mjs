@@ -619,7 +619,7 @@ async function readCluster(folder) {
 /**
  * What this machine remembers about an enrolled node. The texts are empty if the file is damaged. `isPresent` says that this user
  * can read the node's credentials in `directory`.
- * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean }} NodeRecord
+ * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean }} MachineRecord
  */
 
 /** Root, this user, and the one who ran sudo. On Windows, every file's owner is 0. @returns {Set<number>} */
@@ -637,10 +637,10 @@ async function listRecordFolders() {
   return [MACHINE_RECORDS, `${MACHINE_RECORDS}/users`, ...states.map(each => `${each}/jobnode`)];
 }
 
-/** Returns this machine's records that no other user can have planted, the oldest first. @returns {Promise<NodeRecord[]>} */
+/** Returns this machine's records that no other user can have planted, the oldest first. @returns {Promise<MachineRecord[]>} */
 async function readRecords() {
   const { lstat } = await load("fs/promises");
-  /** @type {{ writtenAt: number, record: NodeRecord }[]} */
+  /** @type {{ writtenAt: number, record: MachineRecord }[]} */
   const found = [];
   for (const folder of await listRecordFolders()) {
     for (const name of (await listIfPresent(folder)).filter(each => /^node-\d+-[^-]{8}$/.test(each))) {
@@ -655,7 +655,7 @@ async function readRecords() {
 
 /**
  * Returns undefined for the record of another machine that shares this home.
- * @param {string} path @param {number} port @returns {Promise<NodeRecord | undefined>}
+ * @param {string} path @param {number} port @returns {Promise<MachineRecord | undefined>}
  */
 async function readRecord(path, port) {
   const [, head = "", directory = ""] = /^(.*?)\ndata-dir (.*)\n$/s.exec(await readIfPresent(path)) ?? [];
@@ -815,7 +815,7 @@ class LoginLookup {
   #data = variable("JOBNODE_DATA_DIR");
   #ofUser;
   #working = "jobnode-data/credentials";
-  /** @type {NodeRecord[]} */
+  /** @type {MachineRecord[]} */
   #records = [];
 
   /** @param {string[]} names @param {boolean} hasCa @param {(text: string) => boolean} isToken */
@@ -864,12 +864,12 @@ class LoginLookup {
 
   /**
    * Without an address: the node on the default port, or else the only one. A script's own node comes before the latter.
-   * @returns {Promise<NodeRecord[]>}
+   * @returns {Promise<MachineRecord[]>}
    */
   async #chooseRecords() {
     const { port } = endpointOf(this.#names[0] ?? DEFAULT_NODE), onPort = this.#records.filter(record => record.port === port);
     // Records with one address are of nodes that take turns there, or of cloned machines that share a home.
-    /** @param {NodeRecord[]} records */
+    /** @param {MachineRecord[]} records */
     const countAddresses = records => new Set(records.map(record => record.listen)).size;
     if (this.#names.length > 0 || (onPort.length > 0 && countAddresses(onPort.filter(each => each.isPresent)) < 2)) return onPort;
     if (countAddresses(this.#records) !== 1) return [];
@@ -926,7 +926,7 @@ class LoginLookup {
     }
   }
 
-  /** @param {NodeRecord} record @returns {Promise<void>} */
+  /** @param {MachineRecord} record @returns {Promise<void>} */
   async #warnOfStoppedNode({ directory }) {
     const notice = `this machine's node in ${directory} is not running, and another answers at ${DEFAULT_NODE}, without TLS.`;
     if (this.#isToken((await readIfPresent(`${directory}/credentials/token`)).trim())) {

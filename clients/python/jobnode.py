@@ -646,7 +646,7 @@ _MACHINE_RECORDS = "/var/lib/jobnode-state"
 
 
 @dataclass(frozen=True)
-class _Record:
+class _MachineRecord:
     """What this machine remembers about an enrolled node. If the file is damaged, only the port is known."""
 
     port: int
@@ -693,9 +693,9 @@ def _list_record_folders() -> list[str]:
     return [_MACHINE_RECORDS, f"{_MACHINE_RECORDS}/users", *(f"{each}/jobnode" for each in states)]
 
 
-def _read_records() -> list[_Record]:
+def _read_records() -> list[_MachineRecord]:
     """Returns this machine's records that no other user can have planted, the oldest first."""
-    found: list[tuple[float, _Record]] = []
+    found: list[tuple[float, _MachineRecord]] = []
     for folder in filter(os.path.isabs, _list_record_folders()):
         for path in glob.glob(os.path.join(glob.escape(folder), "node-*")):
             name = re.fullmatch(r"node-(\d+)-[^-]{8}", os.path.basename(path))
@@ -708,15 +708,15 @@ def _read_records() -> list[_Record]:
     return [record for _, record in sorted(found, key=lambda each: each[0])]
 
 
-def _read_record(path: str, port: int) -> _Record | None:
+def _read_record(path: str, port: int) -> _MachineRecord | None:
     """Returns None for the record of another machine that shares this home."""
     head, _, directory = _read_if_present(path).partition("\ndata-dir ")
     fields = dict(line.partition(" ")[::2] for line in head.split("\n"))
     if not directory.endswith("\n") or not os.path.isabs(directory) or "\0" in directory:
-        return _Record(port)
+        return _MachineRecord(port)
     if not path.startswith(f"{_MACHINE_RECORDS}/") and fields.get("machine") != _machine_id():
         return None
-    return _Record(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1], fields.get("mount", ""))
+    return _MachineRecord(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1], fields.get("mount", ""))
 
 
 def _read_cluster(folder: Path) -> str:
@@ -1360,7 +1360,7 @@ class _LoginLookup:
         return None
 
     @functools.cached_property
-    def _records(self) -> list[_Record]:
+    def _records(self) -> list[_MachineRecord]:
         named = self._data and os.path.realpath(self._data)
         meant = [each for each in _read_records() if not named or (each.directory and os.path.realpath(each.directory) == named)]
         latest = list({record.directory: record for record in meant}.values())[::-1]
@@ -1374,7 +1374,7 @@ class _LoginLookup:
         yield from [*self._of_user, Path("/var/lib/jobnode/credentials"), self._working]
         yield from (record.folder for record in self._choose_records() if record.is_present)
 
-    def _choose_records(self) -> list[_Record]:
+    def _choose_records(self) -> list[_MachineRecord]:
         """Without an address: the node on the default port, or else the only one. A script's own node comes before the latter."""
         port = _port_of(self._names[0] if self._names else _DEFAULT_NODE)
         on_port = [record for record in self._records if record.port == port]
@@ -1427,7 +1427,7 @@ class _LoginLookup:
             if self._data or record.port == default_port:
                 raise OSError(self.hint)
 
-    def _warn_of_stopped_node(self, record: _Record) -> None:
+    def _warn_of_stopped_node(self, record: _MachineRecord) -> None:
         notice = f"this machine's node in {record.directory} is not running, and another answers at {_DEFAULT_NODE}, without TLS."
         if self._is_token(_read_if_present(record.folder / "token").strip()):
             raise OSError(f"{notice} It does not get that node's token.")

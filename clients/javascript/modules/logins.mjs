@@ -5,7 +5,7 @@ import { listIfPresent, load, newKey, readCa, readIfPresent, readText, realPathO
 import { warn } from "./messages.mjs";
 import { fetchSubject, isDefaultOpen, isLive } from "./probes.mjs";
 import { readRecords, trustedUsers } from "./records.mjs";
-/** @import { NodeRecord } from "./records.mjs" */
+/** @import { MachineRecord } from "./records.mjs" */
 
 /** A login's addresses are tried in turn, and may be private to the cluster's network. */
 const MAX_SAVED_NODES = 8;
@@ -125,7 +125,7 @@ export class LoginLookup {
   #data = variable("JOBNODE_DATA_DIR");
   #ofUser;
   #working = "jobnode-data/credentials";
-  /** @type {NodeRecord[]} */
+  /** @type {MachineRecord[]} */
   #records = [];
 
   /** @param {string[]} names @param {boolean} hasCa @param {(text: string) => boolean} isToken */
@@ -174,12 +174,12 @@ export class LoginLookup {
 
   /**
    * Without an address: the node on the default port, or else the only one. A script's own node comes before the latter.
-   * @returns {Promise<NodeRecord[]>}
+   * @returns {Promise<MachineRecord[]>}
    */
   async #chooseRecords() {
     const { port } = endpointOf(this.#names[0] ?? DEFAULT_NODE), onPort = this.#records.filter(record => record.port === port);
     // Records with one address are of nodes that take turns there, or of cloned machines that share a home.
-    /** @param {NodeRecord[]} records */
+    /** @param {MachineRecord[]} records */
     const countAddresses = records => new Set(records.map(record => record.listen)).size;
     if (this.#names.length > 0 || (onPort.length > 0 && countAddresses(onPort.filter(each => each.isPresent)) < 2)) return onPort;
     if (countAddresses(this.#records) !== 1) return [];
@@ -236,7 +236,7 @@ export class LoginLookup {
     }
   }
 
-  /** @param {NodeRecord} record @returns {Promise<void>} */
+  /** @param {MachineRecord} record @returns {Promise<void>} */
   async #warnOfStoppedNode({ directory }) {
     const notice = `this machine's node in ${directory} is not running, and another answers at ${DEFAULT_NODE}, without TLS.`;
     if (this.#isToken((await readIfPresent(`${directory}/credentials/token`)).trim())) {

@@ -14,7 +14,7 @@ async function readCluster(folder) {
 /**
  * What this machine remembers about an enrolled node. The texts are empty if the file is damaged. `isPresent` says that this user
  * can read the node's credentials in `directory`.
- * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean }} NodeRecord
+ * @typedef {{ port: number, listen: string, directory: string, isPresent: boolean, isDeleted?: boolean }} MachineRecord
  */
 
 /** Root, this user, and the one who ran sudo. On Windows, every file's owner is 0. @returns {Set<number>} */
@@ -32,10 +32,10 @@ async function listRecordFolders() {
   return [MACHINE_RECORDS, `${MACHINE_RECORDS}/users`, ...states.map(each => `${each}/jobnode`)];
 }
 
-/** Returns this machine's records that no other user can have planted, the oldest first. @returns {Promise<NodeRecord[]>} */
+/** Returns this machine's records that no other user can have planted, the oldest first. @returns {Promise<MachineRecord[]>} */
 export async function readRecords() {
   const { lstat } = await load("fs/promises");
-  /** @type {{ writtenAt: number, record: NodeRecord }[]} */
+  /** @type {{ writtenAt: number, record: MachineRecord }[]} */
   const found = [];
   for (const folder of await listRecordFolders()) {
     for (const name of (await listIfPresent(folder)).filter(each => /^node-\d+-[^-]{8}$/.test(each))) {
@@ -50,7 +50,7 @@ export async function readRecords() {
 
 /**
  * Returns undefined for the record of another machine that shares this home.
- * @param {string} path @param {number} port @returns {Promise<NodeRecord | undefined>}
+ * @param {string} path @param {number} port @returns {Promise<MachineRecord | undefined>}
  */
 async function readRecord(path, port) {
   const [, head = "", directory = ""] = /^(.*?)\ndata-dir (.*)\n$/s.exec(await readIfPresent(path)) ?? [];

@@ -15,7 +15,7 @@ from .addresses import _DEFAULT_NODE, _are_https, _port_of, _url
 from .environment import _read_ca, _read_certificates, _read_if_present, _read_text, _variable
 from .messages import _warn
 from .probes import _common_name_of, _fetch_certificate, _is_default_open, _is_live
-from .records import _Record, _read_records, _trusted_users
+from .records import _MachineRecord, _read_records, _trusted_users
 
 # A login's addresses are tried in turn, and may be private to the cluster's network.
 _MAX_SAVED_NODES = 8
@@ -123,7 +123,7 @@ class _LoginLookup:
         return None
 
     @functools.cached_property
-    def _records(self) -> list[_Record]:
+    def _records(self) -> list[_MachineRecord]:
         named = self._data and os.path.realpath(self._data)
         meant = [each for each in _read_records() if not named or (each.directory and os.path.realpath(each.directory) == named)]
         latest = list({record.directory: record for record in meant}.values())[::-1]
@@ -137,7 +137,7 @@ class _LoginLookup:
         yield from [*self._of_user, Path("/var/lib/jobnode/credentials"), self._working]
         yield from (record.folder for record in self._choose_records() if record.is_present)
 
-    def _choose_records(self) -> list[_Record]:
+    def _choose_records(self) -> list[_MachineRecord]:
         """Without an address: the node on the default port, or else the only one. A script's own node comes before the latter."""
         port = _port_of(self._names[0] if self._names else _DEFAULT_NODE)
         on_port = [record for record in self._records if record.port == port]
@@ -190,7 +190,7 @@ class _LoginLookup:
             if self._data or record.port == default_port:
                 raise OSError(self.hint)
 
-    def _warn_of_stopped_node(self, record: _Record) -> None:
+    def _warn_of_stopped_node(self, record: _MachineRecord) -> None:
         notice = f"this machine's node in {record.directory} is not running, and another answers at {_DEFAULT_NODE}, without TLS."
         if self._is_token(_read_if_present(record.folder / "token").strip()):
             raise OSError(f"{notice} It does not get that node's token.")

@@ -18,7 +18,7 @@ _MACHINE_RECORDS = "/var/lib/jobnode-state"
 
 
 @dataclass(frozen=True)
-class _Record:
+class _MachineRecord:
     """What this machine remembers about an enrolled node. If the file is damaged, only the port is known."""
 
     port: int
@@ -65,9 +65,9 @@ def _list_record_folders() -> list[str]:
     return [_MACHINE_RECORDS, f"{_MACHINE_RECORDS}/users", *(f"{each}/jobnode" for each in states)]
 
 
-def _read_records() -> list[_Record]:
+def _read_records() -> list[_MachineRecord]:
     """Returns this machine's records that no other user can have planted, the oldest first."""
-    found: list[tuple[float, _Record]] = []
+    found: list[tuple[float, _MachineRecord]] = []
     for folder in filter(os.path.isabs, _list_record_folders()):
         for path in glob.glob(os.path.join(glob.escape(folder), "node-*")):
             name = re.fullmatch(r"node-(\d+)-[^-]{8}", os.path.basename(path))
@@ -80,15 +80,15 @@ def _read_records() -> list[_Record]:
     return [record for _, record in sorted(found, key=lambda each: each[0])]
 
 
-def _read_record(path: str, port: int) -> _Record | None:
+def _read_record(path: str, port: int) -> _MachineRecord | None:
     """Returns None for the record of another machine that shares this home."""
     head, _, directory = _read_if_present(path).partition("\ndata-dir ")
     fields = dict(line.partition(" ")[::2] for line in head.split("\n"))
     if not directory.endswith("\n") or not os.path.isabs(directory) or "\0" in directory:
-        return _Record(port)
+        return _MachineRecord(port)
     if not path.startswith(f"{_MACHINE_RECORDS}/") and fields.get("machine") != _machine_id():
         return None
-    return _Record(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1], fields.get("mount", ""))
+    return _MachineRecord(port, fields.get("listen", ""), fields.get("cluster", ""), directory[:-1], fields.get("mount", ""))
 
 
 def _read_cluster(folder: Path) -> str:

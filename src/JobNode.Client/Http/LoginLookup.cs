@@ -21,13 +21,13 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
     public bool UsesSavedToken { get; init; } = true;
 
     /// <summary>Says why a recorded node has no login, and what to do.</summary>
-    public Func<RecordFile, string> DescribeLoss { get; init; } = file =>
+    public Func<MachineRecordFile, string> DescribeLoss { get; init; } = file =>
         $"This machine's node on port {file.Port} has no credentials that this user can read. 'jobnode status' says what to do.";
 
     /// <summary>The container image sets the variable even if no node runs.</summary>
     public bool NamesDataDirectory => _data is not null && (_data != ImageData || HasEntries(_data));
 
-    private RecordFile[] Records => field ??= ReadRecords();
+    private MachineRecordFile[] Records => field ??= ReadRecords();
 
     /// <summary>Completes the settings with a login, or with the reason why none is used.</summary>
     /// <exception cref="IOException">The login is damaged.</exception>
@@ -80,19 +80,19 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
     private static bool HasEntries(string? directory) =>
         Directory.Exists(directory) && UserFiles.MayRead(directory) && Directory.EnumerateFileSystemEntries(directory).Any();
 
-    private static IEnumerable<SavedLogin> LoginsOf(IEnumerable<RecordFile> records) =>
+    private static IEnumerable<SavedLogin> LoginsOf(IEnumerable<MachineRecordFile> records) =>
         records.Where(file => file.Node?.Locate() == Presence.Present).Select(file => SavedLogin.OfNode(file.Node!.Directory));
 
     /// <summary>Records with one address are of nodes that take turns there, or of cloned machines that share a home.</summary>
-    private static bool HaveOneAddress(IEnumerable<RecordFile> records) =>
+    private static bool HaveOneAddress(IEnumerable<MachineRecordFile> records) =>
         !records.DistinctBy(file => file.Node?.Listen).Skip(1).Any();
 
     /// <summary>The newest comes first. The nodes that scripts have deleted must not hide the machine's own.</summary>
-    private RecordFile[] ReadRecords()
+    private MachineRecordFile[] ReadRecords()
     {
-        RecordFile[] all =
+        MachineRecordFile[] all =
         [
-            .. RecordFile.List(folders).Where(file => file.IsTrusted && IsMeant(file))
+            .. MachineRecordFile.List(folders).Where(file => file.IsTrusted && IsMeant(file))
                 .OrderByDescending(file => file.WrittenAt)
                 .DistinctBy(file => file.Node?.Directory),
         ];
@@ -130,10 +130,10 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
     /// <summary>
     /// Without an address: the node on the default port, or else the only one. A script's own node comes before the latter.
     /// </summary>
-    private RecordFile[] ChooseRecords()
+    private MachineRecordFile[] ChooseRecords()
     {
-        RecordFile[] onPort = Array.FindAll(Records, file => file.Port == (_named?[0] ?? _default).Port);
-        IEnumerable<RecordFile> present = onPort.Where(file => file.Node?.Locate() == Presence.Present);
+        MachineRecordFile[] onPort = Array.FindAll(Records, file => file.Port == (_named?[0] ?? _default).Port);
+        IEnumerable<MachineRecordFile> present = onPort.Where(file => file.Node?.Locate() == Presence.Present);
         if (_named is not null || (onPort.Length > 0 && HaveOneAddress(present)))
         {
             return onPort;
@@ -143,7 +143,8 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
         return isOnlyNode && (_data is not null || !(HasEntries(folders.DefaultData) || IsDefaultOpen())) ? Records : [];
     }
 
-    private bool IsMeant(RecordFile file) => _data is null || (file.Node is { } node && FullPaths.AreSame(node.Directory, _data));
+    private bool IsMeant(MachineRecordFile file) =>
+        _data is null || (file.Node is { } node && FullPaths.AreSame(node.Directory, _data));
 
     private bool IsDefaultOpen() => folders.DefaultNode is not null && new NodeProbe(_default, time).IsOpen();
 
@@ -183,7 +184,7 @@ internal sealed class LoginLookup(Func<string, string?> readVariable, StateFolde
             _ => null,
         };
 
-        bool SharesAddress(NodeRecord? node) => node is not null && nodes.SequenceEqual(
+        bool SharesAddress(MachineRecord? node) => node is not null && nodes.SequenceEqual(
             NodeAddress.Split(UserFiles.ReadPublic(Path.Combine(SavedLogin.OfNode(node.Directory).Root, SavedLogin.NodesFile))));
     }
 

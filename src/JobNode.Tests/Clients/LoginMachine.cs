@@ -228,9 +228,9 @@ internal sealed class LoginMachine(string description) : IAsyncDisposable
         WriteNode(directory, server, "record");
         var listen = new HostPort("0.0.0.0", _ports[server.Split('@')[^1]]);
         string machine = _words.ContainsKey("shared-home") ? "another" : Folders.MachineId;
-        string mount = _words.ContainsKey("unmounted") ? _root : NodeRecord.MountOf(directory);
+        string mount = _words.ContainsKey("unmounted") ? _root : MachineRecord.MountOf(directory);
         string cluster = SavedLogin.OfNode(directory).ReadCluster();
-        var record = new NodeRecord(directory, cluster, server == "worker", listen, listen, machine, mount);
+        var record = new MachineRecord(directory, cluster, server == "worker", listen, listen, machine, mount);
         int index = Array.IndexOf(Read("record"), server);
         string path = $"{Directory.CreateDirectory(Folders.Home!).FullName}/node-{listen.Port}-{index:d8}";
         File.WriteAllText(path, record.Text);

@@ -25,7 +25,7 @@ public sealed partial class AdvisedCommandTests
         ];
 
         Assert.Superset(
-            new HashSet<string> { "RecordAdvice.cs", "LoginLookup.cs", "invitation.js", "jobnode.py", "jobnode.mjs" },
+            new HashSet<string> { "MachineRecordAdvice.cs", "LoginLookup.cs", "invitation.js", "jobnode.py", "jobnode.mjs" },
             found.Select(each => each.File).ToHashSet());
         string[] faults = [.. found.Where(each => !Parses(each.Command)).Select(each => $"{each.File}: jobnode {each.Command}")];
         Assert.True(faults.Length == 0, $"These commands lack an argument, or have an unknown one:\n{string.Join('\n', faults)}");

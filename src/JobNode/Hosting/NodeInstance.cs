@@ -150,7 +150,7 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
 
     private void RecordNode()
     {
-        if (RecordWriter.Save(_options) is { } warning)
+        if (MachineRecordWriter.Save(_options) is { } warning)
         {
             Lifetime.Warn(warning);
         }

@@ -53,7 +53,7 @@ internal sealed class ListenFlags(Verb verb)
             OpenSsl.Require();
             NodeOptions options = ToOptions(parsed, Read(parsed));
             bool namesPorts = parsed.GetValue(_listen) is not null;
-            bool hasRival = RecordCheck.Of(parsed, options, command, namesPorts).Apply(parsed.WriteNotice);
+            bool hasRival = MachineRecordCheck.Of(parsed, options, command, namesPorts).Apply(parsed.WriteNotice);
             await enroll();
             IOException? problem = FindPortProblem(options);
             if (problem is not null)
@@ -64,7 +64,7 @@ internal sealed class ListenFlags(Verb verb)
             // This may be a trial beside a real node. If its node ever starts, that records it.
             bool isInUse = problem?.InnerException is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse };
             bool mayBeTrial = command == NodeVerb.Init && (hasRival || isInUse);
-            if (!mayBeTrial && RecordWriter.Save(options) is { } warning)
+            if (!mayBeTrial && MachineRecordWriter.Save(options) is { } warning)
             {
                 parsed.WriteNotice(warning);
             }
@@ -134,7 +134,7 @@ internal sealed class ListenFlags(Verb verb)
             return Listening.Read(credentials);
         }
 
-        NodeRecord? node = RecordFile.List(parsed.StateFolders).Where(file => file.IsTrusted).Select(file => file.Node)
+        MachineRecord? node = MachineRecordFile.List(parsed.StateFolders).Where(file => file.IsTrusted).Select(file => file.Node)
             .FirstOrDefault(known => known is not null && FullPaths.AreSame(known.Directory, path));
         return node is null ? new Listening() : new Listening { Listen = node.Listen, ClusterListen = node.ClusterListen };
     }

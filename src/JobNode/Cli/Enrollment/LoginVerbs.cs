@@ -119,7 +119,7 @@ internal static class LoginVerbs
         string cluster = Convert.ToHexStringLower(invitation.Fingerprint.Span);
         return
         [
-            .. RecordFile.List(folders).Where(file => file.IsTrusted).Select(file => file.Node).OfType<NodeRecord>()
+            .. MachineRecordFile.List(folders).Where(file => file.IsTrusted).Select(file => file.Node).OfType<MachineRecord>()
                 .Where(node => node.Cluster == cluster && node.Listen.IsWildcard)
                 .Where(node => ownHosts.Any(host => invitation.Addresses.Contains($"{node.Listen with { Host = host }}")))
                 .Select(node => $"{node.Listen with { Host = "127.0.0.1" }}"),

@@ -108,10 +108,10 @@ internal sealed class ConnectionFlags(Verb verb)
             DescribeLoss = file => DescribeLoss(file, parsed.StateFolders),
         };
 
-    private static string DescribeLoss(RecordFile file, StateFolders folders) => file.Node?.Locate() == Presence.Hidden
+    private static string DescribeLoss(MachineRecordFile file, StateFolders folders) => file.Node?.Locate() == Presence.Hidden
         ? $"this machine's node has its data in {file.Node.Directory}, which this user may not read. Use sudo, or run "
             + $"'jobnode login' with an invitation from {SavedLogin.InviteCommand}."
-        : $"{RecordAdvice.Describe(file, folders)} To forget that node, delete {Shell.Quote(file.FullName)}.";
+        : $"{MachineRecordAdvice.Describe(file, folders)} To forget that node, delete {Shell.Quote(file.FullName)}.";
 
     private static ConnectionSettings SettingsOf(ParseResult parsed, Uri[] nodes, string? ca) => new()
     {

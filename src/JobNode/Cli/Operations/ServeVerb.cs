@@ -31,7 +31,7 @@ internal static class ServeVerb
             }
 
             NodeOptions options = flags.Read(parsed);
-            RecordCheck.Of(parsed, options, NodeVerb.Serve).Apply(parsed.WriteNotice);
+            MachineRecordCheck.Of(parsed, options, NodeVerb.Serve).Apply(parsed.WriteNotice);
             flags.RequireUsablePeers(parsed);
             Validate(options);
             return serve(options, cancellation);

@@ -12,9 +12,9 @@ using JobNode.Storage.Legacy;
 namespace JobNode.Cli.Enrollment;
 
 /// <summary>The machine's record refuses only to found a cluster by accident. Otherwise it informs.</summary>
-internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
+internal sealed class MachineRecordCheck(NodeOptions options, NodeVerb verb)
 {
-    private readonly NodeRecord _wanted = RecordWriter.Describe(options);
+    private readonly MachineRecord _wanted = MachineRecordWriter.Describe(options);
 
     /// <summary>What is in the command's directory.</summary>
     private enum Contents
@@ -37,7 +37,7 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
         Here,
         Elsewhere,
 
-        /// <summary>See <see cref="RecordWriter.IsLeftover"/>.</summary>
+        /// <summary>See <see cref="MachineRecordWriter.IsLeftover"/>.</summary>
         Leftover,
     }
 
@@ -55,12 +55,16 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
 
     private bool IsService => verb == NodeVerb.Serve && options.StateFolders.BelongsToService(_wanted.Directory);
 
-    public static RecordCheck Of(ParseResult parsed, NodeOptions options, NodeVerb verb, bool namesPorts = false)
+    public static MachineRecordCheck Of(ParseResult parsed, NodeOptions options, NodeVerb verb, bool namesPorts = false)
     {
         IEnumerable<Option<string?>> flags = parsed.CommandResult.Command.Options.OfType<Option<string?>>();
         string? directory = parsed.GetValue(flags.First(flag => flag.Name == "--data-dir"));
         bool isFromImage = directory == LoginLookup.ImageData && parsed.Variables.Find("JOBNODE_DATA_DIR") == directory;
-        return new RecordCheck(options, verb) { NamesDirectory = directory is not null && !isFromImage, NamesPorts = namesPorts };
+        return new MachineRecordCheck(options, verb)
+        {
+            NamesDirectory = directory is not null && !isFromImage,
+            NamesPorts = namesPorts,
+        };
     }
 
     /// <summary>Call this before anything is created in the data directory.</summary>
@@ -70,8 +74,8 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
     public bool Apply(Action<string> inform)
     {
         // Another user's record comes last, since anybody may have planted it.
-        RecordFile[] rivals =
-            [.. RecordFile.List(options.StateFolders).Where(IsRival).OrderBy(file => (!file.IsTrusted, Classify(file)))];
+        MachineRecordFile[] rivals =
+            [.. MachineRecordFile.List(options.StateFolders).Where(IsRival).OrderBy(file => (!file.IsTrusted, Classify(file)))];
         if (rivals is not [var first, ..])
         {
             return false;
@@ -89,13 +93,13 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
             // A node without credentials never replaces the record, so each of its starts would say this.
             bool wouldRepeat = verb == NodeVerb.Serve && !_wanted.IsEnrolled && first.IsTrusted;
             string remedy = wouldRepeat ? $" To forget that node, delete {Shell.Quote(first.FullName)}." : "";
-            inform(RecordAdvice.Compare(first, _wanted) + remedy);
+            inform(MachineRecordAdvice.Compare(first, _wanted) + remedy);
         }
 
         return Array.Exists(rivals, file => Classify(file) == Recorded.Elsewhere && file.Node?.IsDeleted != true);
     }
 
-    private Outcome Decide(RecordFile file) => (verb, ReadContents(), Classify(file)) switch
+    private Outcome Decide(MachineRecordFile file) => (verb, ReadContents(), Classify(file)) switch
     {
         (_, Contents.Credentials, Recorded.Here) => Outcome.Start,
         (NodeVerb.Join, _, Recorded.Here) => Outcome.Start,
@@ -125,9 +129,9 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
         return isNamed || (verb == NodeVerb.Serve && knowsCluster) ? Contents.Intended : Contents.Unnamed;
     }
 
-    private Recorded Classify(RecordFile file)
+    private Recorded Classify(MachineRecordFile file)
     {
-        bool isLeftover = RecordWriter.IsLeftover(file, options.StateFolders);
+        bool isLeftover = MachineRecordWriter.IsLeftover(file, options.StateFolders);
         if (file is not { IsTrusted: true, Node: { } node } || !node.SharesDirectory(_wanted))
         {
             return isLeftover ? Recorded.Leftover : Recorded.Elsewhere;
@@ -143,7 +147,7 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
         return startsOver ? Recorded.Leftover : Recorded.Here;
     }
 
-    private bool IsRival(RecordFile file)
+    private bool IsRival(MachineRecordFile file)
     {
         // An open node at the default address would get this machine's jobs, whichever interface the other has.
         bool takesDefault = verb == NodeVerb.Serve && !_wanted.IsEnrolled && file.Port == HostPort.DefaultApiPort
@@ -151,10 +155,10 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
         return (file.IsTrusted || file.Node is not null) && (file.Excludes(_wanted) || takesDefault);
     }
 
-    private string DescribeRefusal(RecordFile first, IEnumerable<RecordFile> objecting)
+    private string DescribeRefusal(MachineRecordFile first, IEnumerable<MachineRecordFile> objecting)
     {
         string records = HumanFormat.List([.. objecting.Select(file => Shell.Quote(file.FullName))]);
-        if (verb == NodeVerb.Init && Classify(first) == Recorded.Here && RecordAdvice.IsDiscarded(first, options.StateFolders))
+        if (verb == NodeVerb.Init && Classify(first) == Recorded.Here && MachineRecordAdvice.IsDiscarded(first, options.StateFolders))
         {
             return $"this machine's node on port {first.Port} has lost its data in {_wanted.Directory}. To start afresh, delete "
                 + $"{records}. If you need that node, or it still runs, see docs/machines.md#the-machines-record.";
@@ -163,7 +167,7 @@ internal sealed class RecordCheck(NodeOptions options, NodeVerb verb)
         string naming = Classify(first) == Recorded.Here || IsService
             ? ""
             : " To found another cluster, name its directory with --data-dir.";
-        return $"{RecordAdvice.Describe(first, options.StateFolders)}{naming} To forget that node and start afresh in "
+        return $"{MachineRecordAdvice.Describe(first, options.StateFolders)}{naming} To forget that node and start afresh in "
             + $"{_wanted.Directory}, stop it, and delete {records}.";
     }
 }

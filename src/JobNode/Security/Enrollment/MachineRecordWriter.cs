@@ -10,31 +10,31 @@ using JobNode.Storage;
 
 namespace JobNode.Security.Enrollment;
 
-/// <summary>Writes a node's <see cref="RecordFile"/>. Clients only read it.</summary>
-internal static class RecordWriter
+/// <summary>Writes a node's <see cref="MachineRecordFile"/>. Clients only read it.</summary>
+internal static class MachineRecordWriter
 {
     /// <summary>Recent records stay even if they look like leftovers, since a directory may be deleted by mistake.</summary>
     public const int RecentRecords = 16;
 
     /// <summary>Scripts make nodes with a directory and ports of their own, delete them, and may create the directory again.
     /// </summary>
-    public static bool IsLeftover(RecordFile file, StateFolders folders) =>
+    public static bool IsLeftover(MachineRecordFile file, StateFolders folders) =>
         file is { IsTrusted: true, Port: not HostPort.DefaultApiPort, Node: { } node }
         && !new NodeCommands(folders, node.Directory).IsService
         && (node.IsDeleted || IsCreatedAgain(node, file.WrittenAt));
 
     /// <summary>Describes the node that would run with these options.</summary>
-    public static NodeRecord Describe(NodeOptions options)
+    public static MachineRecord Describe(NodeOptions options)
     {
         NodeCredentials? credentials = NodeCredentials.Find(options.DataDirectory);
-        return new NodeRecord(
+        return new MachineRecord(
             FullPaths.Of(options.DataDirectory),
             credentials is null ? "" : SavedLogin.OfNode(options.DataDirectory).ReadCluster(),
             credentials?.ReadIdentity().IsComputeOnly ?? false,
             options.Listen,
             options.ClusterListen,
             options.StateFolders.MachineId,
-            NodeRecord.MountOf(options.DataDirectory));
+            MachineRecord.MountOf(options.DataDirectory));
     }
 
     /// <summary>Records an enrolled node, in place of the records that it has outdated.</summary>
@@ -42,17 +42,17 @@ internal static class RecordWriter
     public static string? Save(NodeOptions options)
     {
         StateFolders folders = options.StateFolders;
-        NodeRecord node = Describe(options);
+        MachineRecord node = Describe(options);
         if (!node.IsEnrolled || folders == StateFolders.None)
         {
             return null;
         }
 
-        RecordFile[] earlier = Array.FindAll(RecordFile.List(folders), file => IsReplacedBy(node, file));
+        MachineRecordFile[] earlier = Array.FindAll(MachineRecordFile.List(folders), file => IsReplacedBy(node, file));
         string reason = "this user has no home outside the data directory";
         foreach (string folder in folders.ToWrite(node.Directory))
         {
-            RecordFile? current = Array.Find(earlier, file => file.Node == node && file.IsIn(folder));
+            MachineRecordFile? current = Array.Find(earlier, file => file.Node == node && file.IsIn(folder));
             try
             {
                 FileOwner.PrepareStateFolder(folders, folder);
@@ -80,7 +80,7 @@ internal static class RecordWriter
     /// Of the other nodes on the same ports, only one that has moved here or was deleted is forgotten. Any other may be the real
     /// node beside a trial, whose record still guards its directory, or that of a cloned machine that shares this home.
     /// </summary>
-    private static bool IsReplacedBy(NodeRecord node, RecordFile file)
+    private static bool IsReplacedBy(MachineRecord node, MachineRecordFile file)
     {
         if (!file.IsTrusted || !file.Excludes(node))
         {
@@ -97,21 +97,22 @@ internal static class RecordWriter
             && !DataDirectory.IsInUse(other.Directory);
     }
 
-    private static bool IsCreatedAgain(NodeRecord node, DateTime recordedAt) =>
+    private static bool IsCreatedAgain(MachineRecord node, DateTime recordedAt) =>
         FileSystem.Current.FindCreationTime(node.Directory) > recordedAt
         && !File.Exists(SavedLogin.OfNode(node.Directory).CaPath) && node.Locate() == Presence.Lost
         && node.IsMounted && !DataDirectory.HasState(node.Directory);
 
     /// <summary>A script that picks free ports would add records for ever.</summary>
-    private static IEnumerable<RecordFile> ListOldLeftovers(StateFolders folders, string folder) =>
-        RecordFile.List(folders).Where(file => file.IsTrusted && file.IsIn(folder))
+    private static IEnumerable<MachineRecordFile> ListOldLeftovers(StateFolders folders, string folder) =>
+        MachineRecordFile.List(folders).Where(file => file.IsTrusted && file.IsIn(folder))
             .OrderByDescending(file => file.WrittenAt).Skip(RecentRecords)
             .Where(file => IsLeftover(file, folders));
 
     /// <summary>An unchanged record keeps its name, but gets a new date, which makes earlier rescue files obsolete.</summary>
-    private static void Write(string folder, NodeRecord node, RecordFile? current)
+    private static void Write(string folder, MachineRecord node, MachineRecordFile? current)
     {
-        string name = $"node-{node.Listen.Port}-{RandomNumberGenerator.GetHexString(RecordFile.RandomDigits, lowercase: true)}";
+        string name =
+            $"node-{node.Listen.Port}-{RandomNumberGenerator.GetHexString(MachineRecordFile.RandomDigits, lowercase: true)}";
         DurableFile.CreateDirectory(folder);
         DurableFile.Write(Path.Combine(folder, name), file =>
         {
@@ -125,7 +126,7 @@ internal static class RecordWriter
     }
 
     /// <returns>A warning if a file remains, as one of root's does for an ordinary user.</returns>
-    private static string? Delete(IEnumerable<RecordFile> outdated)
+    private static string? Delete(IEnumerable<MachineRecordFile> outdated)
     {
         string? warning = null;
         foreach (string path in outdated.Select(file => file.FullName))

@@ -21,7 +21,7 @@ using static JobNode.Tests.Enrollment.SecureCluster;
 namespace JobNode.Tests.Enrollment;
 
 /// <summary>No node runs here. A start is the check of the record, and then the writing of it.</summary>
-public sealed class NodeRecordTests : IDisposable
+public sealed class MachineRecordTests : IDisposable
 {
     private const string OwnPorts = "--listen 127.0.0.1:6000 --cluster-listen 127.0.0.1:6001";
     private const string Refused = "refused: ";
@@ -31,9 +31,9 @@ public sealed class NodeRecordTests : IDisposable
     private readonly TempPath _root = TempPath.CreateDirectory();
     private StateFolders _machine;
 
-    public NodeRecordTests() => _machine = new() { Home = PathOf("state"), TrustedUsers = [FileOwner.Of(_root).User] };
+    public MachineRecordTests() => _machine = new() { Home = PathOf("state"), TrustedUsers = [FileOwner.Of(_root).User] };
 
-    private RecordFile Recorded => Assert.Single(RecordFile.List(_machine));
+    private MachineRecordFile Recorded => Assert.Single(MachineRecordFile.List(_machine));
 
     public void Dispose() => _root.Dispose();
 
@@ -122,7 +122,8 @@ public sealed class NodeRecordTests : IDisposable
         Assert.Equal(PathOf("real"), Recorded.Node!.Directory);
 
         await AcceptAsync("serve", "trial");
-        Assert.Equal([PathOf("real"), PathOf("trial")], RecordFile.List(_machine).Select(file => file.Node!.Directory).Order());
+        Assert.Equal(
+            [PathOf("real"), PathOf("trial")], MachineRecordFile.List(_machine).Select(file => file.Node!.Directory).Order());
 
         Directory.Delete(PathOf("trial"), recursive: true);
         await AcceptAsync("serve", "real");
@@ -150,7 +151,7 @@ public sealed class NodeRecordTests : IDisposable
         string voter, bool hasSameCa, string saved)
     {
         await RecordAsync(OwnPorts, "real");
-        NodeRecord node = Recorded.Node! with { Listen = new HostPort("0.0.0.0", 6000) };
+        MachineRecord node = Recorded.Node! with { Listen = new HostPort("0.0.0.0", 6000) };
         await File.WriteAllTextAsync(Recorded.FullName, node.Text);
         byte[] fingerprint = hasSameCa ? Convert.FromHexString(node.Cluster) : new byte[32];
         var invitation = new Invitation(
@@ -167,11 +168,11 @@ public sealed class NodeRecordTests : IDisposable
         string init = $"init --listen {other.LocalEndpoint} --data-dir {PathOf("trial")}";
 
         Assert.Contains("the port is already in use", (await CliRun.OnAsync(_machine, init)).Errors);
-        Assert.Empty(RecordFile.List(_machine));
+        Assert.Empty(MachineRecordFile.List(_machine));
 
         using var running = new DataDirectory(PathOf("trial"));
         Assert.Empty((await CliRun.OnAsync(_machine, init)).Errors);
-        Assert.Single(RecordFile.List(_machine));
+        Assert.Single(MachineRecordFile.List(_machine));
     }
 
     [Fact]
@@ -181,7 +182,7 @@ public sealed class NodeRecordTests : IDisposable
 
         Succeed(run);
         Assert.Contains("--listen 192.0.2.1:6000 cannot be used: this machine has no such address", run.Errors);
-        Assert.Single(RecordFile.List(_machine));
+        Assert.Single(MachineRecordFile.List(_machine));
     }
 
     [Fact]
@@ -192,7 +193,7 @@ public sealed class NodeRecordTests : IDisposable
 
         await RecordAsync("", "b");
 
-        Assert.Equal(2, RecordFile.List(_machine).Length);
+        Assert.Equal(2, MachineRecordFile.List(_machine).Length);
         Assert.Empty((await CliRun.OnAsync(_machine, $"serve --data-dir {PathOf("a")}")).Errors);
     }
 
@@ -253,15 +254,15 @@ public sealed class NodeRecordTests : IDisposable
     {
         await RecordAsync(OwnPorts, "real");
         File.SetLastWriteTimeUtc(Recorded.FullName, Recorded.WrittenAt.AddDays(-1));
-        NodeRecord deleted = Recorded.Node! with { Directory = PathOf("deleted") };
-        foreach (int port in Enumerable.Range(7000, 2 * RecordWriter.RecentRecords))
+        MachineRecord deleted = Recorded.Node! with { Directory = PathOf("deleted") };
+        foreach (int port in Enumerable.Range(7000, 2 * MachineRecordWriter.RecentRecords))
         {
             await File.WriteAllTextAsync(PathOf($"state/node-{port}-01234567"), deleted.Text.Replace(":6000", $":{port}"));
         }
 
         await RecordAsync("", "other");
 
-        Assert.Equal(RecordWriter.RecentRecords + 1, RecordFile.List(_machine).Length);
+        Assert.Equal(MachineRecordWriter.RecentRecords + 1, MachineRecordFile.List(_machine).Length);
         Assert.Equal(["real"], await FollowAsync(6000));
     }
 
@@ -269,10 +270,10 @@ public sealed class NodeRecordTests : IDisposable
     public async Task Records_of_earlier_and_later_versions_are_read()
     {
         await RecordAsync("", "real");
-        NodeRecord node = Recorded.Node!;
+        MachineRecord node = Recorded.Node!;
 
-        Assert.Equal(node, NodeRecord.Parse($"zone a\n{node.Text}"));
-        Assert.Equal(node with { Mount = "" }, NodeRecord.Parse(node.Text.Replace($"mount {node.Mount}\n", "")));
+        Assert.Equal(node, MachineRecord.Parse($"zone a\n{node.Text}"));
+        Assert.Equal(node with { Mount = "" }, MachineRecord.Parse(node.Text.Replace($"mount {node.Mount}\n", "")));
     }
 
     [Fact]
@@ -326,7 +327,7 @@ public sealed class NodeRecordTests : IDisposable
 
         await AcceptAsync("serve", "link/");
 
-        Assert.Single(RecordFile.List(_machine));
+        Assert.Single(MachineRecordFile.List(_machine));
     }
 
     [Fact]
@@ -347,7 +348,7 @@ public sealed class NodeRecordTests : IDisposable
         Succeed(await CliRun.OfAsync($"init --data-dir {PathOf("real")}"));
 
         await AcceptAsync("serve", "real");
-        RecordFile first = Recorded;
+        MachineRecordFile first = Recorded;
         await AcceptAsync("serve", "real");
 
         Assert.Equal(first, Recorded);
@@ -359,7 +360,7 @@ public sealed class NodeRecordTests : IDisposable
     {
         await RecordAsync("", "real");
         string text = Recorded.Node!.Text;
-        Assert.All(Enumerable.Range(0, text.Length), length => Assert.Null(NodeRecord.Parse(text[..length])));
+        Assert.All(Enumerable.Range(0, text.Length), length => Assert.Null(MachineRecord.Parse(text[..length])));
         await File.WriteAllBytesAsync(Recorded.FullName, new byte[text.Length]);
 
         await AcceptAsync("serve", "real");
@@ -426,7 +427,7 @@ public sealed class NodeRecordTests : IDisposable
         string said = "";
         try
         {
-            new RecordCheck(options, verb) { NamesDirectory = isNamed, NamesPorts = true }.Apply(notice => said += notice);
+            new MachineRecordCheck(options, verb) { NamesDirectory = isNamed, NamesPorts = true }.Apply(notice => said += notice);
             return said;
         }
         catch (CliException refusal)
@@ -474,7 +475,7 @@ public sealed class NodeRecordTests : IDisposable
     /// </summary>
     private async Task ArrangeRecordAsync(string kind)
     {
-        RecordFile file = Recorded;
+        MachineRecordFile file = Recorded;
         if (kind is "emptied" or "deleted" or "unmounted" or "leftover" or "restored" or "replaced")
         {
             Directory.Delete(PathOf("real"), recursive: true);
@@ -536,7 +537,7 @@ public sealed class NodeRecordTests : IDisposable
         Succeed(run);
         if (run.Served is { } options)
         {
-            Assert.Null(RecordWriter.Save(options));
+            Assert.Null(MachineRecordWriter.Save(options));
         }
     }
 

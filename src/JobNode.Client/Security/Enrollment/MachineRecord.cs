@@ -12,7 +12,7 @@ namespace JobNode.Client.Security.Enrollment;
 /// <param name="ClusterListen">The listen address for other nodes.</param>
 /// <param name="Machine">See <see cref="StateFolders.MachineId"/>.</param>
 /// <param name="Mount">The mount point of the directory. It is empty in a record of 0.27.</param>
-internal sealed record NodeRecord(
+internal sealed record MachineRecord(
     string Directory, string Cluster, bool IsComputeOnly, HostPort Listen, HostPort ClusterListen, string Machine, string Mount)
 {
     public bool IsEnrolled => Cluster.Length > 0;
@@ -28,7 +28,7 @@ internal sealed record NodeRecord(
 
     /// <summary>Ignores the fields that a later version has added.</summary>
     /// <returns>Null if the text is damaged.</returns>
-    public static NodeRecord? Parse(string text)
+    public static MachineRecord? Parse(string text)
     {
         if (text.Split("\ndata-dir ", 2) is not [var head, [.. var directory, '\n']]
             || !Path.IsPathFullyQualified(directory)
@@ -52,10 +52,11 @@ internal sealed record NodeRecord(
 
     public static string MountOf(string directory) => FullPaths.MountPointOf(directory).ReplaceLineEndings("?");
 
-    public bool SharesDirectory(NodeRecord other) => FullPaths.AreSame(Directory, other.Directory);
+    public bool SharesDirectory(MachineRecord other) => FullPaths.AreSame(Directory, other.Directory);
 
     /// <summary>Whether the two could not run at the same time.</summary>
-    public bool Excludes(NodeRecord other) => SharesDirectory(other) || Occupies(other.Listen) || Occupies(other.ClusterListen);
+    public bool Excludes(MachineRecord other) =>
+        SharesDirectory(other) || Occupies(other.Listen) || Occupies(other.ClusterListen);
 
     /// <summary>Looks for the node in its directory.</summary>
     public Presence Locate()

@@ -6,10 +6,10 @@ using JobNode.Storage;
 namespace JobNode.Cli.Enrollment;
 
 /// <summary>Says where a recorded node is, and how to get it running.</summary>
-internal static class RecordAdvice
+internal static class MachineRecordAdvice
 {
     /// <summary>Says where a recorded node's data is, and whether the directory that takes its place is a copy of it.</summary>
-    public static string Compare(RecordFile file, NodeRecord wanted)
+    public static string Compare(MachineRecordFile file, MachineRecord wanted)
     {
         if (file is not { IsTrusted: true, Node: { } node })
         {
@@ -30,7 +30,7 @@ internal static class RecordAdvice
             : $"{place} The node in {wanted.Directory} is another one, and no copy of it.";
     }
 
-    public static string Describe(RecordFile file, StateFolders folders)
+    public static string Describe(MachineRecordFile file, StateFolders folders)
     {
         if (!file.IsTrusted)
         {
@@ -59,12 +59,12 @@ internal static class RecordAdvice
 
     /// <summary>Whether a node looks like a trial that its user has thrown away: it is not the service, its whole directory was
     /// deleted, and it has left no rescue backup.</summary>
-    public static bool IsDiscarded(RecordFile file, StateFolders folders) =>
+    public static bool IsDiscarded(MachineRecordFile file, StateFolders folders) =>
         file is { IsTrusted: true, Node: { IsDeleted: true } node }
         && !folders.BelongsToService(node.Directory)
         && new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt) is null;
 
-    private static string DescribeLoss(RecordFile file, NodeRecord node, NodeCommands commands, StateFolders folders)
+    private static string DescribeLoss(MachineRecordFile file, MachineRecord node, NodeCommands commands, StateFolders folders)
     {
         string rejoin = commands.Rejoin(node.IsComputeOnly);
         if (DataDirectory.HasState(node.Directory))

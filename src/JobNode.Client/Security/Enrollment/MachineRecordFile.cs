@@ -3,14 +3,14 @@ using JobNode.Client.Platform;
 namespace JobNode.Client.Security.Enrollment;
 
 /// <summary>
-/// A <see cref="NodeRecord"/> in one of the <see cref="StateFolders"/>, named <c>node-PORT-RANDOM</c>. The port outlasts damage
-/// to the contents. The random part keeps other users of the folder from putting a file or a link in its way.
+/// A <see cref="MachineRecord"/> in one of the <see cref="StateFolders"/>, named <c>node-PORT-RANDOM</c>. The port outlasts
+/// damage to the contents. The random part keeps other users of the folder from putting a file or a link in its way.
 /// </summary>
 /// <param name="FullName">The path.</param>
 /// <param name="Port">The API's port.</param>
 /// <param name="Node">Null if the file is damaged.</param>
 /// <param name="IsTrusted">False if another user has written it. Its directory is then never opened or suggested.</param>
-internal sealed record RecordFile(string FullName, int Port, NodeRecord? Node, bool IsTrusted)
+internal sealed record MachineRecordFile(string FullName, int Port, MachineRecord? Node, bool IsTrusted)
 {
     public const int RandomDigits = 8;
 
@@ -20,18 +20,18 @@ internal sealed record RecordFile(string FullName, int Port, NodeRecord? Node, b
     public DateTime WrittenAt => File.GetLastWriteTimeUtc(FullName);
 
     /// <summary>Returns the records of this machine that this user can see.</summary>
-    public static RecordFile[] List(StateFolders folders) =>
+    public static MachineRecordFile[] List(StateFolders folders) =>
     [
         .. folders.ToRead().Where(UserFiles.MayRead)
             .SelectMany(folder => Directory.GetFiles(folder, "node-*").Order().Select(path => Read(folders, folder, path)))
-            .OfType<RecordFile>(),
+            .OfType<MachineRecordFile>(),
     ];
 
-    public bool Excludes(NodeRecord other) => Node?.Excludes(other) ?? (Port == other.Listen.Port);
+    public bool Excludes(MachineRecord other) => Node?.Excludes(other) ?? (Port == other.Listen.Port);
 
     public bool IsIn(string? folder) => folder is not null && FullPaths.AreSame(Path.GetDirectoryName(FullName)!, folder);
 
-    private static RecordFile? Read(StateFolders folders, string folder, string path)
+    private static MachineRecordFile? Read(StateFolders folders, string folder, string path)
     {
         if (UserFiles.Inspect(path) is not { IsRegular: true } status
             || Path.GetFileName(path).Split('-') is not [_, var digits, { Length: RandomDigits }]
@@ -40,17 +40,17 @@ internal sealed record RecordFile(string FullName, int Port, NodeRecord? Node, b
             return null;
         }
 
-        NodeRecord? node = ReadNode(path);
+        MachineRecord? node = ReadNode(path);
         bool isInHome = folder != folders.Machine && folder != folders.Shared;
         bool isOfOtherMachine = isInHome && node is not null && node.Machine != folders.MachineId;
-        return isOfOtherMachine ? null : new RecordFile(path, port, node, folders.Trusts(folder, status.Owner));
+        return isOfOtherMachine ? null : new MachineRecordFile(path, port, node, folders.Trusts(folder, status.Owner));
     }
 
-    private static NodeRecord? ReadNode(string path)
+    private static MachineRecord? ReadNode(string path)
     {
         try
         {
-            return new FileInfo(path).Length > MaxBytes ? null : NodeRecord.Parse(UserFiles.ReadPublic(path));
+            return new FileInfo(path).Length > MaxBytes ? null : MachineRecord.Parse(UserFiles.ReadPublic(path));
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
