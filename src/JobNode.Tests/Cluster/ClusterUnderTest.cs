@@ -109,7 +109,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <summary>The disk of a running node. Stopping the node releases a hung disk.</summary>
     public SimulatedDisk DiskOf(int node) => NodeAt(node).Disk;
 
-    /// <summary>Runs a query on each running node, except for those that have exited or are between two runs.</summary>
+    /// <summary>Runs a query on each running node, except for those that have exited or are between two instances.</summary>
     public List<T> Inspect<T>(Func<int, T> query)
     {
         List<T> results = [];
@@ -367,7 +367,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             }
             catch (ObjectDisposedException) when (left > 0)
             {
-                // A node is between two runs. If it never returns, the last attempt throws.
+                // A node is between two instances. If it never returns, the last attempt throws.
             }
 
             if (left == 0)

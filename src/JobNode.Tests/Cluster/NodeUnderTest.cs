@@ -10,7 +10,7 @@ namespace JobNode.Tests.Cluster;
 /// <summary>One process of a <see cref="ClusterUnderTest"/>. It runs the product's <see cref="RestartLoop"/>.</summary>
 /// <param name="directory">It is unlocked when the node exits.</param>
 /// <param name="disk">The directory's disk.</param>
-/// <param name="createApp">Builds the application for each run.</param>
+/// <param name="createApp">Builds the application for each instance.</param>
 /// <param name="onIncident">Hears of each restart or exit that the test has not caused by a kill or a power failure.</param>
 internal sealed class NodeUnderTest(
     DataDirectory directory, SimulatedDisk disk, Func<WebApplication> createApp, Action<string> onIncident) : IDisposable
@@ -21,29 +21,29 @@ internal sealed class NodeUnderTest(
     private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Keeps a run from beginning unnoticed while the node is killed.</summary>
+    /// <summary>Keeps an instance from beginning unnoticed while the node is killed.</summary>
     private readonly Lock _lock = new();
-    private volatile Run[] _runs = [];
+    private volatile Instance[] _instances = [];
     private volatile bool _isKilled;
 
     public SimulatedDisk Disk => disk;
 
-    /// <exception cref="ObjectDisposedException">The node has exited, or is between two runs.</exception>
+    /// <exception cref="ObjectDisposedException">The node has exited, or is between two instances.</exception>
     public IServiceProvider Services =>
-        _runs is [.., var run] && !HasExited ? run.Services : throw new ObjectDisposedException("node", Error);
+        _instances is [.., var instance] && !HasExited ? instance.Services : throw new ObjectDisposedException("node", Error);
 
-    /// <summary>Whether the services of a run after the first have started.</summary>
-    public bool HasRestarted => _runs is [_, .., var run] && run.Started.IsCancellationRequested;
+    /// <summary>Whether the services of an instance after the first have started.</summary>
+    public bool HasRestarted => _instances is [_, .., var instance] && instance.Started.IsCancellationRequested;
 
-    /// <summary>Whether a run has decided to set its data aside, even if the restart is still to come.</summary>
-    public bool HasGivenUpData => _runs.Any(run => run.Lifetime.PendingRejoin is not null);
+    /// <summary>Whether an instance has decided to set its data aside, even if the restart is still to come.</summary>
+    public bool HasGivenUpData => _instances.Any(instance => instance.Lifetime.PendingRejoin is not null);
 
     public bool HasExited => _exited.Task.IsCompleted;
 
     /// <summary>What the process would print before it exits with 1; null if it runs, or has ended normally.</summary>
     public string? Error { get; private set; }
 
-    /// <summary>Returns once the first run has started, or the node has exited.</summary>
+    /// <summary>Returns once the first instance has started, or the node has exited.</summary>
     public async Task StartAsync()
     {
         _ = RunAsync();
@@ -59,11 +59,11 @@ internal sealed class NodeUnderTest(
             _isKilled = true;
             try
             {
-                _runs.LastOrDefault()?.Lifetime.Fail(Killed);
+                _instances.LastOrDefault()?.Lifetime.Fail(Killed);
             }
             catch (ObjectDisposedException)
             {
-                // That run is over, and the loop starts no other.
+                // That instance is over, and the loop starts no other.
             }
         }
 
@@ -83,15 +83,15 @@ internal sealed class NodeUnderTest(
         {
             using (directory)
             {
-                await new RestartLoop(BeginRun, _ => _started.SetResult()).RunAsync(() => Killed, _stop.Token);
+                await new RestartLoop(BeginInstance, _ => _started.SetResult()).RunAsync(() => Killed, _stop.Token);
             }
         }
         catch (IOException error)
         {
             Error = error.Message == Killed ? null : error.Message;
-            if (_runs.LastOrDefault()?.Lifetime.FatalError is null)
+            if (_instances.LastOrDefault()?.Lifetime.FatalError is null)
             {
-                // No service has ended the run, but a check before or after it.
+                // No service has ended the instance, but a check before or after it.
                 Report($"has exited: {Error}");
             }
         }
@@ -103,31 +103,32 @@ internal sealed class NodeUnderTest(
         _exited.TrySetResult();
     }
 
-    private WebApplication BeginRun()
+    private WebApplication BeginInstance()
     {
         WebApplication app = createApp();
-        var run = new Run(app.Services, app.Services.GetRequiredService<NodeLifetime>(), app.Lifetime.ApplicationStarted);
-        run.Lifetime.Stopping.Register(() => OnStopping(run));
+        var instance =
+            new Instance(app.Services, app.Services.GetRequiredService<NodeLifetime>(), app.Lifetime.ApplicationStarted);
+        instance.Lifetime.Stopping.Register(() => OnStopping(instance));
         using Lock.Scope scope = _lock.EnterScope();
-        _runs = [.. _runs, run];
+        _instances = [.. _instances, instance];
         if (_isKilled)
         {
-            run.Lifetime.Fail(Killed);
+            instance.Lifetime.Fail(Killed);
         }
 
         return app;
     }
 
-    private void OnStopping(Run run)
+    private void OnStopping(Instance instance)
     {
-        NodeLifetime lifetime = run.Lifetime;
+        NodeLifetime lifetime = instance.Lifetime;
         if (!lifetime.WillRestart)
         {
             Report($"has exited: {lifetime.FatalError ?? Incidents.ShutDown}");
             return;
         }
 
-        Exception? failure = lifetime.PendingRejoin is null ? NodeInstance.FindFailure(run.Services) : null;
+        Exception? failure = lifetime.PendingRejoin is null ? NodeInstance.FindFailure(instance.Services) : null;
         if (!IsPreVoteToRemovedVoter(failure))
         {
             Report($"has restarted: {lifetime.PendingRejoin?.Reason ?? lifetime.Failure} {failure}");
@@ -150,5 +151,5 @@ internal sealed class NodeUnderTest(
         failure?.GetBaseException() is ObjectDisposedException { StackTrace: { } stack }
         && stack.Contains("PreVoteAsync", StringComparison.Ordinal);
 
-    private sealed record Run(IServiceProvider Services, NodeLifetime Lifetime, CancellationToken Started);
+    private sealed record Instance(IServiceProvider Services, NodeLifetime Lifetime, CancellationToken Started);
 }

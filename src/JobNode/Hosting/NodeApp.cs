@@ -28,7 +28,9 @@ namespace JobNode.Hosting;
 /// </summary>
 internal static class NodeApp
 {
-    /// <summary>Builds one run of a node, which <see cref="NodeInstance"/> starts. The caller has locked the directory.</summary>
+    /// <summary>
+    /// Builds one instance of a node, which <see cref="NodeInstance"/> starts. The caller has locked the directory.
+    /// </summary>
     public static WebApplication Create(
         NodeOptions options,
         DataDirectory directory,

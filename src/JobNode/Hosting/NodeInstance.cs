@@ -11,7 +11,7 @@ using JobNode.Transport;
 
 namespace JobNode.Hosting;
 
-/// <summary>One run of a node, from its start to a shutdown or a restart. The caller disposes of the application.</summary>
+/// <summary>One instance of a node, from its start to a shutdown or a restart. The caller disposes of the application.</summary>
 internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
 {
     private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
@@ -38,10 +38,10 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
     /// The order of a start. If the data or the disk prevents it, <see cref="Lifetime"/> says whether the node exits or restarts.
     /// </summary>
     /// <exception cref="IOException">This node must not run beside the nodes that it has found.</exception>
-    public async Task StartAsync(bool isFirstRun)
+    public async Task StartAsync(bool isFirstInstance)
     {
         Get<AddressLearner>().ChooseFirst();
-        if (isFirstRun)
+        if (isFirstInstance)
         {
             await Get<AdvertiseConflict>().RequireUnusedAsync();
             await new OldPeers(app.Services).RequireNoneAsync();
@@ -87,7 +87,7 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
         }
     }
 
-    /// <summary>Waits until a signal, a request or a failure ends this run.</summary>
+    /// <summary>Waits until a signal, a request or a failure ends this instance.</summary>
     public async Task WaitUntilStoppingAsync(Func<string> describeStop)
     {
         using (stop.Register(() => Lifetime.Stop(describeStop())))
@@ -99,7 +99,7 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
     }
 
     /// <summary>Stops the services. Before an orderly shutdown, the node is drained.</summary>
-    /// <exception cref="IOException">The run has ended with a fatal error.</exception>
+    /// <exception cref="IOException">The instance has ended with a fatal error.</exception>
     public async Task StopAsync()
     {
         if (!Lifetime.WillRestart && Lifetime.FatalError is null)
@@ -115,8 +115,8 @@ internal sealed class NodeInstance(WebApplication app, CancellationToken stop)
         }
     }
 
-    /// <summary>Archives the log if the node is to return as a new one, and waits before the next run.</summary>
-    /// <exception cref="IOException">The data directory is gone, so the next run would start a new cluster.</exception>
+    /// <summary>Archives the log if the node is to return as a new one, and waits before the next instance.</summary>
+    /// <exception cref="IOException">The data directory is gone, so the next instance would start a new cluster.</exception>
     public async Task PrepareRestartAsync()
     {
         bool hasSavedBackup = Get<Rescue>().Saved is not null;

@@ -2,8 +2,9 @@ namespace JobNode.Hosting;
 
 /// <summary>Runs a node until it exits. A restart replaces the whole application, but keeps the process and its lock on the data
 /// directory.</summary>
-/// <param name="createApp">Builds the application for one run.</param>
-/// <param name="onStarted">Gets the services of the first run once they have started, unless the node is about to exit.</param>
+/// <param name="createApp">Builds the application for one instance.</param>
+/// <param name="onStarted">Gets the services of the first instance once they have started, unless the node is about to
+/// exit.</param>
 internal sealed class RestartLoop(Func<WebApplication> createApp, Action<IServiceProvider> onStarted)
 {
     /// <param name="describeStop">Says who or what has asked for the shutdown.</param>
@@ -12,26 +13,26 @@ internal sealed class RestartLoop(Func<WebApplication> createApp, Action<IServic
     public async Task RunAsync(Func<string> describeStop, CancellationToken stop)
     {
         string? failure = null;
-        for (bool isFirstRun = true; !stop.IsCancellationRequested; isFirstRun = false)
+        for (bool isFirstInstance = true; !stop.IsCancellationRequested; isFirstInstance = false)
         {
             await using WebApplication app = createApp();
-            var run = new NodeInstance(app, stop);
-            run.Lifetime.Failure = failure;
-            await run.StartAsync(isFirstRun);
-            if (isFirstRun && run.Lifetime.FatalError is null)
+            var instance = new NodeInstance(app, stop);
+            instance.Lifetime.Failure = failure;
+            await instance.StartAsync(isFirstInstance);
+            if (isFirstInstance && instance.Lifetime.FatalError is null)
             {
                 onStarted(app.Services);
             }
 
-            await run.WaitUntilStoppingAsync(describeStop);
-            await run.StopAsync();
-            if (!run.Lifetime.WillRestart)
+            await instance.WaitUntilStoppingAsync(describeStop);
+            await instance.StopAsync();
+            if (!instance.Lifetime.WillRestart)
             {
                 return;
             }
 
-            await run.PrepareRestartAsync();
-            failure = run.Lifetime.Failure;
+            await instance.PrepareRestartAsync();
+            failure = instance.Lifetime.Failure;
         }
     }
 }

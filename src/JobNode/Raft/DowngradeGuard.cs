@@ -10,7 +10,7 @@ namespace JobNode.Raft;
 /// </summary>
 internal sealed class DowngradeGuard(DataDirectory directory, VoterSet voters)
 {
-    /// <summary>The highest protocol that the state or an applied command has needed in this run.</summary>
+    /// <summary>The highest protocol that the state or an applied command has needed in this instance.</summary>
     private volatile uint _used;
 
     public bool IsMarkerDue => Needed > directory.NeededVersion;

@@ -1,8 +1,8 @@
 namespace JobNode.Runtime;
 
 /// <summary>
-/// The faults of this run of the node. A condition decides its state, readiness and refusals, whereas a warning only informs.
-/// Each kind has one owner, which reports it here (<see cref="IFaultSource"/>).
+/// The faults of this instance of the node. A condition decides its state, readiness and refusals, whereas a warning only
+/// informs. Each kind has one owner, which reports it here (<see cref="IFaultSource"/>).
 /// </summary>
 internal sealed class NodeConditions
 {

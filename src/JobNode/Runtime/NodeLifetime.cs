@@ -2,7 +2,7 @@ using JobNode.Settings;
 
 namespace JobNode.Runtime;
 
-/// <summary>Ends the current run of the node, either to exit or to restart in process.</summary>
+/// <summary>Ends the current instance of the node, either to exit or to restart in process.</summary>
 internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOptions options, ILogger<NodeLifetime> logger)
     : IDisposable
 {
@@ -11,7 +11,7 @@ internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOption
 
     private readonly CancellationTokenSource _stopping = new();
 
-    /// <summary>This token is canceled when this run should shut down gracefully.</summary>
+    /// <summary>This token is canceled when this instance should shut down gracefully.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
     public bool WillRestart { get; private set; }

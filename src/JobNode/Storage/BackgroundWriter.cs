@@ -20,7 +20,7 @@ internal sealed class BackgroundWriter : IAsyncDisposable
     {
         lock (_lock)
         {
-            // After disposal, the directory may belong to the node's next run.
+            // After disposal, the directory may belong to the node's next instance.
             if (!_isDisposed)
             {
                 _pending[owner] = write;

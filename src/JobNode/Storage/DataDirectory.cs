@@ -307,7 +307,8 @@ internal sealed partial class DataDirectory : IDisposable
     }
 
     /// <summary>
-    /// Syncs the directory entries found or created at startup. The previous run may have crashed between a change and its sync.
+    /// Syncs the directory entries found or created at startup. The previous instance may have crashed between a change and its
+    /// sync.
     /// </summary>
     public void Sync()
     {
@@ -317,8 +318,8 @@ internal sealed partial class DataDirectory : IDisposable
         }
     }
 
-    /// <summary>Reads <see cref="Voters"/>. Each run of a node starts with this, since a failed write may have replaced the file.
-    /// </summary>
+    /// <summary>Reads <see cref="Voters"/>. Each instance of a node starts with this, since a failed write may have replaced the
+    /// file.</summary>
     /// <exception cref="IntegrityException">The file is corrupt.</exception>
     /// <exception cref="InvalidDataException">The file has no checksum, and is unreadable.</exception>
     public void ReadVoters()

@@ -39,7 +39,7 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
             Roll(header);
         }
 
-        // The previous run may have crashed between a change and its sync.
+        // The previous instance may have crashed between a change and its sync.
         Last.RewriteTail();
         DurableFile.SyncDirectory(directory);
     }

@@ -28,7 +28,9 @@ internal sealed class AddressBook
     private IReadOnlyCollection<string> _voters;
     private IReadOnlyList<string> _saved;
 
-    /// <summary>The addresses of voters removed during this run. An address leaves the set when a node is seen there.</summary>
+    /// <summary>
+    /// The addresses of voters removed during this instance. An address leaves the set when a node is seen there.
+    /// </summary>
     private ImmutableHashSet<string> _retired = [];
 
     /// <param name="directory">Where the book is persisted.</param>
@@ -53,7 +55,7 @@ internal sealed class AddressBook
         }
     }
 
-    /// <summary>The last usable address of this node, which may be from its last run; null if unknown.</summary>
+    /// <summary>The last usable address of this node, which may be from its last instance; null if unknown.</summary>
     public string? LastOwnAddress { get; private set; }
 
     /// <summary>This node's previous address, or null if it has not moved.</summary>

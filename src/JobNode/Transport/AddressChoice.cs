@@ -4,11 +4,11 @@ namespace JobNode.Transport;
 
 /// <summary>
 /// Decides which of its machine's addresses a node advertises. In this order, it is one that <c>--peers</c> lists, one at which
-/// another machine has called, one from which this node has reached another, and the one from its last run. It is never one that
-/// the machine lacks, because another node may have that by now. This class does no I/O, and is not thread-safe.
+/// another machine has called, one from which this node has reached another, and the one from its last instance. It is never one
+/// that the machine lacks, because another node may have that by now. This class does no I/O, and is not thread-safe.
 /// </summary>
 /// <param name="listed">The hosts in <c>--peers</c>.</param>
-/// <param name="remembered">The host from the last run, or null.</param>
+/// <param name="remembered">The host from the last instance, or null.</param>
 internal sealed class AddressChoice(IReadOnlyList<string> listed, string? remembered)
 {
     /// <summary>The others get this many ticks to call at the remembered address, before another one replaces it.</summary>

@@ -61,7 +61,7 @@ internal sealed partial class EventLog(
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>The texts of the events about this node's data that this run has recorded.</summary>
+    /// <summary>The texts of the events about this node's data that this instance has recorded.</summary>
     private readonly HashSet<string> _reported = [];
 
     /// <summary>Records an action by the caller, such as "removed 10.0.0.4:5000", with the ID of the affected node.</summary>
