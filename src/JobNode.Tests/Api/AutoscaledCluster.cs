@@ -1,6 +1,6 @@
 using JobNode.Api.Status;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Scheduler.Eta;
 

@@ -4,7 +4,7 @@ using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;

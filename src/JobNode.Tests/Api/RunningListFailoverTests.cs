@@ -1,6 +1,6 @@
 using JobNode.Api;
 using JobNode.Client.Api;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 

@@ -1,5 +1,5 @@
 using JobNode.Api.Status;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 
 namespace JobNode.Tests.Api;

@@ -1,7 +1,7 @@
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;

@@ -1,5 +1,5 @@
 using JobNode.Harness;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;

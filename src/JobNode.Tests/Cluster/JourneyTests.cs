@@ -2,7 +2,7 @@ using JobNode.Api.Status;
 using JobNode.Client.Settings;
 using JobNode.Forwarding;
 using JobNode.Harness;
-using JobNode.Membership;
+using JobNode.Membership.Voters;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Tests.Security;

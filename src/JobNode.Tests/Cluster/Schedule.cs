@@ -2,8 +2,8 @@ using System.Collections.Concurrent;
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Harness;
-using JobNode.Membership;
 using JobNode.Membership.Config;
+using JobNode.Membership.Voters;
 using JobNode.Raft;
 using JobNode.Runtime;
 

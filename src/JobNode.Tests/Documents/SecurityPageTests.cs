@@ -1,7 +1,7 @@
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Membership.Config;
+using JobNode.Membership.Reports;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Cli;

@@ -3,7 +3,7 @@ using Grpc.Core;
 using JobNode.Api;
 using JobNode.Api.Proxying;
 using JobNode.Forwarding;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;

@@ -7,7 +7,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Api.Enqueuing;
 using JobNode.Forwarding;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;

@@ -1,7 +1,7 @@
 using JobNode.Api;
 using JobNode.Api.Config;
-using JobNode.Membership;
 using JobNode.Membership.Config;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Storage;

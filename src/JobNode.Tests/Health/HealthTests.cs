@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using JobNode.Api.Status;
 using JobNode.Client.Settings;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;

@@ -2,7 +2,7 @@ using System.Net;
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Health;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;

@@ -1,7 +1,7 @@
 using System.Reflection;
 using System.Text.RegularExpressions;
 using JobNode.Hosting.Telemetry;
-using JobNode.Membership;
+using JobNode.Membership.Joining;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;

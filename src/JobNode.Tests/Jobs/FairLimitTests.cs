@@ -2,7 +2,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;

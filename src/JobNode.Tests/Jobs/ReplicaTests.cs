@@ -5,7 +5,7 @@ using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using static JobNode.Tests.Jobs.RandomCommands;

@@ -1,6 +1,6 @@
 using JobNode.Client.Settings;
 using JobNode.Harness;
-using JobNode.Membership;
+using JobNode.Membership.Addresses;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

@@ -1,4 +1,4 @@
-using JobNode.Membership;
+using JobNode.Membership.Joining;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Tests.Cluster;

@@ -2,7 +2,7 @@ using System.Net;
 using JobNode.Api.Status;
 using JobNode.Client.Settings;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Joining;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Security;

@@ -1,5 +1,7 @@
 using JobNode.Client.Settings;
-using JobNode.Membership;
+using JobNode.Membership.Joining;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;

@@ -1,9 +1,10 @@
 using JobNode.Api;
 using JobNode.Api.Endpoints;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
-using JobNode.Tests.Api;
 using JobNode.Raft.DotNext;
+using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using static JobNode.Tests.Api.TestStatus;
 

@@ -1,4 +1,5 @@
-using JobNode.Membership;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

@@ -3,7 +3,7 @@ using Grpc.Core;
 using JobNode.Hashing.Kernels;
 using JobNode.Hosting;
 using JobNode.Hosting.Legacy;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;

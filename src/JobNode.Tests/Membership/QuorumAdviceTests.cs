@@ -1,4 +1,4 @@
-using JobNode.Membership;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Security.Enrollment;

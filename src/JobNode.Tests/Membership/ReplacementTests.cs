@@ -1,6 +1,6 @@
 using JobNode.Api.Status;
 using JobNode.Client.Api;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Storage;

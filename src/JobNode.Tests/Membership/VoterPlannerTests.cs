@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Support;

@@ -1,4 +1,4 @@
-using JobNode.Membership;
+using JobNode.Membership.Voters;
 using JobNode.Raft.Replication;
 
 namespace JobNode.Tests.Membership;

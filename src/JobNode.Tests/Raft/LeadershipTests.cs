@@ -3,7 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Forwarding;
-using JobNode.Membership;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

@@ -2,7 +2,7 @@ using System.Net;
 using System.Text.RegularExpressions;
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Membership;
+using JobNode.Membership.Joining;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Tests.Api;

@@ -5,7 +5,7 @@ using JobNode.Api;
 using JobNode.Api.Proxying;
 using JobNode.Client.Api;
 using JobNode.Harness;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;

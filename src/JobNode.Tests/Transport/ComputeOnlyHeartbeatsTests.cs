@@ -2,7 +2,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Runners;

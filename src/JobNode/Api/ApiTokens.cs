@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using JobNode.Client.Api;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;

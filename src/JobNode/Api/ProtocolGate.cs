@@ -1,5 +1,5 @@
 using JobNode.Api.Proxying;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Runtime;
 

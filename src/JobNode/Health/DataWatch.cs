@@ -1,4 +1,4 @@
-using JobNode.Membership;
+using JobNode.Membership.Voters;
 using JobNode.Platform;
 using JobNode.Raft;
 using JobNode.Raft.Applying;

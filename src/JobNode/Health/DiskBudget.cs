@@ -1,4 +1,4 @@
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Runtime;

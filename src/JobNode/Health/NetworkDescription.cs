@@ -1,4 +1,5 @@
-using JobNode.Membership;
+using JobNode.Membership.Addresses;
+using JobNode.Membership.Joining;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Transport;

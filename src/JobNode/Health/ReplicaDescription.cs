@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using JobNode.Membership;
+using JobNode.Membership.Joining;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;

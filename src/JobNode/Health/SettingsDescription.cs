@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;

@@ -1,5 +1,5 @@
 using JobNode.Forwarding;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;

@@ -1,7 +1,8 @@
 using JobNode.Health;
 using JobNode.Hosting.Legacy;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Addresses;
+using JobNode.Membership.Joining;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Security.Enrollment;

@@ -1,4 +1,8 @@
+using JobNode.Membership.Addresses;
 using JobNode.Membership.Config;
+using JobNode.Membership.Joining;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Raft;
 using JobNode.Runtime;
 

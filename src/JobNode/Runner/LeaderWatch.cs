@@ -1,5 +1,5 @@
 using JobNode.Forwarding;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 
 namespace JobNode.Runner;
 

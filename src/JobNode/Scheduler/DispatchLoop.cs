@@ -1,6 +1,6 @@
 using System.Threading.Channels;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft.Applying;
 using JobNode.Raft.Proposing;

@@ -1,7 +1,7 @@
 using Grpc.Core;
 using JobNode.Client.Runtime;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;

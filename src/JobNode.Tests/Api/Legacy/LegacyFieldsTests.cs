@@ -6,7 +6,7 @@ using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;

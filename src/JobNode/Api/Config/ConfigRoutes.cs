@@ -1,7 +1,7 @@
 using System.Text;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security;

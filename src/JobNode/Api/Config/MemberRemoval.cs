@@ -1,8 +1,9 @@
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
-using JobNode.Membership;
 using JobNode.Membership.Config;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Proposing;

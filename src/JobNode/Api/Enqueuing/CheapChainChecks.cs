@@ -2,7 +2,7 @@ using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Storage;

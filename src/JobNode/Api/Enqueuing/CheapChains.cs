@@ -4,7 +4,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;

@@ -1,6 +1,6 @@
 // Needed for jobs and pulls stored by versions 0.1 to 0.5, and for data of versions up to 0.11 until it is migrated.
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Settings.Legacy;
 

@@ -1,6 +1,6 @@
 using JobNode.Client.Api;
 using JobNode.Client.Protocol;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Settings;
 

@@ -1,6 +1,6 @@
 using JobNode.Client.Api;
 using JobNode.Client.Settings;
-using JobNode.Membership;
+using JobNode.Membership.Joining;
 using JobNode.Runtime;
 using JobNode.Settings;
 

@@ -1,5 +1,6 @@
 using JobNode.Health;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

@@ -1,6 +1,6 @@
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
-using JobNode.Membership;
+using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Security;

@@ -8,7 +8,7 @@ using JobNode.Api;
 using JobNode.Api.Config;
 using JobNode.Cli.Output;
 using JobNode.Jobs;
-using JobNode.Membership;
+using JobNode.Membership.Joining;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security;

@@ -1,0 +1,106 @@
+using JobNode.Membership.Joining;
+using JobNode.Membership.Reports;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Membership.Addresses;
+
+/// <summary>
+/// Notices that this node's cluster port is on loopback while its peers are on other machines, as after a restart without its
+/// flags. The other nodes see only symptoms, which look like a firewall or a slow disk. A tunnel may lead to such a port, so the
+/// check ends for good once a call has come in.
+/// </summary>
+internal sealed class LoopbackCheck(
+    RaftNode raft,
+    VoterSet voters,
+    ClusterMonitor monitor,
+    AbsentPeers absent,
+    AddressBook addresses,
+    Greeter greeter,
+    OwnAddresses self,
+    NodeOptions options,
+    ObserverLoop loop) : BackgroundService, IFaultSource
+{
+    /// <summary>
+    /// Only the lack of calls shows that no tunnel leads here. A leader calls a voter several times a second, and a node that
+    /// waits for its peers at least once, so a few silent rounds suffice.
+    /// </summary>
+    private const int RoundsBeforeWarning = 3;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    private volatile bool _wasReached;
+    private volatile string? _problem;
+    private int _rounds;
+
+    /// <summary>See <see cref="Member.LoopbackProblem"/>.</summary>
+    public string? Problem => _wasReached ? null : _problem;
+
+    /// <summary>A leader rarely calls a worker, so its <see cref="ReachabilityCheck"/> decides about that.</summary>
+    public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
+        WarningKind.LoopbackPort,
+        () => (voters.IsVoter || monitor.Report is null) && !conditions.Has(ConditionKind.Loading) ? Problem : null);
+
+    /// <summary>
+    /// This node's own probe would pass for a call from outside. So a greeting counts only if it names another node.
+    /// </summary>
+    public void OnGreeted(GreetRequest request)
+    {
+        if (request.Address.Length > 0 && request.Address != self.Cluster)
+        {
+            _wasReached = true;
+        }
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        options is { ClusterListen.IsLoopback: true, ComputeOnly: false }
+            ? loop.RunLaterAsync("check its --cluster-listen", Interval, CheckAsync, stoppingToken)
+            : Task.CompletedTask;
+
+    private async Task CheckAsync(CancellationToken token)
+    {
+        string[] remote = _wasReached ? [] : [.. ListOthers().Where(IsRemote).Order()];
+        if (remote.Length > 0 && (HasCallers() || await IsForwardedAsync(token)))
+        {
+            _wasReached = true;
+        }
+
+        _problem = remote.Length > 0 && ++_rounds >= RoundsBeforeWarning ? Describe(remote) : null;
+    }
+
+    private IEnumerable<string> ListOthers()
+    {
+        if (voters.IsSoleVoter)
+        {
+            return absent.Current;
+        }
+
+        return addresses.HasVoters ? addresses.OtherVoterAddresses : self.Peers;
+    }
+
+    private bool IsRemote(string address) => address != self.Cluster
+        && !OwnAddresses.IsLoopback(address) && !LocalAddress.List().Contains(OwnAddresses.HostOf(address));
+
+    /// <summary>Raft learns of another leader only from its messages, and each other node opens its own session.</summary>
+    private bool HasCallers() => (raft.Leader is { } leader && leader != voters.Self)
+        || monitor.Nodes.Any(node => node.IsConnected && VoterName.Of(node.Member) != voters.Self);
+
+    private async Task<bool> IsForwardedAsync(CancellationToken token) =>
+        !OwnAddresses.IsLoopback(self.Cluster) && (await greeter.ProbeAsync(self.Cluster, token))?.Address == self.Cluster;
+
+    private string Describe(string[] remote)
+    {
+        string api = options.Listen.IsLoopback ? $", and --listen 0.0.0.0:{options.Listen.Port} for remote clients" : "";
+        string flags = $"--cluster-listen 0.0.0.0:{options.ClusterListen.Port}{api}";
+        string remedy = options is { Insecure: false, ClusterTls: null }
+            ? $"Restart it with its usual flags. On a trusted network, it needs --insecure {flags}."
+            : $"Restart it with {flags}.";
+        return $"{HumanFormat.List(remote, AbsentPeers.MaxNames)} cannot reach this node, because it listens for them only on "
+            + $"{options.ClusterListen}. {remedy} If a tunnel leads there, this warning ends with the first call through it.";
+    }
+}

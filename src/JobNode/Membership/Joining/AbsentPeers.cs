@@ -1,0 +1,97 @@
+using JobNode.Membership.Reports;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Membership.Joining;
+
+/// <summary>
+/// Finds the nodes in <c>--peers</c> that are not in the cluster, while it has too few voters to survive a failure. A node that
+/// has run alone, or was restored, works without its peers, so nothing else would show that they have never arrived.
+/// </summary>
+internal sealed class AbsentPeers(
+    VoterSet voters,
+    ClusterMonitor monitor,
+    Greeter greeter,
+    NameLookups names,
+    PeerDiagnosis diagnosis,
+    OwnAddresses self,
+    DataDirectory directory,
+    ObserverLoop loop) : BackgroundService, IFaultSource
+{
+    /// <summary>A message names this many peers, and counts the rest.</summary>
+    public const int MaxNames = 5;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The ID of the node that has last answered at each peer's address, which may be an alias.</summary>
+    private readonly Dictionary<string, string?> _answered = [];
+
+    /// <summary>Null until the first round with so few voters.</summary>
+    private volatile string[]? _absent;
+
+    private volatile string? _cause;
+
+    /// <summary>Empty unless this node is one of at most two voters.</summary>
+    public string[] Current => IsNeeded ? _absent ?? [.. self.Peers.Except([self.Cluster])] : [];
+
+    private bool IsNeeded => voters.IsVoter && voters.Count < RaftSettings.BootstrapVoters;
+
+    /// <summary>A node that is not ready has a better explanation, such as a peer with a cluster of its own.</summary>
+    public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
+        WarningKind.AbsentPeers, () => voters.IsSoleVoter && conditions.NotReadyReason is null ? Describe(Current) : null);
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        self.Peers.Count > 0 ? loop.RunAsync("look for its peers", Interval, CheckAsync, stoppingToken) : Task.CompletedTask;
+
+    private string? Describe(string[] absent)
+    {
+        if (absent.Length == 0)
+        {
+            return null;
+        }
+
+        (string verb, string pronoun) = absent.Length == 1 ? ("is", "it") : ("are", "them");
+        return $"{HumanFormat.List(absent, MaxNames)} {verb} not in the cluster, so only this node's disk holds the jobs. "
+            + $"{_cause ?? PeerDiagnosis.StartThem} To run alone, remove {pronoun} from --peers.";
+    }
+
+    private async Task CheckAsync(CancellationToken token)
+    {
+        if (!IsNeeded)
+        {
+            _absent = null;
+            return;
+        }
+
+        string[] absent = FindAbsent();
+        _absent = absent;
+        GreetReply?[] replies = await Task.WhenAll(absent.Select(peer => greeter.ProbeAsync(peer, token)));
+        foreach ((string peer, GreetReply? reply) in absent.Zip(replies))
+        {
+            _answered[peer] = reply?.Node;
+        }
+
+        absent = FindAbsent();
+        _absent = absent;
+        _cause = absent.FirstOrDefault(peer => _answered.GetValueOrDefault(peer) is not null) is { } running
+            ? $"A node runs at {running}, and 'jobnode status' there says what it is waiting for."
+            : await diagnosis.FindCauseAsync([.. absent.Take(MaxNames)], token);
+    }
+
+    /// <summary>A member that is down has a finding of its own, for as long as the leader lists it.</summary>
+    private string[] FindAbsent()
+    {
+        Member[] members = [.. (monitor.ReadFullReport() ?? monitor.ReadReportWithWorkers())?.Members ?? []];
+        HashSet<string> ids = [directory.NodeId, .. members.Select(member => member.Id)];
+        HashSet<string> addresses = [self.Cluster, .. members.Select(member => member.Address)];
+        return [.. self.Peers.Except(addresses).Where(peer => !IsAlias(peer))];
+
+        // A worker behind a firewall does not answer, but its name may resolve to the address that it advertises.
+        bool IsAlias(string peer) =>
+            (_answered.GetValueOrDefault(peer) is { } id && ids.Contains(id)) || addresses.Overlaps(names.Expand(peer));
+    }
+}

@@ -1,0 +1,61 @@
+using JobNode.Membership.Addresses;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Membership.Joining;
+
+/// <summary>Answers another node's greeting with what it needs to bootstrap, to join, or to find the leader.</summary>
+internal sealed class GreetingHandler(
+    DuplicateDetector duplicates,
+    SingleNodeJoiner singleNode,
+    Bootstrap bootstrap,
+    LoopbackCheck loopback,
+    QuorumWatch quorum,
+    VoterSet voters,
+    RaftLog log,
+    AddressBook addresses,
+    ClusterMonitor monitor,
+    ClusterIdentity identity,
+    DataDirectory directory,
+    OwnAddresses self,
+    NodeConditions conditions)
+{
+    public async Task<GreetReply> HandleAsync(GreetRequest request)
+    {
+        loopback.OnGreeted(request);
+        string? duplicate = await duplicates.CheckAsync(request);
+        bool isAlone = voters.IsSoleVoter;
+        string? leader = singleNode.FindLeaderToAnnounce(isAlone);
+        Condition condition = conditions.Current;
+        (long lastIndex, long lastTerm) = quorum.EndOfLog;
+        return new GreetReply
+        {
+            Node = directory.NodeId,
+            Address = self.Cluster,
+            VoterName = directory.VoterName!.ToString(),
+            Peers = { self.Peers },
+            BootstrapPeers = { bootstrap.Peers },
+            BootstrapIds = { directory.BootstrapIds },
+            IsMember = !voters.IsEmpty || !log.IsOpen,
+            IsAlone = isAlone,
+            ClusterId = identity.Id,
+            Leader = leader is null || leader == request.Address ? "" : leader,
+            Condition = condition.Name,
+            NotReadyReason = condition.Traits.IsReady ? "" : condition.Reason,
+            Duplicate = duplicate ?? "",
+            Protocol = LogProtocol.Current,
+            Voters = { addresses.KnownVoters },
+            ConfigurationVersion = voters.Configuration.Version,
+            CommitIndex = log.CommitIndex,
+            LastIndex = lastIndex,
+            LastTerm = lastTerm,
+            IsHalted = condition.Traits.IsHalted,
+            HasNoJobs = monitor.Report is { HoldsNothing: true },
+        };
+    }
+}

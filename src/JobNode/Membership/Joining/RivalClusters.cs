@@ -1,0 +1,257 @@
+using System.Collections.Concurrent;
+using JobNode.Forwarding;
+using JobNode.Jobs;
+using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Transport;
+
+namespace JobNode.Membership.Joining;
+
+/// <summary>
+/// Detects that this cluster has taken the place of another one that is still running, as a node does that starts without
+/// <c>--peers</c> on a new disk. Clients would lose track of their jobs between the two, so this one then accepts none.
+/// </summary>
+/// <remarks>
+/// A new cluster knows nothing of the old one, but the old one's nodes keep calling the addresses that they know. So a voter
+/// calls back every caller from another cluster, and asks whom that lists.
+/// </remarks>
+internal sealed class RivalClusters(
+    VoterSet voters,
+    RaftLog log,
+    OwnHoldings holdings,
+    LeaderDiscovery discovery,
+    ClusterMonitor monitor,
+    VoterReconciler reconciler,
+    AddressBook addresses,
+    ClusterIdentity identity,
+    OwnAddresses self,
+    NodeLifetime lifetime,
+    ObserverLoop loop,
+    TimeProvider time) : BackgroundService, IFaultSource
+{
+    private const string Manual = "docs/recovery.md#two-clusters";
+
+    /// <summary>Hundreds of workers may call at once, and each of them calls again.</summary>
+    private const int MaxCallers = 16;
+
+    private static readonly TimeSpan CallbackInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan PeerProbeInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>A rival without a leader is forgotten after this much silence. One that had a leader is expected back.</summary>
+    private static readonly TimeSpan RivalTtl = TimeSpan.FromSeconds(5);
+
+    /// <summary>The callers that await a callback, each with the address under which it knows this node.</summary>
+    private readonly ConcurrentDictionary<string, string> _callers = new();
+
+    private volatile Rival? _rival;
+    private long _peerProbes;
+
+    /// <summary>The conflict that this node has found, with its remedy; null if none.</summary>
+    public string? OwnConflict => _rival switch
+    {
+        { IsSilent: true } rival =>
+            $"{rival.Conflict} That node no longer answers. If its cluster is gone for good or has moved, restart {self.Name}.",
+        var rival => rival?.Conflict,
+    };
+
+    private bool IsWorkingVoter => log.IsOpen && voters.IsVoter && lifetime.HaltReason is null;
+
+    public void DeclareFaults(NodeConditions conditions) =>
+        conditions.Measure(ConditionKind.Conflict, () => OwnConflict ?? FindReportedConflict());
+
+    /// <param name="request">A greeting that this node has received.</param>
+    /// <param name="clusterId">The caller's cluster; empty if it has none.</param>
+    /// <param name="calledAddress">The address that the caller used.</param>
+    public void OnGreeted(GreetRequest request, string clusterId, string calledAddress)
+    {
+        bool knowsNewerVoters = voters.IsSoleVoter && request.ConfigurationVersion > voters.Configuration.Version;
+        if (!request.IsCallback && (identity.IsForeign(clusterId) || knowsNewerVoters) && _callers.Count < MaxCallers)
+        {
+            _callers[request.Address] = calledAddress;
+        }
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) => Task.WhenAll(
+        loop.RunLaterAsync("look for other clusters", CallbackInterval, CallBackAsync, stoppingToken),
+        loop.RunLaterAsync("greet its absent peers", PeerProbeInterval, ProbeAbsentPeerAsync, stoppingToken));
+
+    private string? FindReportedConflict()
+    {
+        Report? report = monitor.Report;
+        for (int i = 0; i < report?.Members.Count; i++)
+        {
+            if (report.Members[i] is { IsUnreachable: false, Conflict.Length: > 0 } voter)
+            {
+                return voter.Conflict;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Lets a node in the leader's <c>--peers</c> know of this cluster, unless an operator has removed it.</summary>
+    private async Task ProbeAbsentPeerAsync(CancellationToken token)
+    {
+        if (!IsWorkingVoter || voters.IsSoleVoter || !discovery.IsSelf)
+        {
+            return;
+        }
+
+        IEnumerable<string> connected = monitor.Nodes.Where(node => node.IsConnected).Select(node => node.Member.Address);
+        string[] absent =
+        [
+            .. self.Peers.Except(connected.Append(self.Cluster))
+                .Where(peer => !addresses.IsRetired(peer) || reconciler.Replaced.Contains(peer)),
+        ];
+        if (absent.Length > 0)
+        {
+            await discovery.GreetAsync(absent[++_peerProbes % absent.Length], token);
+        }
+    }
+
+    private async Task CallBackAsync(CancellationToken token)
+    {
+        Rival? known = _rival;
+        if (!IsWorkingVoter || (known is null && _callers.IsEmpty))
+        {
+            return;
+        }
+
+        if (known is not null)
+        {
+            _callers[known.Address] = known.CalledAddress;
+        }
+
+        KeyValuePair<string, string>[] callers = _callers.ToArray();
+        _callers.Clear();
+        GreetReply?[] replies = await Task.WhenAll(callers.Select(caller => discovery.CallBackAsync(caller.Key, token)));
+        var rivals = new List<Rival>();
+        foreach (((string address, string calledAddress), GreetReply? reply) in callers.Zip(replies))
+        {
+            if (reply is not null && IsRival(reply, calledAddress))
+            {
+                bool hadLeader = reply.Leader.Length > 0 || (address == known?.Address && known.HadLeader);
+                string conflict = Describe(reply, calledAddress);
+                rivals.Add(new Rival(address, calledAddress, reply, hadLeader, conflict, time.GetTimestamp()));
+            }
+            else if (reply is null && address == known?.Address
+                && (known.HadLeader || time.GetElapsedTime(known.SeenAt) < RivalTtl))
+            {
+                rivals.Add(known with { IsSilent = true });
+            }
+        }
+
+        Rival? rival = rivals.MaxBy(found => (found.HadLeader, found.Greeting.IsMember, found.Address == known?.Address));
+        _rival = rival;
+        if (rival is not null && voters.IsSoleVoter && HoldsData(rival.Greeting))
+        {
+            JoinIfNothingIsLost(rival);
+        }
+    }
+
+    /// <summary>An old copy of a voter returns to its own cluster, which has its tokens and settings, or newer ones. So only jobs
+    /// hold it back, and it sets the rest aside.</summary>
+    private void JoinIfNothingIsLost(Rival rival)
+    {
+        Holdings held = holdings.Current;
+        bool mayJoin = identity.IsForeign(rival.Greeting) ? held == Holdings.None : !held.HasFlag(Holdings.Jobs);
+        if (mayJoin)
+        {
+            string reason = $"this node has no jobs, and {rival.Address} belongs to a cluster that lists it";
+            lifetime.Rejoin(new Rejoin(reason, AddressBook.LinesOf(rival.Greeting), KeepsLog: held != Holdings.None)
+            {
+                IsStillSafe = () => holdings.Current == held,
+            });
+        }
+    }
+
+    private bool IsRival(GreetReply other, string calledAddress)
+    {
+        if (!identity.IsForeign(other))
+        {
+            // A sole voter logs every change of the voters before any other node learns of it, unless it runs on an old copy.
+            return !log.IsChangingVoters && voters.IsSoleVoter && other.ConfigurationVersion > voters.Configuration.Version;
+        }
+
+        // A shared voter means that one of the two IDs is corrupt. And whoever restores a cluster has given up the old one.
+        bool hasLeader = other.Leader.Length > 0;
+        if (other.Voters.Any(voter => voters.Contains(voter.Name)) || (identity.IsRestored && !hasLeader))
+        {
+            return false;
+        }
+
+        HashSet<string> listed = [.. other.Voters.Select(voter => voter.Address)];
+        if (voters.IsSoleVoter && other is { IsMember: true, IsAlone: false })
+        {
+            // Up to version 0.22, a node does not name its voters, but it calls no others beside its peers.
+            bool isPeer = hasLeader && (other.Peers.Contains(self.Cluster) || other.Peers.Contains(calledAddress));
+            if (isPeer || other.Protocol < LogProtocol.VersionMarkers)
+            {
+                return true;
+            }
+        }
+
+        if (listed.Contains(calledAddress))
+        {
+            listed.Add(self.Cluster);
+        }
+
+        // One address in common can be chance, since networks reuse addresses.
+        return voters.Names.Count(name => listed.Contains(addresses.AddressOf(name))) > voters.Count / 2;
+    }
+
+    /// <summary>Whether the node's cluster is known to have its jobs. A worker without a leader has none.</summary>
+    private static bool HoldsData(GreetReply other) => other.IsMember || other.Leader.Length > 0;
+
+    private string Describe(GreetReply other, string calledAddress)
+    {
+        if (!identity.IsForeign(other))
+        {
+            return $"This node runs on an old copy of its data, from when it was alone: {other.Address} knows the voters that "
+                + $"joined later. So it accepts no jobs. Take a backup of it, and see {Manual}.";
+        }
+
+        string problem = $"{other.Address} belongs to another cluster, which expects its own nodes at this one's addresses. So "
+            + "this cluster accepts no jobs.";
+        if (!HoldsData(other))
+        {
+            return $"{problem} If a data directory here was lost or is not mounted, bring it back. If this cluster is meant to "
+                + "replace that one, restart the workers.";
+        }
+
+        Holdings held = holdings.Current;
+        string contents = held.HasFlag(Holdings.Jobs) ? HumanFormat.Count(holdings.JobCount, "job") : OwnHoldings.Describe(held);
+        bool isOnlyPeer = voters.IsSoleVoter && other.Voters.Count > 0
+            && !other.Voters.Any(voter => voter.Address == self.Cluster || voter.Address == calledAddress);
+        if (isOnlyPeer && held != Holdings.None)
+        {
+            return $"{other.Address} belongs to another cluster, and has this node in its --peers. So this node accepts no jobs. "
+                + $"It holds {contents}, which joining would lose. To keep it separate, remove its address from --peers on the "
+                + $"nodes of that cluster. Otherwise, see {Manual}.";
+        }
+
+        if (held == Holdings.None)
+        {
+            return $"{problem} It holds none, so keep the data of that one, and see {Manual}.";
+        }
+
+        return $"{problem} It holds {contents}, which that one lacks. Keep the data of both, and see {Manual}.";
+    }
+
+    /// <param name="Address">The node of the other cluster.</param>
+    /// <param name="CalledAddress">The address under which it knows this node.</param>
+    /// <param name="Greeting">Its last reply.</param>
+    /// <param name="HadLeader">Whether its cluster was ever seen working.</param>
+    /// <param name="Conflict">The problem and its remedy.</param>
+    /// <param name="SeenAt">The timestamp of that reply.</param>
+    private sealed record Rival(
+        string Address, string CalledAddress, GreetReply Greeting, bool HadLeader, string Conflict, long SeenAt)
+    {
+        /// <summary>Whether it has not answered the last callback.</summary>
+        public bool IsSilent { get; init; }
+    }
+}

@@ -1,0 +1,120 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+
+namespace JobNode.Membership.Reports;
+
+internal static class ReportExtensions
+{
+    /// <summary>Every node receives the list once a second.</summary>
+    private const int MaxListedPauses = 100;
+
+    /// <summary>This is longer than it takes to replace a lost worker.</summary>
+    private const double MaxFedRateSeconds = 300;
+
+    public static Member? FindMember(this Report report, string id) => report.Members.FirstOrDefault(member => member.Id == id);
+
+    /// <summary>Whether its cluster port is known to be on loopback, out of its peers' reach. That explains other findings.
+    /// </summary>
+    public static bool IsOnLoopback(this Member node) => node.Warnings.Contains(node.LoopbackProblem);
+
+    /// <summary>Returns a copy without the workers, whose number is unbounded.</summary>
+    public static Report Summarize(this Report report)
+    {
+        var summary = new Report
+        {
+            Pending = report.Pending,
+            Running = report.Running,
+            Completed = report.Completed,
+            AwaitingRetry = report.AwaitingRetry,
+            Pulled = report.Pulled,
+            Cancelled = report.Cancelled,
+            IterationsLeft = report.IterationsLeft,
+            SecondsLeft = report.SecondsLeft,
+            IterationsDue = report.IterationsDue,
+            RateToKeep = report.RateToKeep,
+            FedShare = report.FedShare,
+            FedRate = report.FedRate,
+            FedRateSeconds = report.FedRateSeconds,
+            Totals = report.Totals,
+            Paused = report.Paused,
+            PausedWork = report.PausedWork,
+            Refusals = { report.Refusals },
+            QueueBytes = report.QueueBytes,
+            HistoryMs = report.HistoryMs,
+            HoldsNothing = report.HoldsNothing,
+            Differences = { report.Differences },
+        };
+        if (report.HasConfigDigest)
+        {
+            summary.ConfigDigest = report.ConfigDigest;
+        }
+
+        summary.Members.Add(report.Members.Where(member => member.IsVoter));
+        return summary;
+    }
+
+    /// <summary>Sets all that a report says about the queue, so that its figures agree with each other.</summary>
+    public static void SetCounts(this Report report, JobTables tables, ulong running, double unsavedIterations, int quota)
+    {
+        ulong unfinished = (ulong)tables.Queues.Pending.Count;
+        report.Running = Math.Min(running, unfinished);
+        report.Pending = unfinished - report.Running;
+        report.Completed = (ulong)tables.Queues.Completed.Count;
+        report.AwaitingRetry = (ulong)tables.Deliveries.Leases.Retries.Count();
+        report.Pulled = (ulong)tables.Queues.Pulled.Count;
+        report.Cancelled = (ulong)tables.Queues.Cancelled.Count;
+        report.Paused = (ulong)tables.Queues.Pending.PausedCount;
+        report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - unsavedIterations);
+        report.QueueBytes = tables.Footprint.Bytes;
+        report.HistoryMs = tables.HistoryMs;
+        report.HoldsNothing = tables.Holdings == Holdings.None;
+        report.Refusals.Clear();
+        report.Refusals.Add(Refusals.Of(tables, quota));
+        report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name));
+        int unlisted = tables.Pauses.All.Count - MaxListedPauses;
+        if (unlisted > 0)
+        {
+            report.PausedWork += $"; and {unlisted} more";
+        }
+    }
+
+    /// <summary>
+    /// Sets the rate that the leader can feed. An election or the loss of workers interrupts its saturation, and an autoscaler
+    /// would at once launch all that the queue asks for. So the rate is remembered for as long as the saturation has lasted.
+    /// </summary>
+    /// <param name="report">A new report, with its counts, totals and fed share.</param>
+    /// <param name="last">The report before it, which may be from another leader.</param>
+    /// <param name="elapsed">The time between the two.</param>
+    public static void SetFedRate(this Report report, Report? last, TimeSpan elapsed)
+    {
+        bool hasWork = report.Pending + report.Running > report.Paused;
+        if (report.FedShare > 0)
+        {
+            // The share is an average, so just after workers have come or gone, it belongs to another capacity.
+            bool isNewSample = last is null || !last.FedShare.Equals(report.FedShare);
+            report.FedRate = isNewSample ? report.FedShare * report.Totals.FullRate : last!.FedRate;
+            report.FedRateSeconds = Math.Min(MaxFedRateSeconds, (last?.FedRateSeconds ?? 0) + elapsed.TotalSeconds);
+        }
+        else if (hasWork && last is not null && last.FedRateSeconds > elapsed.TotalSeconds)
+        {
+            report.FedRate = last.FedRate;
+            report.FedRateSeconds = last.FedRateSeconds - elapsed.TotalSeconds;
+        }
+    }
+
+    public static Totals ToTotals(this IReadOnlyCollection<Member> members)
+    {
+        Member[] alive = [.. members.Where(member => !member.IsUnreachable)];
+        int workers = alive.Count(member => !member.IsVoter);
+        return new Totals
+        {
+            Alive = (uint)alive.Length,
+            Workers = (uint)workers,
+            UnreachableWorkers = (uint)(members.Count(member => !member.IsVoter) - workers),
+            Quarantined = (uint)members.Count(member => member.Quarantine.Length > 0),
+            Threads = (uint)alive.Sum(member => member.Threads),
+            FullRate = alive.Sum(member => member.FullRate),
+            Rate = alive.Sum(member => member.Rate),
+        };
+    }
+}

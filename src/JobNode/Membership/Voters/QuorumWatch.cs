@@ -1,0 +1,129 @@
+using JobNode.Forwarding;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Raft.Applying;
+using JobNode.Runtime;
+using JobNode.Security.Enrollment;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Membership.Voters;
+
+/// <summary>While a node has no leader, asks the voters how far they are, and whether they still have their data.</summary>
+internal sealed class QuorumWatch(
+    VoterSet voters,
+    RaftLog log,
+    ReplicatedJobs jobs,
+    LeaderDiscovery discovery,
+    AddressBook addresses,
+    DataDirectory directory,
+    OwnAddresses self,
+    NodeOptions options,
+    NodeLifetime lifetime,
+    TimeProvider time)
+{
+    /// <summary>A silent voter may only be busy, so the first probe is repeated. One that is down fails at once.</summary>
+    private const int MaxFirstProbes = 3;
+
+    /// <summary>An election takes less than this many polls.</summary>
+    private const int PollsBeforeStuck = 5;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+
+    private static readonly Condition EntriesMissing = new(
+        ConditionKind.EntriesMissing,
+        "Another voter has committed entries that those which answer now lack, as if old copies of their data directories were "
+        + "put back. Start that voter. If it is gone for good, restart the others, and they continue without those entries.");
+
+    private static readonly Condition NoVoter = new(
+        ConditionKind.NoQuorum,
+        "No voter answers. Start them, and open their cluster ports. If all their addresses have changed, restart this node with "
+        + "the new ones in --peers.");
+
+    private volatile Condition? _found;
+
+    /// <summary>Why no leader can be elected, or null.</summary>
+    public Condition? Blocker => _found is { } found && discovery.Current is null ? found : null;
+
+    /// <summary>The last entry, which a snapshot may have replaced.</summary>
+    public (long Index, long Term) EndOfLog
+    {
+        get
+        {
+            long index = log.LastIndex;
+            return (index, log.FindTerm(index) ?? jobs.Snapshot?.Term ?? 0);
+        }
+    }
+
+    private int Quorum => (voters.Count / 2) + 1;
+
+    public async Task WatchAsync(CancellationToken token)
+    {
+        int pollsBehind = 0;
+        while (true)
+        {
+            GreetReply[]? replies = await ProbeAsync(token);
+            bool hasQuorum = replies is not null && 1 + replies.Count(IsWorkingVoter) >= Quorum;
+            pollsBehind = discovery.Current is null && hasQuorum && !log.HasProbedEntries ? pollsBehind + 1 : 0;
+            if (!voters.IsVoter && addresses.HasVoters && discovery.Current is null)
+            {
+                GreetReply?[] greetings = await discovery.GreetOthersAsync(token);
+                GreetReply[] members = [.. greetings.OfType<GreetReply>().Where(node => node.IsMember && discovery.IsOwn(node))];
+                _found = members.Length > 0 ? QuorumAdvice.Relay(members) : NoVoter;
+            }
+            else if (replies is not null && !hasQuorum)
+            {
+                _found = DescribeMissingQuorum(replies);
+            }
+            else
+            {
+                _found = pollsBehind >= PollsBeforeStuck ? EntriesMissing : null;
+            }
+
+            await Task.Delay(PollInterval, time, token);
+        }
+    }
+
+    /// <summary>Updates <see cref="RaftLog.ProbedCommitIndex"/>, and returns the replies; null if there is no need to ask.
+    /// </summary>
+    private async Task<GreetReply[]?> ProbeAsync(CancellationToken token)
+    {
+        long highest = log.ProbedCommitIndex ?? 0;
+        GreetReply[]? replies = null;
+        bool isNeeded = voters.IsVoter && voters.Count > 1 && lifetime.HaltReason is null
+            && (discovery.Current is null || log.ProbedCommitIndex is null);
+        for (int probes = 1; isNeeded; probes++)
+        {
+            long startedAt = time.GetTimestamp();
+            GreetReply?[] greetings = await discovery.GreetOthersAsync(token);
+
+            // --peers may have other names of this node, and several of another.
+            replies = [.. greetings.OfType<GreetReply>().ExceptBy([directory.NodeId], reply => reply.Node)];
+            highest = replies.Where(IsWorkingVoter).Select(reply => reply.CommitIndex).Append(highest).Max();
+
+            bool wasSilent = greetings.Contains(null) && time.GetElapsedTime(startedAt) > PollInterval / 2;
+            bool hasLeader = replies.Any(reply => IsWorkingVoter(reply) && reply.Leader == reply.Address);
+            isNeeded = log.ProbedCommitIndex is null && wasSilent && !hasLeader && probes < MaxFirstProbes;
+        }
+
+        log.ProbedCommitIndex = highest;
+        return replies;
+    }
+
+    /// <summary>A voter that takes itself for the only one runs on a copy from before the cluster grew.</summary>
+    private bool IsWorkingVoter(GreetReply node) =>
+        node is { IsHalted: false, IsAlone: false } && voters.Contains(VoterName.Of(node.VoterName, node.Address));
+
+    private Condition DescribeMissingQuorum(GreetReply[] replies)
+    {
+        (long index, long term) = EndOfLog;
+        var advice = new QuorumAdvice(
+            new GreetReply { Address = self.Cluster, LastIndex = index, LastTerm = term },
+            [.. voters.Names.Select(addresses.AddressOf)],
+            new NodeCommands(options.StateFolders, directory.Root),
+            Remedies.Of(options));
+        ILookup<bool, GreetReply> byWorking = replies.ToLookup(IsWorkingVoter);
+        return advice.Describe([.. byWorking[true]], [.. byWorking[false]]);
+    }
+}
