@@ -4,8 +4,8 @@ using JobNode.Api;
 using JobNode.Api.Queries;
 using JobNode.Client.Api;
 using JobNode.Tests.Cli;
+using JobNode.Tests.Clients;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;

@@ -1,4 +1,5 @@
 using JobNode.Tests.Api;
+using JobNode.Tests.Api.Dashboard;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;

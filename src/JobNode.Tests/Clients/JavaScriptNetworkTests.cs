@@ -1,5 +1,4 @@
 using JobNode.Tests.Api;
-using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;

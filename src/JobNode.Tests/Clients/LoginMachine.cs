@@ -15,7 +15,6 @@ using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cli;
-using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;

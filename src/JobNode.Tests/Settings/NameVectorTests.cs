@@ -5,7 +5,7 @@ using System.Text.Unicode;
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Settings;
-using JobNode.Tests.Api;
+using JobNode.Tests.Api.Dashboard;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;

@@ -4,7 +4,7 @@ using JobNode.Tests.Deploy;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>How the client libraries find a secured node: by arguments, or by the CLI's variables.</summary>
 [SystemTest("python3", "node")]

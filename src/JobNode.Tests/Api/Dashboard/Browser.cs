@@ -3,7 +3,7 @@ using Deque.AxeCore.Commons;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>One headless Chromium for all tests. Each page gets its own browser context, and thus its own storage.</summary>
 internal static class Browser

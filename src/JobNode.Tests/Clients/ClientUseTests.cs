@@ -12,9 +12,9 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
-using static JobNode.Tests.Processes.ClientProgram;
+using static JobNode.Tests.Clients.ClientProgram;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests the client libraries beyond sequential requests: addresses, data types, concurrency and forking.</summary>
 [SystemTest("python3", "node")]

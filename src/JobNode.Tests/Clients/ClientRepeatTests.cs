@@ -2,9 +2,9 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Tests.Api;
 using JobNode.Tests.Support;
-using static JobNode.Tests.Processes.ClientProgram;
+using static JobNode.Tests.Clients.ClientProgram;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests repeated calls in Python and JavaScript: inputs that have been read, and incomplete batches.</summary>
 [SystemTest("python3", "node")]

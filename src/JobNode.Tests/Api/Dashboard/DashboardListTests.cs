@@ -4,7 +4,7 @@ using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>Sorting, bulk actions, and the job detail view.</summary>
 [SystemTest(Browser.Program)]

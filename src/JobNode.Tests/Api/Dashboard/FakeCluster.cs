@@ -10,7 +10,7 @@ using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>Serves the dashboard against a fake API whose nodes and jobs change only when a test changes them.</summary>
 internal sealed class FakeCluster : IAsyncDisposable

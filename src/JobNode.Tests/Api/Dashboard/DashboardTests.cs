@@ -7,7 +7,7 @@ using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>End-to-end tests of the dashboard in a real browser.</summary>
 [SystemTest(Browser.Program)]

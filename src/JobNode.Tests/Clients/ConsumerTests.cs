@@ -7,9 +7,10 @@ using JobNode.Tests.Api;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests consumers that lease and acknowledge results through the client libraries in clients/.</summary>
 [SystemTest("python3", "node")]

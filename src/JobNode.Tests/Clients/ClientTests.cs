@@ -6,9 +6,10 @@ using JobNode.Api;
 using JobNode.Harness;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests the client libraries in clients/.</summary>
 [SystemTest("python3", "node")]

@@ -2,9 +2,9 @@ using JobNode.Hashing;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
-using static JobNode.Tests.Processes.ClientProgram;
+using static JobNode.Tests.Clients.ClientProgram;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 [SystemTest("python3", "node")]
 public sealed class ClientHashTests

@@ -7,7 +7,7 @@ using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>Sending files from the dashboard.</summary>
 [SystemTest(Browser.Program)]

@@ -2,7 +2,7 @@ using JobNode.Tests.Api;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 [SystemTest("python3", "node")]
 public sealed class ClientListTests(OneNode node) : IClassFixture<OneNode>

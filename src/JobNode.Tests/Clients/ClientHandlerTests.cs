@@ -1,9 +1,9 @@
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
-using static JobNode.Tests.Processes.ClientProgram;
+using static JobNode.Tests.Clients.ClientProgram;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests what the shared scenarios cannot show of <c>process</c> in Python and JavaScript: how it ends.</summary>
 [SystemTest("python3", "node")]

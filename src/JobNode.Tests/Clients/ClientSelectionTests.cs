@@ -4,9 +4,9 @@ using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
-using static JobNode.Tests.Processes.ClientProgram;
+using static JobNode.Tests.Clients.ClientProgram;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests how the client libraries select jobs: batches, clients and bulk actions. Also their proofs.</summary>
 [SystemTest("python3", "node")]

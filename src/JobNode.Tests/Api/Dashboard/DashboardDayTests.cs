@@ -3,7 +3,7 @@ using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 [SystemTest(Browser.Program)]
 public sealed class DashboardDayTests

@@ -4,7 +4,7 @@ using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>The batch list, and the confirmation of bulk actions.</summary>
 [SystemTest(Browser.Program)]

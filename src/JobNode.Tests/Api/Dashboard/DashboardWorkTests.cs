@@ -2,7 +2,7 @@ using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>The "My work" view, sign-in, and permissions.</summary>
 [SystemTest(Browser.Program)]

@@ -1,10 +1,9 @@
 using JobNode.Tests.Api;
-using JobNode.Tests.Clients;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
-using static JobNode.Tests.Processes.ClientProgram;
+using static JobNode.Tests.Clients.ClientProgram;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests many waits at once in Python and JavaScript, and their cancellation.</summary>
 [SystemTest("python3", "node")]

@@ -5,7 +5,7 @@ using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 [SystemTest(Browser.Program)]
 public sealed class DashboardInvitationTests

@@ -5,9 +5,9 @@ using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
-using static JobNode.Tests.Processes.ClientProgram;
+using static JobNode.Tests.Clients.ClientProgram;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests the client libraries' runs over many jobs: digests, files, senders and a batch's results.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]

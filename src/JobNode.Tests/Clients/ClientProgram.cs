@@ -1,6 +1,6 @@
 using JobNode.Tests.Deploy;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Runs Python or JavaScript code in which <c>cluster</c> is a connected client.</summary>
 internal static class ClientProgram

@@ -5,7 +5,7 @@ using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>The page's wording, and how its text is laid out.</summary>
 [SystemTest(Browser.Program)]

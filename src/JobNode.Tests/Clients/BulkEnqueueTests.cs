@@ -2,9 +2,10 @@ using System.Text.Json.Nodes;
 using JobNode.Harness;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Processes;
+namespace JobNode.Tests.Clients;
 
 /// <summary>Tests the client libraries' enqueue_many and enqueueMany.</summary>
 [SystemTest("python3", "node")]
