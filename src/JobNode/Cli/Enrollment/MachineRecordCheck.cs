@@ -158,7 +158,8 @@ internal sealed class MachineRecordCheck(NodeOptions options, NodeVerb verb)
     private string DescribeRefusal(MachineRecordFile first, IEnumerable<MachineRecordFile> objecting)
     {
         string records = HumanFormat.List([.. objecting.Select(file => Shell.Quote(file.FullName))]);
-        if (verb == NodeVerb.Init && Classify(first) == Recorded.Here && MachineRecordAdvice.IsDiscarded(first, options.StateFolders))
+        if (verb == NodeVerb.Init && Classify(first) == Recorded.Here
+            && MachineRecordAdvice.IsDiscarded(first, options.StateFolders))
         {
             return $"this machine's node on port {first.Port} has lost its data in {_wanted.Directory}. To start afresh, delete "
                 + $"{records}. If you need that node, or it still runs, see docs/machines.md#the-machines-record.";
