@@ -51,7 +51,7 @@ public sealed class ClientUseTests
     [InlineData("[::1]:7000", "http://[::1]:7000")]
     [InlineData("::1:5000", "http://[::1]:5000")]
     [InlineData("2001:db8::1", "http://[2001:db8::1]:5000")]
-    [InlineData("\\ufeffnode.example \\r\\n", "http://node.example:5000")]
+    [InlineData("\ufeffnode.example \\r\\n", "http://node.example:5000")]
     [InlineData("10.0.0.1:5000, 10.0.0.2:5000\\n", "http://10.0.0.1:5000")]
     [InlineData("https://jobs.example/api/", "https://jobs.example/api")]
     public async Task The_clients_parse_addresses_as_typed_or_saved_in_a_file(string text, string address)
