@@ -48,7 +48,14 @@ internal sealed class CertificateFolder : IDisposable
     {
         var request = new CertificateRequest(name, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(isAuthority, false, 0, true));
-        if (!isAuthority)
+
+        // From 3.13, Python requires key identifiers, and a CA's key usage.
+        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
+        if (isAuthority)
+        {
+            request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign, critical: true));
+        }
+        else
         {
             var names = new SubjectAlternativeNameBuilder();
             names.AddIpAddress(System.Net.IPAddress.Loopback);
@@ -59,7 +66,11 @@ internal sealed class CertificateFolder : IDisposable
     }
 
     private static X509Certificate2 Sign(
-        CertificateRequest request, X509Certificate2 signer, int endsInDays, int startsInDays = -60) => request.Create(
+        CertificateRequest request, X509Certificate2 signer, int endsInDays, int startsInDays = -60)
+    {
+        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(signer, true, false));
+        return request.Create(
             signer, DateTimeOffset.UtcNow.AddDays(startsInDays), DateTimeOffset.UtcNow.AddDays(endsInDays),
             RandomNumberGenerator.GetBytes(8));
+    }
 }
