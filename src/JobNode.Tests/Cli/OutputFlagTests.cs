@@ -190,9 +190,9 @@ public sealed class OutputFlagTests : IDisposable
     [Theory]
     [BinaryTest]
     [InlineData("nohup: ignoring input\n", ">out 2>&1", false)]
-    [InlineData("nohup: Eingabe wird ignoriert\n", ">>out 2>&1", false)]
+    [InlineData("/usr/bin/nohup: Eingabe wird ignoriert\n", ">>out 2>&1", false)]
     [InlineData("nohup: ignoring input\nan earlier secret", ">>out 2>&1", true)]
-    [InlineData("a log\n", ">out 2>&1", true)]
+    [InlineData("started with nohup: today\n", ">out 2>&1", true)]
     [InlineData("nohup: a note\n", ">out 2>errors", true)]
     public async Task Only_nohups_own_notice_is_removed_before_a_secret(string before, string redirection, bool stays)
     {

@@ -44,7 +44,9 @@ internal static class RedirectedOutput
         try
         {
             ReadOnlySpan<byte> content = TextFile.ReadBytes(path, FileLimit.Secret);
-            if (content.StartsWith("nohup: "u8) && content.IndexOf((byte)'\n') == content.Length - 1)
+            ReadOnlySpan<byte> program = content[..Math.Max(0, content.IndexOf(": "u8))];
+            bool isFromNohup = program.SequenceEqual("nohup"u8) || program.EndsWith("/nohup"u8);
+            if (isFromNohup && content.IndexOf((byte)'\n') == content.Length - 1)
             {
                 using var stream = new FileStream(FileSystem.Current.Open(StandardStream.Output), FileAccess.Write);
                 stream.SetLength(0);
