@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A developer's machine has more tools than the workflows' containers, and newer ones. So this runs a command in a minimal
 # Debian 12, with an empty environment, in a fresh clone of HEAD. It uses this machine's network, SDK, package sources and trusted
-# certificates. The logs come back to artifacts/bare, and a release to artifacts/dist. Requires root.
+# certificates. The logs come back to artifacts/bare, and a release to artifacts/dist. As on GitHub, CI is set. Requires root.
 # Usage: scripts/bare.sh JOB COMMAND
 # JOB is the job of .github/workflows whose packages are installed. With 'user', there is only curl and artifacts/dist, and no SDK.
 set -euo pipefail
@@ -16,7 +16,7 @@ fail() {
 
 # enter ROOT COMMAND: runs in new namespaces, so its mounts and processes end with it.
 enter() {
-    local name variables=(HOME=/root PATH="$SDK:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+    local name variables=(CI=true HOME=/root PATH="$SDK:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
     # Without these, the package sources may be out of reach.
     for name in http_proxy https_proxy no_proxy NUGET_CERT_REVOCATION_MODE; do
         [ -z "${!name:-}" ] || variables+=("$name=${!name}")
@@ -73,7 +73,7 @@ else
     install=$(grep -om 1 'apt-get update.*' <<<"$steps") || fail "'$job' is not one of test, newcomer, upgrade, release and user."
     bash scripts/require-sdk.sh
 fi
-[ "$(id -u)" -eq 0 ] || fail "debootstrap requires root. Run this with sudo."
+[ "$(id -u)" -eq 0 ] || fail "debootstrap requires root. Run: sudo env PATH=\"\$PATH\" make bare ..."
 bash scripts/install-tools.sh debootstrap git /usr/share/keyrings/debian-archive-keyring.gpg=debian-archive-keyring
 [ -z "$(git status --porcelain)" ] || echo "bare: the clone will lack your uncommitted changes." >&2
 

@@ -4,6 +4,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+if [ "${CI:-}" != true ]; then
+    echo "test-as-new-user: this would add a user to your system. Run it with 'make bare JOB=newcomer COMMAND=$0'." >&2
+    exit 1
+fi
+
 checkout="/srv/My Projects"
 useradd --create-home newcomer
 cp -R . "$checkout"

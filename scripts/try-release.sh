@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs artifacts/dist with the README's line, and runs the README's quick start on port 5000. It really installs jobnode, so
-# it is meant for 'make bare JOB=user'.
+# Installs artifacts/dist with the README's line, and runs the README's quick start on port 5000. It does so as an ordinary user,
+# in a temporary home. 'make bare JOB=user' runs it on a system without the SDK.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,15 +16,20 @@ paste_line() {
     bash -o pipefail -c "$line"
 }
 
-export RELEASE=file://$PWD/artifacts/dist PATH=$HOME/.local/bin:$PATH
+[ -f artifacts/dist/install.sh ] || fail "there is no release in artifacts/dist. Run 'make dist' first."
+[ "$(id -u)" -ne 0 ] || exec setpriv --reuid=65534 --regid=65534 --clear-groups bash scripts/try-release.sh
+
+home=$(mktemp -d)
+node=
+trap '[ -z "$node" ] || { kill "$node" && wait "$node"; }; rm -rf "$home"' EXIT
+unset "${!XDG_@}" "${!JOBNODE_@}"
+export HOME=$home RELEASE=file://$PWD/artifacts/dist PATH=$home/.local/bin:$PATH
 paste_line 'curl .*/install.sh'
 jobnode version --json
 
 ! curl -s -m 5 -o /dev/null http://127.0.0.1:5000/livez || fail "another program listens on port 5000. Stop it first."
-data=$(mktemp -d)
-jobnode serve --data-dir "$data" &
+jobnode serve --data-dir "$home/data" &
 node=$!
-trap 'kill "$node"; wait "$node"; rm -rf "$data"' EXIT
 curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:5000/readyz
 
 id=$(paste_line '^curl .*/enqueue' | cut -d'"' -f4)
