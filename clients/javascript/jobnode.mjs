@@ -2026,7 +2026,7 @@ class Consumer {
    */
   async confirmFailure() {
     if (!this.#hasWaitedForStop) {
-      await sleep(STOP_GRACE_MS, this.#signal);
+      await sleep(STOP_GRACE_MS, this.#stopped.signal);
       this.#hasWaitedForStop = true;
     }
     return !this.#signal?.aborted;
@@ -2693,7 +2693,9 @@ async function listFiles(paths, exclude) {
     const prefix = asPrefix(dirname(roots[0])), ownName = basename(roots[0]), extension = extensionOf(ownName);
     let preference = "";
     try {
-      for await (const { name } of await opendir(bytesOf(prefix), { encoding: "latin1" })) {
+      // If the path is a buffer, Node.js 18 fails unless the names are too. The declared types lack that encoding.
+      for await (const entry of await opendir(bytesOf(prefix), { encoding: /** @type {BufferEncoding} */ ("buffer") })) {
+        const name = Buffer.from(entry.name).toString("latin1");
         const found = name.endsWith(extension) ? "others-with-extension" : "others-in-directory";
         if (found === preference || name === ownName || name.startsWith(".") || isOutput(prefix + name)) continue;
         if (found === "others-with-extension") return found;
@@ -2757,7 +2759,7 @@ async function runHandlers(consumer, handler, onFailure, signal) {
       if (/Generator$/.test(Object(returned)[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
       else delay = undefined;
     } catch (error) {
-      hasFailed = await consumer.confirmFailure();
+      hasFailed = !signal.aborted;
       if (signal.aborted && (error === signal.reason || Object(error).name === "AbortError")) {
         delay = MIN_LEASE;
       } else if (onFailure) {
@@ -2766,6 +2768,7 @@ async function runHandlers(consumer, handler, onFailure, signal) {
         warn(`${describeResult(result)} failed in delivery ${result.deliveries}: ${messageOf(error)}. `
           + `It is ${describeRetry(result, consumer.backoff(result))}.`);
       }
+      hasFailed &&= await consumer.confirmFailure();
     } finally {
       consumer.finish(result, delay, hasFailed);
     }

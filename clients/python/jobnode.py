@@ -2340,15 +2340,19 @@ class _Consumer:
         self._success_times: collections.deque[float] = collections.deque(maxlen=1000)
         self._error: BaseException | None = None
 
+    @property
+    def is_stopping(self) -> bool:
+        return self._stop.is_set() or self._stopped.is_set()
+
     def confirm_failure(self) -> bool:
         """Returns whether a handler's error is a failure, and not the effect of a stop.
 
         Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
         """
-        if not self._has_waited_for_stop and not self._stop.is_set():
+        if not self._has_waited_for_stop and not self.is_stopping:
             self._stopped.wait(_STOP_GRACE_SECONDS)
             self._has_waited_for_stop = True
-        return not self._stop.is_set() and not self._stopped.is_set()
+        return not self.is_stopping
 
     def backoff(self, result: Result) -> float:
         """Returns how many seconds a result stays out of the queue if this delivery fails."""
@@ -3067,12 +3071,13 @@ def _run_handlers(
                 raise
             except Exception as error:
                 # Ctrl-C becomes a stop only once the main thread's handler has cleaned up, which may take long.
-                has_failed = getattr(error, "returncode", None) != -signal.SIGINT and consumer.confirm_failure()
+                has_failed = getattr(error, "returncode", None) != -signal.SIGINT and not consumer.is_stopping
                 if on_failure:
                     _require_finished(_await_futures(on_failure(result, error)))
                 else:
                     _warn(f"{_describe_result(result)} failed in delivery {result.deliveries}: {type(error).__name__}: {error}. "
                           f"It is {_describe_retry(result, consumer.backoff(result))}.")
+                has_failed = has_failed and consumer.confirm_failure()
             else:
                 _require_finished(returned)
                 delay = None

@@ -205,7 +205,7 @@ export class Consumer {
    */
   async confirmFailure() {
     if (!this.#hasWaitedForStop) {
-      await sleep(STOP_GRACE_MS, this.#signal);
+      await sleep(STOP_GRACE_MS, this.#stopped.signal);
       this.#hasWaitedForStop = true;
     }
     return !this.#signal?.aborted;

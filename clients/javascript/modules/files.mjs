@@ -95,7 +95,9 @@ export async function listFiles(paths, exclude) {
     const prefix = asPrefix(dirname(roots[0])), ownName = basename(roots[0]), extension = extensionOf(ownName);
     let preference = "";
     try {
-      for await (const { name } of await opendir(bytesOf(prefix), { encoding: "latin1" })) {
+      // If the path is a buffer, Node.js 18 fails unless the names are too. The declared types lack that encoding.
+      for await (const entry of await opendir(bytesOf(prefix), { encoding: /** @type {BufferEncoding} */ ("buffer") })) {
+        const name = Buffer.from(entry.name).toString("latin1");
         const found = name.endsWith(extension) ? "others-with-extension" : "others-in-directory";
         if (found === preference || name === ownName || name.startsWith(".") || isOutput(prefix + name)) continue;
         if (found === "others-with-extension") return found;

@@ -31,7 +31,7 @@ export async function runHandlers(consumer, handler, onFailure, signal) {
       if (/Generator$/.test(Object(returned)[Symbol.toStringTag])) consumer.stop(new TypeError(NOT_A_PLAIN_FUNCTION));
       else delay = undefined;
     } catch (error) {
-      hasFailed = await consumer.confirmFailure();
+      hasFailed = !signal.aborted;
       if (signal.aborted && (error === signal.reason || Object(error).name === "AbortError")) {
         delay = MIN_LEASE;
       } else if (onFailure) {
@@ -40,6 +40,7 @@ export async function runHandlers(consumer, handler, onFailure, signal) {
         warn(`${describeResult(result)} failed in delivery ${result.deliveries}: ${messageOf(error)}. `
           + `It is ${describeRetry(result, consumer.backoff(result))}.`);
       }
+      hasFailed &&= await consumer.confirmFailure();
     } finally {
       consumer.finish(result, delay, hasFailed);
     }

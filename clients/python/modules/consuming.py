@@ -155,15 +155,19 @@ class _Consumer:
         self._success_times: collections.deque[float] = collections.deque(maxlen=1000)
         self._error: BaseException | None = None
 
+    @property
+    def is_stopping(self) -> bool:
+        return self._stop.is_set() or self._stopped.is_set()
+
     def confirm_failure(self) -> bool:
         """Returns whether a handler's error is a failure, and not the effect of a stop.
 
         Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
         """
-        if not self._has_waited_for_stop and not self._stop.is_set():
+        if not self._has_waited_for_stop and not self.is_stopping:
             self._stopped.wait(_STOP_GRACE_SECONDS)
             self._has_waited_for_stop = True
-        return not self._stop.is_set() and not self._stopped.is_set()
+        return not self.is_stopping
 
     def backoff(self, result: Result) -> float:
         """Returns how many seconds a result stays out of the queue if this delivery fails."""

@@ -29,12 +29,13 @@ def _run_handlers(
                 raise
             except Exception as error:
                 # Ctrl-C becomes a stop only once the main thread's handler has cleaned up, which may take long.
-                has_failed = getattr(error, "returncode", None) != -signal.SIGINT and consumer.confirm_failure()
+                has_failed = getattr(error, "returncode", None) != -signal.SIGINT and not consumer.is_stopping
                 if on_failure:
                     _require_finished(_await_futures(on_failure(result, error)))
                 else:
                     _warn(f"{_describe_result(result)} failed in delivery {result.deliveries}: {type(error).__name__}: {error}. "
                           f"It is {_describe_retry(result, consumer.backoff(result))}.")
+                has_failed = has_failed and consumer.confirm_failure()
             else:
                 _require_finished(returned)
                 delay = None

@@ -140,9 +140,18 @@ internal sealed class Processor(
         }
         catch (Exception error)
         {
-            bool hasFailed = await ConfirmFailureAsync(stop).ConfigureAwait(false);
-            results.Return(job, consumer.BackoffOf(job), hasFailed);
-            onFailure(job, error);
+            bool hasFailed = !stop.IsCancellationRequested;
+            try
+            {
+                // The callback may end the processor, so it must not wait while other handlers start.
+                onFailure(job, error);
+                hasFailed = await ConfirmFailureAsync(stop).ConfigureAwait(false);
+            }
+            finally
+            {
+                results.Return(job, consumer.BackoffOf(job), hasFailed);
+            }
+
             return false;
         }
 

@@ -103,9 +103,8 @@ public sealed class ClientHandlerTests
         with contextlib.suppress(KeyboardInterrupt): cluster.process(lambda result: signal.default_int_handler(2, None))
         cluster.process(lambda result: stop.set() or 1 / 0, stop=stop)
         for result in cluster.results(2): break
-        late, jobnode._STOP_GRACE_SECONDS = threading.Event(), 240
+        late, jobnode._STOP_GRACE_SECONDS = threading.Event(), 3600
         cluster.process(lambda result: threading.Timer(0.05, late.set).start() or 1 / 0, concurrency=2, count=1, stop=late)
-        jobnode._STOP_GRACE_SECONDS = 0
         with contextlib.suppress(SystemExit): cluster.process(lambda result: 1 / 0, on_failure=lambda *_: sys.exit())
         """, 5)]
     [InlineData(JavaScript, """
@@ -114,9 +113,12 @@ public sealed class ClientHandlerTests
           await cluster.process(() => { stop.abort(); throw error ?? stop.signal.reason; }, { signal: stop.signal });
         }
         for await (const result of cluster.results(2)) break;
-        const late = new AbortController(), stop = new AbortController();
+        const late = new AbortController();
         await cluster.process(() => { setTimeout(() => late.abort(), 50); throw new Error(); }, { signal: late.signal });
-        await cluster.process(() => Promise.reject(new Error()), { onFailure: () => stop.abort(), signal: stop.signal });
+        let hasWaited = false;
+        const fail = () => { setTimeout(() => hasWaited = true); throw new Error(); };
+        const onFailure = () => { throw new Error(hasWaited ? "late" : "at once"); };
+        await cluster.process(fail, { onFailure }).catch(error => { if (error.message !== "at once") throw error; });
         """, 4)]
     public async Task Only_a_failure_before_a_stop_asks_for_a_retry_ahead_of_the_backlog(string program, string code, int stops)
     {

@@ -257,11 +257,10 @@ public sealed class ProcessorTests : IDisposable
     {
         _queue.Add(2);
         var processor = new Processor(CreateConsumer(), (_, _) => Fail(), (_, error) => throw new AggregateException(error));
-        Task run = processor.RunAsync(default);
 
-        await _time.FireAsync(Processor.StopGrace);
-        await Assert.ThrowsAsync<AggregateException>(() => run);
+        await Assert.ThrowsAsync<AggregateException>(() => processor.RunAsync(default));
 
+        Assert.Contains(_queue.Nacks, nack => nack.ToHttp().Preference is not null);
         Assert.Empty(_queue.Acknowledged);
     }
 
