@@ -1,3 +1,4 @@
+using System.Collections;
 using System.Collections.Concurrent;
 using Deque.AxeCore.Commons;
 using JobNode.Tests.Support;
@@ -44,10 +45,16 @@ internal static class Browser
     private static async Task<IBrowser> LaunchAsync()
     {
         string program = Needs.Program(Program);
+
+        // Without a locale, as in a container, Chromium cannot read a file whose name is not ASCII.
+        Dictionary<string, string> variables = Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
+            .ToDictionary(variable => $"{variable.Key}", variable => $"{variable.Value}");
+        variables["LC_ALL"] = "C.UTF-8";
         IPlaywright playwright = await Playwright.CreateAsync();
         return await playwright.Chromium.LaunchAsync(new()
         {
             ExecutablePath = program,
+            Env = variables,
             Args =
             [
                 "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
