@@ -11,11 +11,20 @@ const MAX_REDIRECTS = 20;
 
 const SAVED_CONNECT_MS = 5000;
 
+/** As long as `fetch` keeps an idle connection. */
+const IDLE_MS = 4000;
+
+/** Those of `fetchPooled`, by scheme. @type {Map<string, import("node:http").Agent>} */
+const pools = new Map();
+
+/** In Debian's Node.js 18, `fetch` forgets its signal at the next garbage collection, so no timeout or stop would end it. */
+const hasUnreliableFetch = () => isNode && Number.parseInt(process.versions.node, 10) < 20;
+
 /**
  * A `fetch` for what that of Node.js cannot do: trust only one CA without affecting the whole program, use a new connection, or
- * in version 18, try all addresses of a name. It follows no redirect.
+ * in version 18, abort a request and try all addresses of a name. It follows no redirect.
  * @param {string} url @param {RequestInit} options
- * @param {{ agent?: import("node:https").Agent | false }} connection An `agent` of false opens a new connection.
+ * @param {{ agent?: import("node:http").Agent | false }} connection An `agent` of false opens a new connection.
  * @param {number} [connectMs] How long connecting may take.
  * @returns {Promise<Response>}
  */
@@ -23,6 +32,9 @@ async function fetchOver(url, options, connection, connectMs) {
   const scheme = url.startsWith("https:") ? "https" : "http";
   const [http, { pipeline }, { buffer }] = await Promise.all([load(scheme), load("stream/promises"), load("stream/consumers")]);
   const { method, headers, body } = new Request(url, options);
+  if (typeof options.body === "string" || options.body instanceof Blob) {
+    headers.set("Content-Length", `${new Blob([options.body]).size}`);
+  }
   const settings = { ...connection, autoSelectFamily: true, method, headers: Object.fromEntries(headers) };
   const response = await new Promise((resolve, reject) => {
     const request = http.request(url, { ...settings, signal: options.signal ?? undefined });
@@ -35,6 +47,14 @@ async function fetchOver(url, options, connection, connectMs) {
   });
   const content = await buffer(response);
   return new Response(content.length > 0 ? content : null, { status: response.statusCode, headers: response.headers });
+}
+
+/** The default agents of Node.js 18 keep no connection. @param {string} url @param {RequestInit} options */
+async function fetchPooled(url, options) {
+  const scheme = url.startsWith("https:") ? "https" : "http";
+  const { Agent } = await load(scheme);
+  if (!pools.has(scheme)) pools.set(scheme, new Agent({ keepAlive: true, timeout: IDLE_MS }));
+  return fetchOver(url, options, { agent: pools.get(scheme) });
 }
 
 /** @param {number} status @param {string} location @param {string} reason */
@@ -222,6 +242,7 @@ export class Http {
   #fetch(url, options, isFresh) {
     if (this.#ca && url.startsWith("https:")) return this.#fetchWithCa(url, options, isFresh);
     if (isFresh && isNode) return fetchOver(url, options, { agent: false });
+    if (hasUnreliableFetch()) return fetchPooled(url, options);
     if (!this.#triesAllAddresses && !/^[\d.]+$|^\[/.test(new URL(url).hostname)) return fetchOver(url, options, {});
     return fetch(url, options);
   }

@@ -24,12 +24,13 @@ public sealed class ClientUseTests
         + "import jobnode, sys; print(jobnode.Cluster(sys.argv[1])._connection._nodes.given[0])' ";
 
     /// <summary>
-    /// With the defaults of Node.js 18, the client would not use fetch for a name. Any other way to connect ends the program.
+    /// On Node.js 18, the client would not use fetch, so this poses as 20. Any other way to connect ends the program.
     /// </summary>
     private const string JavaScriptAddress = """
         node --input-type=module -e '
         import net from "node:net";
         import { Cluster } from "./clients/javascript/jobnode.mjs";
+        Object.defineProperty(process.versions, "node", { value: "20.0.0" });
         net.setDefaultAutoSelectFamily(true);
         net.Socket.prototype.connect = () => { console.trace("The client has bypassed fetch."); process.exit(1); };
         globalThis.fetch = async url => { console.log(url.replace("/status?", "")); process.exit(); };
@@ -260,6 +261,31 @@ public sealed class ClientUseTests
 
         Assert.EndsWith("400\n", await RunAsync(program, address, code.Replace("NODE", address)));
         Assert.InRange(requests, 1, 600);
+    }
+
+    [Theory]
+    [InlineData("process.versions.node")]
+    [InlineData("\"18.0.0\"")]
+    public async Task JavaScript_keeps_its_connection_and_aborts_a_request_after_a_garbage_collection(string version)
+    {
+        string output = await RunAsync(JavaScript, "127.0.0.1:1", $$"""
+            Object.defineProperty(process.versions, "node", { value: {{version}} });
+            (await import("node:v8")).setFlagsFromString("--expose-gc");
+            const collect = (await import("node:vm")).runInNewContext("gc"), stop = new AbortController();
+            let connections = 0;
+            const server = (await import("node:http")).createServer((request, response) => {
+              if (!request.url.startsWith("/jobs")) return response.end(`{"nodes":[]}`);
+              response.on("close", () => { console.log(`aborted, ${connections < 10}`); process.exit(); });
+              collect();
+              stop.abort();
+            }).on("connection", () => connections++);
+            await new Promise(resolve => server.listen(0, "127.0.0.1", resolve));
+            const client = new Cluster(`127.0.0.1:${server.address().port}`);
+            for (let i = 0; i < 20; i++) await client.status();
+            client.wait("1", { signal: stop.signal }).catch(() => {});
+            """);
+
+        Assert.Equal("aborted, true\n", output);
     }
 
     [Fact]
