@@ -12,7 +12,7 @@ namespace JobNode.Tests.Cluster;
 public sealed class ScheduleTests
 {
     [Theory]
-    [Seeds(48, quick: 4, GroupSize = 24)]
+    [Seeds(48, quick: 4, GroupSize = 12)]
     public async Task No_accepted_job_is_lost_or_duplicated_whatever_fails(int firstSeed, int count)
     {
         IEnumerable<int> seeds = Enumerable.Range(firstSeed, count);
