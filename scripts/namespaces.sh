@@ -33,14 +33,15 @@ within() {
     done
 }
 
-is_idle() { [ -z "$(ip netns pids "host$1")" ]; }
+# A process leaves its network with its first thread, but keeps its locks until its last one has ended.
+have_ended() { ! kill -0 "$@" 2>/dev/null; }
 
 # stop HOST SIGNAL: ends all its processes.
 stop() {
     local pids
     mapfile -t pids < <(ip netns pids "host$1")
     kill "-$2" "${pids[@]}"
-    within 60 is_idle "$1" || fail "10.0.0.$1 has not stopped."
+    within 60 have_ended "${pids[@]}" || fail "10.0.0.$1 has not stopped."
 }
 
 # result_of FILE: prints the result of three iterations.
