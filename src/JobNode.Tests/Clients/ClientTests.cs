@@ -105,7 +105,11 @@ public sealed class ClientTests
             mkdir "$dir/release"
             bash scripts/clients.sh "$dir/release"
             test -z "$(find "$dir/release" -type f ! -perm -o=r)"
-            export REPOSITORY=file://$PWD RELEASE=http://127.0.0.1:{{FreePorts.Take(1)[0]}}
+            # npm would clone the whole history three times, and pip never finishes cloning a shallow checkout.
+            git init -q "$dir/repository"
+            git --git-dir "$dir/repository/.git" add package.json LICENSE clients
+            git -C "$dir/repository" -c user.name=test -c user.email=test@example.invalid commit -q --no-gpg-sign -m clients
+            export REPOSITORY=file://$dir/repository RELEASE=http://127.0.0.1:{{FreePorts.Take(1)[0]}}
             export VERSION=$(artifacts/jobnode version | sed 's/jobnode \([^+]*\).*/\1/')
             python3 -m http.server --bind 127.0.0.1 --directory "$dir/release" "${RELEASE##*:}" >"$dir/log" 2>&1 &
             code() { sed -n "/^\`\`\`$1/,/^\`\`\`$/{//!p}" <<<"$readme"; }
