@@ -11,7 +11,7 @@ namespace JobNode.Tests.Enrollment;
 public sealed class AdviceTests
 {
     [Fact]
-    public async Task After_most_voters_have_lost_their_disks_the_steps_in_the_status_bring_back_all_jobs_and_nodes()
+    public async Task After_most_voters_have_lost_their_disks_the_advised_recovery_brings_back_all_jobs_and_nodes()
     {
         await using SecureCluster cluster = await StartAsync(voters: 2, spares: 1);
         Succeed(await cluster.JoinAsync(2, await cluster.SucceedAsync("invite compute-only")));
@@ -23,12 +23,12 @@ public sealed class AdviceTests
 
         await cluster.Nodes.StopAsync(1);
         cluster.Nodes.Wipe(1);
-        string advice = await UntilDownAsync(cluster, 0, "jobnode join INVITATION");
+        await UntilDownAsync(cluster, 0, $"'jobnode recover' on {cluster.Nodes.OptionsOf(0).ClusterListen}");
         await cluster.Nodes.StopAsync(0);
         await UntilDownAsync(cluster, 2, "--peers");
         await cluster.Nodes.StopAsync(2);
 
-        Succeed(await CliRun.OfAsync(advice.Split('\'')[1]["jobnode ".Length..]));
+        Succeed(await cluster.RunOnAsync(0, "recover --yes"));
         await cluster.ServeAsync(0);
         Succeed(await cluster.JoinAsync(1, Succeed(await cluster.RunOnAsync(0, "invite node"))));
         await cluster.ServeAsync(1);
@@ -70,13 +70,12 @@ public sealed class AdviceTests
         Assert.Contains("run 'jobnode login' with an invitation", run.Errors);
     }
 
-    private static async Task<string> UntilDownAsync(SecureCluster cluster, int node, string remedy)
+    private static async Task UntilDownAsync(SecureCluster cluster, int node, string remedy)
     {
         ClusterStatus? status = null;
         await ClusterUnderTest.UntilAsync(
             () => (status = cluster.Nodes.Get<StatusView>(node).Describe()).Node.Condition == "no_quorum", "it has no quorum");
         Assert.Equal(ClusterHealth.Down, status!.Verdict.Health);
         Assert.Contains(remedy, status.Node.Reason);
-        return status.Node.Reason!;
     }
 }

@@ -25,7 +25,7 @@ public sealed class QuorumAdviceTests
         Condition condition = AdviceOf(Voter("a", 1, 5), voters).Describe([], Empty(empty));
 
         Assert.Equal(name, condition.Name);
-        Assert.Contains(Command, condition.Reason);
+        Assert.Contains(name == "no_quorum" ? "'jobnode recover' on a: see docs/" : Command, condition.Reason);
         Assert.Equal(name == "no_quorum", condition.Reason.Contains("Only if"));
     }
 

@@ -30,7 +30,7 @@ internal sealed record NodeView(Node Node, NodeState State, string Reason)
     public bool IsDown => $"{Status?["verdict"]?["health"]}" == "down";
 
     /// <summary>Whether it tells the operator to make a new cluster of its own data.</summary>
-    public bool OffersRecovery => Reason.Contains($"--yes' on {Node.Address}");
+    public bool OffersRecovery => Reason.Contains($"--yes' on {Node.Address}") || Reason.Contains($"recover' on {Node.Address}");
 
     /// <summary>All that it tells the operator.</summary>
     public string Advice => $"{Reason} {string.Join(' ', Status?["verdict"]?["findings"]?.AsArray() ?? [])}";

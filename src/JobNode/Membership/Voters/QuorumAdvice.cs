@@ -27,13 +27,15 @@ internal sealed record QuorumAdvice(
     {
         // A worker has no data either, but it does not run where a voter did.
         GreetReply[] lost = [.. others.Where(node => VoterAddresses.Contains(node.Address) && HasNoUsableData(node))];
-        string recovery = DescribeRecovery(survivors, lost);
+        string? referral = ReferToNewerLog(survivors, lost);
         if (2 * (VoterAddresses.Count - lost.Length) > VoterAddresses.Count)
         {
+            string lastResort = referral
+                ?? $"use 'jobnode recover' on {Self.Address}: see docs/recovery.md#most-voters-are-lost.";
             return new(
                 ConditionKind.NoQuorum,
                 "Too few voters answer. Start the others, and open their cluster ports. If all have new addresses, restart "
-                + $"this node with those in --peers. Only if their data is lost for good, {recovery}");
+                + $"this node with those in --peers. Only if their data is lost for good, {lastResort}");
         }
 
         string problem = lost.Any(node => node.IsHalted)
@@ -42,7 +44,7 @@ internal sealed record QuorumAdvice(
         return new(
             ConditionKind.QuorumLost,
             $"{lost.Length} of {VoterAddresses.Count} voters {problem}, so the cluster has lost its quorum. To continue with the "
-            + $"jobs, {recovery}");
+            + $"jobs, {referral ?? DescribeRecovery()}");
     }
 
     private static bool HasNoUsableData(GreetReply node) => node.IsHalted || (!node.IsMember && node.Leader.Length == 0);
@@ -53,7 +55,8 @@ internal sealed record QuorumAdvice(
         .ThenBy(voter => voter.Address, StringComparer.Ordinal)
         .FirstOrDefault();
 
-    private string DescribeRecovery(GreetReply[] survivors, GreetReply[] lost)
+    /// <summary>Returns null if this voter is the one to recover from.</summary>
+    private string? ReferToNewerLog(GreetReply[] survivors, GreetReply[] lost)
     {
         GreetReply newest = FindNewest(survivors.Append(Self))!;
         if (lost.MaxBy(node => node.CommitIndex) is { } halted && halted.CommitIndex > newest.LastIndex)
@@ -67,7 +70,10 @@ internal sealed record QuorumAdvice(
                 + "nodes.";
         }
 
-        return $"stop all nodes, run '{Commands.Line("recover")} --yes' on {Self.Address}, and start that node. If that "
-            + $"has worked, empty the data directory of each other voter, and {Remedies.StartEmpty}; workers only need a start.";
+        return null;
     }
+
+    private string DescribeRecovery() =>
+        $"stop all nodes, run '{Commands.Line("recover")} --yes' on {Self.Address}, and start that node. If that "
+        + $"has worked, empty the data directory of each other voter, and {Remedies.StartEmpty}; workers only need a start.";
 }
