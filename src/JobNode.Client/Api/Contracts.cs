@@ -327,6 +327,7 @@ internal sealed record QueueStatus(
 /// <param name="Name">What messages call it: its API address, or its cluster address if the other is unknown or could mean
 /// another node. Nodes before 0.29 omit this.</param>
 /// <param name="OnLoopback">True if other nodes cannot reach it, because its cluster port is on loopback.</param>
+/// <param name="AddressProblem">The warning that says why the leader cannot call it, or null.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -354,7 +355,8 @@ internal sealed record MemberStatus(
     string? CannotVote = null,
     IReadOnlyList<string>? SetAside = null,
     string? Name = null,
-    bool OnLoopback = false) : IHasRole;
+    bool OnLoopback = false,
+    string? AddressProblem = null) : IHasRole;
 
 /// <summary>The response to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>

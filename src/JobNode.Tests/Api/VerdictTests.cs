@@ -50,6 +50,20 @@ public sealed class VerdictTests
         Assert.Equal(["c: Cause."], status.Verdict.Findings);
     }
 
+    [Theory]
+    [InlineData("Cause.", false)]
+    [InlineData(null, true)]
+    public void A_lagging_voter_is_told_to_check_its_disk_unless_the_leader_cannot_call_it(string? problem, bool isTold)
+    {
+        MemberStatus voter = Node("c") with { EntriesBehind = 9, Warnings = ["Cause."], AddressProblem = problem };
+
+        Verdict verdict = StatusOf(Node("a", "leader"), Node("b"), voter).Verdict;
+
+        Assert.True(verdict.Urgent);
+        Assert.Contains("c: Cause.", verdict.Findings);
+        Assert.Equal(isTold, $"{verdict}".Contains("Check its disk"));
+    }
+
     [Fact]
     public void A_leader_on_loopback_does_not_blame_the_nodes_that_cannot_call_it()
     {

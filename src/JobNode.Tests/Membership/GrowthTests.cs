@@ -3,6 +3,7 @@ using JobNode.Api.Status;
 using JobNode.Client.Settings;
 using JobNode.Jobs;
 using JobNode.Membership.Joining;
+using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Security;
@@ -158,6 +159,18 @@ public sealed class GrowthTests
         await cluster.StartAsync(1);
 
         await cluster.UntilHealthyAsync();
+    }
+
+    [Fact]
+    public void A_member_stands_for_one_absent_peer_only_while_it_warns_of_its_loopback_address()
+    {
+        var member = new Member { Address = "127.0.0.1:5001", LoopbackProblem = "Cause.", Warnings = { "Cause." } };
+
+        Assert.True(AbsentPeers.AreOnLoopback(["b:5001"], [member]));
+        Assert.False(AbsentPeers.AreOnLoopback(["b:5001", "c:5001"], [member]));
+        Assert.False(AbsentPeers.AreOnLoopback(["b:5001"], [new Member(member) { IsUnreachable = true }]));
+        Assert.False(AbsentPeers.AreOnLoopback(["b:5001"], [new Member(member) { Address = "c:5001" }]));
+        Assert.False(AbsentPeers.AreOnLoopback(["b:5001"], [new Member { Address = member.Address }]));
     }
 
     [Fact]

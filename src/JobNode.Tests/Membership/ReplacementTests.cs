@@ -36,6 +36,9 @@ public sealed class ReplacementTests
         await cluster.StopAsync(first);
 
         await UntilFindsAsync(cluster, leader, Spare, " cannot become a voter: it does not answer the leader's calls");
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<ClusterMonitor>(leader).FailedPromotions.Values.Any(failure => failure.Attempts > 1), "it retries");
+        Assert.Single(cluster.Log.Format(), line => line.Contains($":{cluster.PortOf(Spare)} failed: "));
         Assert.Equal(3, cluster.Get<VoterSet>(leader).Count);
         await cluster.StopAsync(second);
         await cluster.StartAsync(first);

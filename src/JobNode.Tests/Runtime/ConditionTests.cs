@@ -132,6 +132,23 @@ public sealed class ConditionTests
         Assert.NotNull(conditions.NotReadyReason);
     }
 
+    [Fact]
+    public void Its_own_port_on_loopback_hides_the_advice_for_an_absent_quorum_but_not_for_a_lost_one()
+    {
+        var conditions = new NodeConditions();
+        string? loopback = null;
+        conditions.AddWarning(WarningKind.LoopbackPort, () => loopback);
+        conditions.Set(ConditionKind.NoQuorum, "firewall");
+        Assert.Equal(["firewall"], conditions.Warnings);
+
+        loopback = "loopback";
+        Assert.Equal(["loopback"], conditions.Warnings);
+        Assert.NotNull(conditions.NotReadyReason);
+
+        conditions.Set(ConditionKind.QuorumLost, "recover");
+        Assert.Equal(["loopback", "recover"], conditions.Warnings);
+    }
+
     /// <summary>A second owner would have failed the start.</summary>
     [Fact]
     public async Task Every_kind_of_warning_has_an_owner_in_a_running_node()

@@ -78,9 +78,8 @@ internal static class StatusFindings
         {
             yield return $"{name} restarted after a failure, and will keep restarting until this is fixed: {node.Failure}";
         }
-        else if (node is { Alive: true, EntriesBehind: > 0, OnLoopback: false } and not { Stalled: true, Warnings.Count: > 0 })
+        else if (node is { Alive: true, EntriesBehind: > 0 } && !ExplainsItsLag(node))
         {
-            // A voter that has halted, is on loopback, or whose disk hangs, gives the cause and the remedy itself.
             yield return $"{name} is {HumanFormat.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and "
                 + "not catching up. Check its disk and network.";
         }
@@ -91,6 +90,10 @@ internal static class StatusFindings
                 + $"then run 'jobnode members release {node.Id}'.";
         }
     }
+
+    /// <summary>A voter that has halted, cannot be called, or whose disk hangs, has a warning with the cause.</summary>
+    private static bool ExplainsItsLag(MemberStatus voter) =>
+        voter is { OnLoopback: true } or { AddressProblem: not null } or { Stalled: true, Warnings.Count: > 0 };
 
     /// <summary>Names the voters whose state has diverged and the one to repair first, or returns null if none has.</summary>
     private static string? DescribeDivergence(MemberStatus[] voters, bool? isEnrolled)

@@ -306,7 +306,8 @@ internal sealed class StatusView(
         Stalled: member.IsStalled,
         CannotVote: FindReasonNotToVote(member, voting, queueBytes),
         SetAside: member.SetAside.Count > 0 ? [.. member.SetAside] : null,
-        OnLoopback: member.IsOnLoopback());
+        OnLoopback: member.IsOnLoopback(),
+        AddressProblem: NullIfEmpty(member.AddressProblem));
 
     private static string? FindReasonNotToVote(Member member, Member[] voting, long queueBytes)
     {

@@ -44,6 +44,13 @@ internal sealed class AbsentPeers(
     public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
         WarningKind.AbsentPeers, () => voters.IsSoleVoter && conditions.NotReadyReason is null ? Describe(Current) : null);
 
+    /// <summary>
+    /// A peer that is restarted without its flags joins from a loopback address, which does not tell which peer it is. If there
+    /// are enough such members to be all the absent peers, their own warnings give the cause.
+    /// </summary>
+    internal static bool AreOnLoopback(string[] absent, IEnumerable<Member> others) => absent.Length
+        <= others.Count(member => !member.IsUnreachable && member.IsOnLoopback() && OwnAddresses.IsLoopback(member.Address));
+
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         self.Peers.Count > 0 ? loop.RunAsync("look for its peers", Interval, CheckAsync, stoppingToken) : Task.CompletedTask;
 
@@ -88,7 +95,8 @@ internal sealed class AbsentPeers(
         Member[] members = [.. (monitor.ReadFullReport() ?? monitor.ReadReportWithWorkers())?.Members ?? []];
         HashSet<string> ids = [directory.NodeId, .. members.Select(member => member.Id)];
         HashSet<string> addresses = [self.Cluster, .. members.Select(member => member.Address)];
-        return [.. self.Peers.Except(addresses).Where(peer => !IsAlias(peer))];
+        string[] absent = [.. self.Peers.Except(addresses).Where(peer => !IsAlias(peer))];
+        return AreOnLoopback(absent, members.Where(member => member.Id != directory.NodeId)) ? [] : absent;
 
         // A worker behind a firewall does not answer, but its name may resolve to the address that it advertises.
         bool IsAlias(string peer) =>

@@ -27,6 +27,7 @@ internal sealed partial class VoterReconciler(
     ClusterNetwork network,
     LeaderDiscovery discovery,
     ClusterMonitor monitor,
+    NameLookups names,
     DataDirectory directory,
     EffectiveSettings settings,
     Proposer proposer,
@@ -159,10 +160,13 @@ internal sealed partial class VoterReconciler(
             || RaftNode.IsRaftError(error) || ClusterNetwork.IsTransportError(error))
         {
             // The next round, or the next leader, will see whether the change took effect.
-            LogNotChanged(logger, node.Address, ClusterNetwork.ReasonOf(error));
             if (change.RemovalReason is null && error is RpcException failure)
             {
-                RecordFailure(node, startedAt, DescribePreparationFailure(node, failure.Status));
+                OnPreparationFailed(node, startedAt, failure);
+            }
+            else
+            {
+                LogNotChanged(logger, node.Address, ClusterNetwork.ReasonOf(error));
             }
 
             return null;
@@ -171,6 +175,20 @@ internal sealed partial class VoterReconciler(
         {
             voters.Learner = null;
         }
+    }
+
+    /// <summary>A preparation is retried in every round, so only a new reason is logged.</summary>
+    private void OnPreparationFailed(Member node, long startedAt, RpcException failure)
+    {
+        // A call to another machine's loopback address may reach the leader itself, whose refusal would mislead.
+        string? cause = node.LoopbackProblem.Length > 0 ? "its cluster port is on loopback." : names.FindProblem(node.Address);
+        string reason = cause ?? DescribePreparationFailure(node, failure.Status);
+        if (reason != monitor.FailedPromotions.GetValueOrDefault(node.Id)?.Reason)
+        {
+            LogNotChanged(logger, node.Address, cause?.TrimEnd('.') ?? ClusterNetwork.ReasonOf(failure));
+        }
+
+        RecordFailure(node, startedAt, reason);
     }
 
     private static string DescribePreparationFailure(Member node, Status status) =>
