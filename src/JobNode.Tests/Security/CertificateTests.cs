@@ -41,14 +41,17 @@ public sealed class CertificateTests : IDisposable
         Assert.Equal("HTTP/2", await CallAsync(node, other));
     }
 
-    [Fact]
-    public async Task A_foreign_certificate_is_rejected_and_logged_without_control_characters()
+    [Theory]
+    [InlineData(false, "Create a new one")]
+    [InlineData(true, "Keep the node whose cluster you use, such as a restored one.")]
+    public async Task A_foreign_certificate_is_rejected_and_logged_without_control_characters(bool isEnrolled, string remedy)
     {
-        await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
+        await using WebApplication node = await StartAsync(Open(_cluster.Make("a"), isEnrolled).UseOnClusterPort);
         SslClientAuthenticationOptions foreign = Open(_foreign.Make("x\u001b[2J")).ClientOptions!;
         foreign.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
         await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, foreign));
-        Assert.Contains("(CN=x [2J, issued by CN=another CA) was not signed by the cluster's CA", Assert.Single(_log.Lines));
+        Assert.Contains(
+            $"(CN=x [2J, issued by CN=another CA) was not signed by the cluster's CA. {remedy}", Assert.Single(_log.Lines));
     }
 
     [Fact]
@@ -297,8 +300,11 @@ public sealed class CertificateTests : IDisposable
         return presented;
     }
 
-    private Certificates Open(TlsFiles cluster) =>
-        new(new NodeOptions { DataDirectory = "", ClusterTls = cluster }, _authFailures, _time, _log.For<Certificates>());
+    private Certificates Open(TlsFiles cluster, bool isEnrolled = false) => new(
+        new NodeOptions { DataDirectory = "", ClusterTls = cluster, IsEnrolled = isEnrolled },
+        _authFailures,
+        _time,
+        _log.For<Certificates>());
 
     private void AssertRejected(TlsFiles files, params string[] reasons)
     {

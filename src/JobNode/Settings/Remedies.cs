@@ -8,6 +8,7 @@ namespace JobNode.Settings;
 /// <param name="StartAfresh">A clause: how a running node gives up its data, and joins the others.</param>
 /// <param name="UseCertificates">What to do about a peer that differs from this node in having a certificate.</param>
 /// <param name="ReplaceCertificate">What to do about a node whose certificate is rejected.</param>
+/// <param name="UseSameCa">What to do about a peer with another CA.</param>
 /// <param name="RenewCertificate">What to do about this node's certificate, which expires soon.</param>
 /// <param name="ReplaceCa">What to do about a CA that expires soon.</param>
 internal sealed record Remedies(
@@ -15,6 +16,7 @@ internal sealed record Remedies(
     string StartAfresh,
     string UseCertificates,
     string ReplaceCertificate,
+    string UseSameCa,
     string RenewCertificate,
     string ReplaceCa)
 {
@@ -22,6 +24,7 @@ internal sealed record Remedies(
     public const string KeepPortsOpen =
         "With --insecure, --advertise also needs --listen 0.0.0.0:5000 and --cluster-listen 0.0.0.0:5001, or your own ports.";
 
+    private const string CreateCertificate = "Create a new one with 'jobnode certs node NAME'.";
     private const string Deployments = "On EC2, run deploy/renew.sh. On Kubernetes, follow docs/kubernetes.md.";
 
     private const string JoinWith = "start it after 'jobnode join INVITATION' for that directory, with an invitation from";
@@ -33,7 +36,8 @@ internal sealed record Remedies(
         StartEmpty: "start it with the other voters in --peers",
         StartAfresh: "restart it with a new --data-dir",
         UseCertificates: "Start all nodes with --cluster-ca, --cluster-cert and --cluster-key.",
-        ReplaceCertificate: "Create a new one with 'jobnode certs node NAME'.",
+        ReplaceCertificate: CreateCertificate,
+        UseSameCa: CreateCertificate,
         RenewCertificate: $"Renew it, for example with 'jobnode certs node NAME --replace'; no restart is needed. {Deployments}",
         ReplaceCa: $"Replace it, and then the certificates of all nodes, as docs/security.md describes. {Deployments}");
 
@@ -42,6 +46,7 @@ internal sealed record Remedies(
         StartAfresh: JoinAfresh,
         UseCertificates: $"If it runs on the wrong data directory, restart it on its own. Otherwise, {JoinAfresh}.",
         ReplaceCertificate: $"Check that node's clock. If that is right, {JoinAfresh}.",
+        UseSameCa: $"Keep the node whose cluster you use, such as a restored one. As for the other, {JoinAfresh}.",
         RenewCertificate: "This node renews it by itself, and 'jobnode status' says why it cannot.",
         ReplaceCa: "Replace it, as docs/security.md#replacing-the-ca describes.");
 
