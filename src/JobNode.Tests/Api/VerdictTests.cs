@@ -253,8 +253,8 @@ public sealed class VerdictTests
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Differs = "fromMost" }),
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of c differs from that of most voters. On c, stop "
-        + "jobnode, move its data directory away, and start it with the other voters in --peers: it will resync from the other "
-        + "voters.");
+        + "jobnode, move the contents of its data directory away, and start it with the other voters in --peers: it will "
+        + "resync from the other voters.");
 
     [Theory]
     [InlineData(true, "jobnode join")]
@@ -275,8 +275,8 @@ public sealed class VerdictTests
             Node("c") with { Differs = "fromOthers" }),
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. The data of a, b and c differs, and it is not clear which "
-        + "is right. Clients have seen the leader's responses, so keep its data. On b, stop jobnode, move its data directory "
-        + "away, and start it with the other voters in --peers: it will resync from the other voters.");
+        + "is right. Clients have seen the leader's responses, so keep its data. On b, stop jobnode, move the contents of "
+        + "its data directory away, and start it with the other voters in --peers: it will resync from the other voters.");
 
     [Fact]
     public void No_repair_is_advised_while_another_voter_is_down() => AssertVerdict(

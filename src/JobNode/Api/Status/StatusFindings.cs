@@ -127,8 +127,8 @@ internal static class StatusFindings
             false => Remedies.ForFlags.StartEmpty,
             null => "start it as docs/recovery.md#voters-have-diverged says",
         };
-        return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move its data directory away, and {start}: it will "
-            + "resync from the other voters.";
+        return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move the contents of its data directory away, and "
+            + $"{start}: it will resync from the other voters.";
     }
 
     /// <summary>Says if the cluster has too few voters, and which workers cannot take a voter's place.</summary>

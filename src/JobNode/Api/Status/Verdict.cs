@@ -95,9 +95,10 @@ internal sealed record Verdict(
             return Concern(new("Electing a leader"), "This takes a second or two.", findings);
         }
 
+        string verb = voters.Quorum == 1 ? "is" : "are";
         string problem = hasQuorum || voters.Total == 0
             ? "Too few of the voters can elect a leader."
-            : $"Only {voters.Healthy} of {voters.Total} voters are reachable, and {voters.Quorum} are needed.";
+            : $"Only {voters.Healthy} of {voters.Total} voters are reachable, and {voters.Quorum} {verb} needed.";
         return Down("Stopped", $"{problem} Accepted jobs are safe, but no job can be accepted or completed now.", findings);
     }
 

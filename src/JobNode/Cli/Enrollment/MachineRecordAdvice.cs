@@ -74,20 +74,15 @@ internal static class MachineRecordAdvice
                 + "that directory away, and repeat this command.";
         }
 
-        string lost = $"has lost its data in {node.Directory}. If that was moved or is not mounted, bring it back, or name its "
-            + $"new place in --data-dir. If its cluster still runs, {rejoin}.";
-        if (node.IsComputeOnly)
-        {
-            return lost;
-        }
+        RescueFile? backup = node.IsComputeOnly ? null : new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt);
+        string lastCopy = node.IsComputeOnly || backup is not null ? "" : ", or no other voter has the jobs";
+        string lost = $"has lost its data in {node.Directory}. If that was moved or is not mounted{lastCopy}, first read "
+            + $"docs/machines.md#the-machines-record. If its cluster still runs, {rejoin}.";
 
-        if (new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt) is { } backup)
-        {
-            // A voter knows only its own backup, and the others may have accepted jobs after it halted.
-            return $"{lost} {backup.Describe()} If no other voter has its data, compare the backups of all voters, and restore "
-                + $"the one with the highest index, on one node only. To restore this one, {commands.Restore(backup.Path)}.";
-        }
-
-        return $"{lost} If no other voter has the jobs, first read docs/recovery.md#files-were-deleted.";
+        // A voter knows only its own backup, and the others may have accepted jobs after it halted.
+        return backup is null
+            ? lost
+            : $"{lost} {backup.Describe()} If no other voter has its data, compare the backups of all voters, and restore the "
+                + $"one with the highest index, on one node only. To restore this one, {commands.Restore(backup.Path)}.";
     }
 }
