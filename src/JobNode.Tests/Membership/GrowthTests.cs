@@ -20,11 +20,12 @@ namespace JobNode.Tests.Membership;
 public sealed class GrowthTests
 {
     private const string AddToken = "POST /tokens/operator?scopes=admin";
+    private const string AddSetting = "PUT /config/retention?value=30d";
     private const string AddJob = "PUT /enqueue?iterations=1";
 
     [Theory]
     [InlineData(AddToken, "tokens")]
-    [InlineData("PUT /config/retention?value=30d", "settings")]
+    [InlineData(AddSetting, "settings")]
     [InlineData("POST /jobs/pause?client=ana", "pauses")]
     public async Task Empty_peers_join_a_node_that_has_stored_anything(string request, string held)
     {
@@ -74,20 +75,24 @@ public sealed class GrowthTests
         await cluster.UntilRejoinedAsync(0, voters: [0, 1]);
     }
 
-    [Fact]
-    public async Task A_node_with_a_token_says_so_if_its_peers_have_a_cluster()
+    [Theory]
+    [InlineData(AddToken, AddSetting, "tokens", "this node must leave its data behind")]
+    [InlineData(AddJob, AddSetting, "jobs", "That one has no jobs, but holds settings, which would be lost. To let each")]
+    [InlineData(AddJob, AddJob, "jobs", "To join it, first pull this node's results")]
+    public async Task If_its_peers_have_a_cluster_a_node_says_what_it_holds_and_which_side_should_give_up(
+        string own, string theirs, string held, string remedy)
     {
         await using var cluster = new ClusterUnderTest(2);
-        await RunAloneAsync(cluster, 0, AddToken);
-        await RunAloneAsync(cluster, 1, "PUT /config/retention?value=30d");
+        await RunAloneAsync(cluster, 0, own);
+        await RunAloneAsync(cluster, 1, theirs);
         cluster.Change(1, options => options with { Peers = [] });
         await cluster.StartAsync(1);
         await cluster.UntilHealthyAsync();
 
         await cluster.StartAsync(0);
 
-        await UntilRefusesAsync(cluster, 0, "ran alone and holds tokens");
-        Assert.Contains("this node must leave its data behind", Assert.Single(cluster.Get<NodeConditions>(0).Warnings));
+        await UntilRefusesAsync(cluster, 0, remedy);
+        Assert.Contains($"ran alone and holds {held}", Assert.Single(cluster.Get<NodeConditions>(0).Warnings));
     }
 
     [Fact]

@@ -55,7 +55,8 @@ internal sealed class GreetingHandler(
             LastIndex = lastIndex,
             LastTerm = lastTerm,
             IsHalted = condition.Traits.IsHalted,
-            HasNoJobs = monitor.Report is { HoldsNothing: true },
+            HasNoJobs = monitor.Report is { HasHoldings: true, Holdings: 0 },
+            Holdings = monitor.Report?.Holdings ?? 0,
         };
     }
 }

@@ -98,8 +98,11 @@ internal sealed class SingleNodeJoiner(
             : $"this node must leave its data behind: {startAfresh}";
         if (other is not null)
         {
-            string remedy = other.HasNoJobs
-                ? $"That one has no jobs. To let each of its nodes join this one, {startAfresh}."
+            var theirs = (Holdings)other.Holdings;
+            bool hasMoreToLose = held.HasFlag(Holdings.Jobs) && theirs != Holdings.None && !theirs.HasFlag(Holdings.Jobs);
+            string loss = hasMoreToLose ? $", but holds {OwnHoldings.Describe(theirs)}, which would be lost" : "";
+            string remedy = other.HasNoJobs || hasMoreToLose
+                ? $"That one has no jobs{loss}. To let each of its nodes join this one, {startAfresh}."
                 : $"To join it, {giveUp}.";
             return new(
                 ConditionKind.HoldsOwnJobs,

@@ -41,12 +41,16 @@ internal static class ReportExtensions
             Refusals = { report.Refusals },
             QueueBytes = report.QueueBytes,
             HistoryMs = report.HistoryMs,
-            HoldsNothing = report.HoldsNothing,
             Differences = { report.Differences },
         };
         if (report.HasConfigDigest)
         {
             summary.ConfigDigest = report.ConfigDigest;
+        }
+
+        if (report.HasHoldings)
+        {
+            summary.Holdings = report.Holdings;
         }
 
         summary.Members.Add(report.Members.Where(member => member.IsVoter));
@@ -67,7 +71,7 @@ internal static class ReportExtensions
         report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - unsavedIterations);
         report.QueueBytes = tables.Footprint.Bytes;
         report.HistoryMs = tables.HistoryMs;
-        report.HoldsNothing = tables.Holdings == Holdings.None;
+        report.Holdings = (uint)tables.Holdings;
         report.Refusals.Clear();
         report.Refusals.Add(Refusals.Of(tables, quota));
         report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name));
