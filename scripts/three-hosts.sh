@@ -9,7 +9,7 @@ set -euo pipefail
 line=$(grep -x 'jobnode serve --peers .*' "$root/README.md")
 
 # says NODE TEXT: the status there has that text.
-says() { [[ $(on 4 curl -s -m 5 "http://10.0.0.$1:5000/status") = *"$2"* ]]; }
+says() { [[ $(on "$1" curl -s -m 5 http://127.0.0.1:5000/status) = *"$2"* ]]; }
 
 enqueue() {
     on 4 curl -s -m 30 "http://10.0.0.$1:5000/enqueue?iterations=3" -F "data=@dummy" -X PUT >answer || true
@@ -68,4 +68,11 @@ done
 # Without a leader, that node's own warning no longer reaches the others.
 stop "$second" KILL
 within 30 says "$first" "10.0.0.$leader:5001 now advertises 127.0.0.1" || fail "the loopback port is not named without a leader."
+
+# Two voters on loopback can elect one of them, which then cannot send its entries to the other. No data is lost by that.
+on "$second" jobnode serve >>"$second.log" 2>&1 &
+within 30 says "$second" "cannot reach this node" || fail "the second loopback port is not named."
+for node in "$leader" "$second"; do
+    ! within 4 says "$node" entries_missing || fail "10.0.0.$node takes its loopback port for lost entries."
+done
 echo "three-hosts: all 5 results are correct, and the status names the dead leader 10.0.0.$leader:5000."

@@ -36,6 +36,10 @@ public sealed class VerdictTests
 
         AssertVerdict(status, ClusterHealth.Well, Pair);
         AssertVerdict(status with { AbsentPeers = ["c:5001"] }, ClusterHealth.Well, $"{Pair} c:5001 in --peers is absent.");
+        AssertVerdict(
+            status with { AbsentPeers = ["c:5001"], AbsentPeerProblem = "no such name." },
+            ClusterHealth.Well,
+            $"{Pair} c:5001 in --peers is absent: no such name.");
     }
 
     [Theory]

@@ -142,6 +142,7 @@ public sealed class ConditionTests
         Assert.Equal(["firewall"], conditions.Warnings);
 
         loopback = "loopback";
+        conditions.Set(ConditionKind.Disconnected, "advertise");
         Assert.Equal(["loopback"], conditions.Warnings);
         Assert.NotNull(conditions.NotReadyReason);
 

@@ -32,7 +32,9 @@ public sealed class PeerAuthFailuresTests : IDisposable
 
     [Fact]
     public Task A_node_with_a_certificate_among_nodes_that_have_none() => AssertReasonAsync(
-        With(null), With(_cluster.Make("a")), "it has a certificate, but others have none.");
+        With(null),
+        With(_cluster.Make("a")),
+        "it closes the connection. Behind a tunnel, it may just be down. Otherwise it has a certificate, but others have none.");
 
     [Fact]
     public Task A_certificate_of_another_cluster() => AssertReasonAsync(

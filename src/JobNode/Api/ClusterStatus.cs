@@ -27,6 +27,7 @@ namespace JobNode.Api;
 /// <param name="LastQuarantineAt">When a node was last quarantined, even if it has left since; null if all are released.</param>
 /// <param name="AbsentPeers">While there are fewer than three voters, the addresses in their <c>--peers</c> that belong to no
 /// member; null if there are none.</param>
+/// <param name="AbsentPeerProblem">The error for the first of those whose name does not resolve, or null.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -46,7 +47,8 @@ internal sealed record ClusterStatus(
     string? ClusterId = null,
     IReadOnlyList<SettingDifference>? Differences = null,
     string? LastQuarantineAt = null,
-    IReadOnlyList<string>? AbsentPeers = null)
+    IReadOnlyList<string>? AbsentPeers = null,
+    string? AbsentPeerProblem = null)
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);

@@ -84,8 +84,7 @@ internal sealed class NodeConditions
     private bool IsExplainedByWarning(ConditionKind kind) => kind switch
     {
         ConditionKind.Joining => Has(WarningKind.LoopbackPort),
-        ConditionKind.Disconnected => Has(WarningKind.LoopbackVoter),
-        ConditionKind.NoQuorum => Has(WarningKind.LoopbackPort) || Has(WarningKind.LoopbackVoter),
+        ConditionKind.Disconnected or ConditionKind.NoQuorum => Has(WarningKind.LoopbackPort) || Has(WarningKind.LoopbackVoter),
         _ => false,
     };
 

@@ -79,7 +79,8 @@ internal sealed class PeerAuthFailures(TimeProvider time)
                 $"it has no certificate, but others have. {remedies.UseCertificates}",
             (HttpRequestError.InvalidResponse, _) when scheme == Uri.UriSchemeHttps =>
                 "it rejects the certificate of another node. Its log says why.",
-            (HttpRequestError.InvalidResponse, _) => $"it has a certificate, but others have none. {remedies.UseCertificates}",
+            (HttpRequestError.InvalidResponse, _) => "it closes the connection. Behind a tunnel, it may just be down. Otherwise "
+                + $"it has a certificate, but others have none. {remedies.UseCertificates}",
             _ => null,
         };
 

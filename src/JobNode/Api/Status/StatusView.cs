@@ -87,6 +87,7 @@ internal sealed class StatusView(
         string? stateDigest = me.IsVoter ? checksum.ToString("x32") : null;
         double? etaSeconds = cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft;
         IReadOnlyList<string>? refusals = isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null;
+        string[]? absent = ListAbsentPeers(cluster);
         return new ClusterStatus(
             DescribeSelf(me, isCurrent ? cluster : null, DescribeRejectedNodes(authFailures, nodes)),
             Leader: leaderApi,
@@ -106,7 +107,8 @@ internal sealed class StatusView(
             ClusterId: NullIfEmpty(identity.Id),
             Differences: isCurrent ? ListDifferences(cluster) : null,
             LastQuarantineAt: totals.LastQuarantineMs == 0 ? null : IsoTime.Format(totals.LastQuarantineMs),
-            AbsentPeers: ListAbsentPeers(cluster));
+            AbsentPeers: absent,
+            AbsentPeerProblem: absent?.Select(names.FindProblem).FirstOrDefault(problem => problem is not null));
     }
 
     /// <summary>A voter's last heartbeat may still miss a peer that has just arrived.</summary>

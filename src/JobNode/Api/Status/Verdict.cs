@@ -131,7 +131,7 @@ internal sealed record Verdict(
             return Concern(WithWork("The leader is the limit"), StatusFindings.DescribeSaturation(status), []);
         }
 
-        string pair = voters.Total == 2 ? DescribeTwoVoters([.. status.AbsentPeers ?? []]) : "";
+        string pair = voters.Total == 2 ? DescribeTwoVoters([.. status.AbsentPeers ?? []], status.AbsentPeerProblem) : "";
         if (findings.Length > 0)
         {
             string tolerance = hasLostVoter ? " and can lose another voter" : "";
@@ -153,11 +153,12 @@ internal sealed record Verdict(
     }
 
     /// <summary>Two voters look redundant, but their majority is both.</summary>
-    private static string DescribeTwoVoters(string[] absent)
+    private static string DescribeTwoVoters(string[] absent, string? problem)
     {
         const string Risk = " The loss of either voter stops the cluster.";
         string verb = absent.Length == 1 ? "is" : "are";
-        return absent.Length == 0 ? Risk : $"{Risk} {HumanFormat.List(absent, AbsentPeers.MaxNames)} in --peers {verb} absent.";
+        string state = problem is null ? "absent." : $"absent: {problem}";
+        return absent.Length == 0 ? Risk : $"{Risk} {HumanFormat.List(absent, AbsentPeers.MaxNames)} in --peers {verb} {state}";
     }
 
     private static Verdict Well(HeadlineParts headline, string detail) =>

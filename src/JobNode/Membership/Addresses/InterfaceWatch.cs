@@ -47,9 +47,12 @@ internal sealed class InterfaceWatch(
             return null;
         }
 
-        string problem = learner.LastHost is { } last
-            ? $"This machine lacks its address {last}, and reaches no other node from another one."
-            : "This machine has no network address.";
+        string problem = learner.LastHost switch
+        {
+            null => "This machine has no network address.",
+            var last when OwnAddresses.IsLoopback(last) => "This node last ran on loopback, and has yet to learn its address.",
+            var last => $"This machine lacks its address {last}, and reaches no other node from another one.",
+        };
         return $"{problem} This node continues by itself once the network is up, and it reaches one of "
             + $"{string.Join(", ", learner.Others.Take(MaxOthers))}. If all their addresses have changed, restart this node "
             + "with the new ones in --peers.";

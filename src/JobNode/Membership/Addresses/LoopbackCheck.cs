@@ -98,7 +98,7 @@ internal sealed class LoopbackCheck(
         string api = options.Listen.IsLoopback ? $", and --listen 0.0.0.0:{options.Listen.Port} for remote clients" : "";
         string flags = $"--cluster-listen 0.0.0.0:{options.ClusterListen.Port}{api}";
         string remedy = options is { Insecure: false, ClusterTls: null }
-            ? $"Restart it with its usual flags. On a trusted network, it needs --insecure {flags}."
+            ? $"Restart it with its usual flags, including any --peers. On a trusted network, it needs --insecure {flags}."
             : $"Restart it with {flags}.";
         return $"{HumanFormat.List(remote, AbsentPeers.MaxNames)} cannot reach this node, because it listens for them only on "
             + $"{options.ClusterListen}. {remedy} If a tunnel leads there, this warning ends with the first call through it.";

@@ -1,4 +1,5 @@
 using JobNode.Forwarding;
+using JobNode.Membership.Addresses;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
@@ -17,6 +18,7 @@ internal sealed class QuorumWatch(
     ReplicatedJobs jobs,
     LeaderDiscovery discovery,
     AddressBook addresses,
+    LoopbackCheck loopback,
     DataDirectory directory,
     OwnAddresses self,
     NodeOptions options,
@@ -38,8 +40,8 @@ internal sealed class QuorumWatch(
 
     private static readonly Condition NoVoter = new(
         ConditionKind.NoQuorum,
-        "No voter answers. Start them, and open their cluster ports. If all their addresses have changed, restart this node with "
-        + "the new ones in --peers.");
+        "No voter answers. Start them with their usual flags, and open their cluster ports. If all their addresses have changed, "
+        + "restart this node with the new ones in --peers.");
 
     private volatile Condition? _found;
 
@@ -78,7 +80,8 @@ internal sealed class QuorumWatch(
             }
             else
             {
-                _found = pollsBehind >= PollsBeforeStuck ? EntriesMissing : null;
+                // A node on loopback lacks the entries only because no leader can send them.
+                _found = pollsBehind >= PollsBeforeStuck && loopback.Problem is null ? EntriesMissing : null;
             }
 
             await Task.Delay(PollInterval, time, token);
