@@ -90,7 +90,8 @@ internal sealed class SingleNodeJoiner(
     private Condition? DescribeOtherClusters(GreetReply? other, string[] alone)
     {
         Holdings held = holdings.Current;
-        string has = held == Holdings.None ? "has had jobs" : $"holds {OwnHoldings.Describe(held)}";
+        string former = holdings.HasEverHadJobs ? "has had jobs" : "held data when it started";
+        string has = held == Holdings.None ? former : $"holds {OwnHoldings.Describe(held)}";
         string past = $"This node ran alone and {has}";
         string startAfresh = Remedies.Of(options).StartAfresh;
         string giveUp = held.HasFlag(Holdings.Jobs)
@@ -102,7 +103,8 @@ internal sealed class SingleNodeJoiner(
             bool hasMoreToLose = held.HasFlag(Holdings.Jobs) && theirs != Holdings.None && !theirs.HasFlag(Holdings.Jobs);
             string loss = hasMoreToLose ? $", but holds {OwnHoldings.Describe(theirs)}, which would be lost" : "";
             string remedy = other.HasNoJobs || hasMoreToLose
-                ? $"That one has no jobs{loss}. To let each of its nodes join this one, {startAfresh}."
+                ? $"That one has no jobs{loss}. To let each of its nodes join this one, {startAfresh}. Stop them all "
+                    + "first, or they rejoin each other."
                 : $"To join it, {giveUp}.";
             return new(
                 ConditionKind.HoldsOwnJobs,
