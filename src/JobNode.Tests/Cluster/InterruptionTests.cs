@@ -25,7 +25,11 @@ public sealed class InterruptionTests(ITestOutputHelper output)
             : [new("subject syncs voters.new")];
         var failures = new ConcurrentQueue<string>();
         int injected = 0;
-        await Parallel.ForAsync(0, steps.Length, ManyClusters.Bound, async (i, _) =>
+
+        // Five voters send twice the heartbeats of three. Without enough CPU for those, no leader lasts.
+        ParallelOptions bound = ManyClusters.Bound;
+        bound.MaxDegreeOfParallelism /= MembershipChange.All[change]().Voters.Length > 3 ? 2 : 1;
+        await Parallel.ForAsync(0, steps.Length, bound, async (i, _) =>
         {
             await using var run = new Interruption(MembershipChange.All[change](), steps[i], Enum.Parse<StepFault>(fault));
             if (await Record.ExceptionAsync(run.RunAsync) is { } error)
