@@ -198,6 +198,9 @@ public sealed class UnreadableDataTests
         await ClusterUnderTest.UntilAsync(
             () => Enumerable.Range(0, 2).All(node => cluster.Get<RaftLog>(node).ProbedCommitIndex == committed),
             "they have probed the third");
+        await cluster.SkipUntilAsync(
+            async () => await cluster.StatusAsync(0) is { Node.Condition: "entries_missing", Verdict.Headline: "Stopped" },
+            () => $"an old copy says what it lacks\n{cluster.Describe()}");
         Assert.Equal(-1, cluster.Leader());
         await cluster.Get<RaftNode>(2).LeaveStandbyAsync(default);
 

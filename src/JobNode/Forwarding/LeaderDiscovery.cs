@@ -64,6 +64,10 @@ internal sealed class LeaderDiscovery(
         }
     }
 
+    /// <summary>The address of the leader that raft follows, even while this node's calls to it fail; null if there is none.
+    /// </summary>
+    public string? RaftLeaderAddress => TrustedRaftLeader is { } name ? addresses.Find(name) : null;
+
     /// <summary>See <see cref="GreetRequest.UptimeMs"/>.</summary>
     public long UptimeMs => (long)time.GetElapsedTime(_startedAt).TotalMilliseconds;
 

@@ -1,3 +1,4 @@
+using JobNode.Forwarding;
 using JobNode.Membership.Addresses;
 using JobNode.Membership.Reports;
 using JobNode.Membership.Voters;
@@ -14,6 +15,7 @@ internal sealed class GreetingHandler(
     DuplicateDetector duplicates,
     SingleNodeJoiner singleNode,
     Bootstrap bootstrap,
+    LeaderDiscovery discovery,
     LoopbackCheck loopback,
     QuorumWatch quorum,
     VoterSet voters,
@@ -31,6 +33,12 @@ internal sealed class GreetingHandler(
         string? duplicate = await duplicates.CheckAsync(request);
         bool isAlone = voters.IsSoleVoter;
         string? leader = singleNode.FindLeaderToAnnounce(isAlone);
+        if (!isAlone && monitor.SinceReport > 2 * ClusterMonitor.ReportInterval)
+        {
+            // A voter that hears its leader but cannot call it suspects it all the time. The caller must still learn of it.
+            leader ??= discovery.RaftLeaderAddress;
+        }
+
         Condition condition = conditions.Current;
         (long lastIndex, long lastTerm) = quorum.EndOfLog;
         return new GreetReply

@@ -62,12 +62,13 @@ internal sealed class QuorumWatch(
 
     public async Task WatchAsync(CancellationToken token)
     {
-        int pollsBehind = 0;
+        int stuckPolls = 0;
         while (true)
         {
             GreetReply[]? replies = await ProbeAsync(token);
             bool hasQuorum = replies is not null && 1 + replies.Count(IsWorkingVoter) >= Quorum;
-            pollsBehind = discovery.Current is null && hasQuorum && !log.HasProbedEntries ? pollsBehind + 1 : 0;
+            Condition? obstacle = hasQuorum ? FindElectionObstacle([.. replies!.Where(IsWorkingVoter)]) : null;
+            stuckPolls = obstacle is null ? 0 : stuckPolls + 1;
             if (!voters.IsVoter && addresses.HasVoters && discovery.Current is null)
             {
                 GreetReply?[] greetings = await discovery.GreetOthersAsync(token);
@@ -80,8 +81,7 @@ internal sealed class QuorumWatch(
             }
             else
             {
-                // A node on loopback lacks the entries only because no leader can send them.
-                _found = pollsBehind >= PollsBeforeStuck && loopback.Problem is null ? EntriesMissing : null;
+                _found = stuckPolls >= PollsBeforeStuck ? obstacle : null;
             }
 
             await Task.Delay(PollInterval, time, token);
@@ -117,6 +117,37 @@ internal sealed class QuorumWatch(
     /// <summary>A voter that takes itself for the only one runs on a copy from before the cluster grew.</summary>
     private bool IsWorkingVoter(GreetReply node) =>
         node is { IsHalted: false, IsAlone: false } && voters.Contains(VoterName.Of(node.VoterName, node.Address));
+
+    /// <summary>A voter that cannot be called also lacks entries, so the network is ruled out before the data is blamed.
+    /// </summary>
+    /// <param name="others">The other voters that answer. With this one, they are a quorum.</param>
+    /// <returns>Null if there is a leader, or nothing is known to prevent an election.</returns>
+    private Condition? FindElectionObstacle(GreetReply[] others)
+    {
+        if (discovery.Current is not null || others.Any(voter => voter.Leader.Length > 0))
+        {
+            return null;
+        }
+
+        if (loopback.Problem is { } problem)
+        {
+            return new(ConditionKind.NoQuorum, problem);
+        }
+
+        // A voter with a newer log does not vote for this one, and cannot win without a quorum of its own.
+        (long index, long term) = EndOfLog;
+        GreetReply? ahead = others.FirstOrDefault(voter => (voter.LastTerm, voter.LastIndex).CompareTo((term, index)) > 0
+            && ConditionTable.Find(voter.Condition) == ConditionKind.NoQuorum);
+        if (ahead is not null)
+        {
+            return new(
+                ConditionKind.NoQuorum,
+                $"{ahead.Address} has a newer log, but reaches too few voters to be elected. Check that {self.Cluster} is open "
+                + "to it, and start any voter that is down.");
+        }
+
+        return log.HasProbedEntries ? null : EntriesMissing;
+    }
 
     private Condition DescribeMissingQuorum(GreetReply[] replies)
     {
