@@ -30,6 +30,7 @@ public sealed class ReplacementTests
     {
         await using ClusterUnderTest cluster = Create(4);
         (int leader, int first, int second) = await StartThreeAsync(cluster);
+        long term = cluster.Get<RaftLog>(leader).Term;
         ClosePort(cluster, Spare);
         await cluster.StartAsync(Spare);
 
@@ -38,7 +39,8 @@ public sealed class ReplacementTests
         await UntilFindsAsync(cluster, leader, Spare, " cannot become a voter: it does not answer the leader's calls");
         await ClusterUnderTest.UntilAsync(
             () => cluster.Get<ClusterMonitor>(leader).FailedPromotions.Values.Any(failure => failure.Attempts > 1), "it retries");
-        Assert.Single(cluster.Log.Format(), line => line.Contains($":{cluster.PortOf(Spare)} failed: "));
+        int logged = cluster.Log.Format().Count(line => line.Contains($":{cluster.PortOf(Spare)} failed: "));
+        Assert.InRange(logged, 1, 1 + cluster.Get<RaftLog>(leader).Term - term);
         Assert.Equal(3, cluster.Get<VoterSet>(leader).Count);
         await cluster.StopAsync(second);
         await cluster.StartAsync(first);
