@@ -68,6 +68,31 @@ public sealed class VerdictTests
         Assert.Equal(isTold, $"{verdict}".Contains("Check its disk"));
     }
 
+    [Theory]
+    [InlineData("no such name.", false)]
+    [InlineData("its disk is full.", true)]
+    public void The_reason_why_a_worker_cannot_vote_is_listed_unless_its_warning_has_it(string reason, bool isListed)
+    {
+        const string Problem = "On the leader, no such name.";
+        MemberStatus worker = Node("c", "worker") with { CannotVote = reason, Warnings = [Problem], AddressProblem = Problem };
+        string[] listed = isListed ? [$"c cannot become a voter: {reason}"] : [];
+
+        Verdict verdict = StatusOf(Node("a", "leader"), Node("b"), worker).Verdict;
+
+        Assert.Equal(["The cluster has 2 voters, and should have 3.", .. listed, $"c: {Problem}"], verdict.Findings);
+    }
+
+    [Theory]
+    [InlineData(false, "Only 1 of 3 voters are reachable")]
+    [InlineData(true, "Too few of the voters can elect a leader")]
+    public void Without_a_leader_a_lagging_voter_still_counts_as_reachable(bool isSecondAlive, string problem)
+    {
+        ClusterStatus status = StatusOf(
+            Node("a") with { EntriesBehind = 9 }, Node("b") with { Alive = isSecondAlive }, Node("c") with { Alive = false });
+
+        Assert.StartsWith($"Stopped. {problem}", $"{(status with { Leader = null }).Verdict}");
+    }
+
     [Fact]
     public void A_leader_on_loopback_does_not_blame_the_nodes_that_cannot_call_it()
     {

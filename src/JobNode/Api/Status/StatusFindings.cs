@@ -151,7 +151,9 @@ internal static class StatusFindings
         // During a rolling upgrade, old workers cannot vote. That is no cause for concern until a voter is needed.
         if (voters < wanted || nodes.Any(MayNeedReplacing))
         {
-            foreach (IGrouping<string?, string> names in blocked.GroupBy(node => node.CannotVote, Verdict.NameOf))
+            IEnumerable<MemberStatus> unexplained =
+                blocked.Where(node => node.AddressProblem?.Contains(node.CannotVote!, StringComparison.Ordinal) != true);
+            foreach (IGrouping<string?, string> names in unexplained.GroupBy(node => node.CannotVote, Verdict.NameOf))
             {
                 yield return $"{HumanFormat.List([.. names], maxNames)} cannot become a voter: {names.Key}";
             }

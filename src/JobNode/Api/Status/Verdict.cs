@@ -89,16 +89,15 @@ internal sealed record Verdict(
 
     private static Verdict OfLeaderlessCluster(VoterCounts voters, string[] findings, bool isDown)
     {
-        bool hasQuorum = voters.Healthy >= voters.Quorum;
-        if (hasQuorum && !isDown)
+        if (voters.Healthy >= voters.Quorum && !isDown)
         {
             return Concern(new("Electing a leader"), "This takes a second or two.", findings);
         }
 
         string verb = voters.Quorum == 1 ? "is" : "are";
-        string problem = hasQuorum || voters.Total == 0
+        string problem = voters.Alive >= voters.Quorum || voters.Total == 0
             ? "Too few of the voters can elect a leader."
-            : $"Only {voters.Healthy} of {voters.Total} voters are reachable, and {voters.Quorum} {verb} needed.";
+            : $"Only {voters.Alive} of {voters.Total} voters are reachable, and {voters.Quorum} {verb} needed.";
         return Down("Stopped", $"{problem} Accepted jobs are safe, but no job can be accepted or completed now.", findings);
     }
 

@@ -33,6 +33,7 @@ internal sealed partial class ClusterMonitor(
     LeaderDiscovery discovery,
     AddressBook addresses,
     MoveVerifier moves,
+    NameLookups names,
     PeerAuthFailures authFailures,
     OwnAddresses self,
     NodeLifetime lifetime,
@@ -150,7 +151,7 @@ internal sealed partial class ClusterMonitor(
         configSync.OnReport(report);
 
         Member[] reported = [.. report.Members.Where(member => member.IsVoter)];
-        moves.MarkExplained([.. reported.Where(voter => !voter.IsUnreachable && voter.IsOnLoopback()).Select(VoterName.Of)]);
+        moves.MarkExplained([.. reported.Where(voter => !voter.IsUnreachable && HasAddressWarning(voter)).Select(VoterName.Of)]);
         foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
         {
             moves.Add(VoterName.Of(voter), voter.Address);
@@ -249,6 +250,11 @@ internal sealed partial class ClusterMonitor(
             settings.Reset();
         }
     }
+
+    /// <summary>Whether a voter's warnings already have the reason why this node cannot call it.</summary>
+    private bool HasAddressWarning(Member voter) =>
+        voter.IsOnLoopback() || (voter.AddressProblem.Length > 0 && names.FindProblem(voter.Address) is { } problem
+            && voter.AddressProblem.Contains(problem, StringComparison.Ordinal));
 
     private static RpcException NotLeader() => new(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
 
