@@ -11,6 +11,15 @@ line=$(grep -x 'jobnode serve --peers .*' "$root/README.md")
 # says NODE TEXT: the status there has that text.
 says() { [[ $(on "$1" curl -s -m 5 http://127.0.0.1:5000/status) = *"$2"* ]]; }
 
+# keeps_saying NODE PATTERN: the status there matches that for four seconds.
+keeps_saying() {
+    for _ in {1..20}; do
+        on "$1" curl -s -m 5 http://127.0.0.1:5000/status >status
+        grep -Eq "$2" status || return 1
+        sleep 0.2
+    done
+}
+
 enqueue() {
     on 4 curl -s -m 30 "http://10.0.0.$1:5000/enqueue?iterations=3" -F "data=@dummy" -X PUT >answer || true
     grep -q '"id"' answer || fail "10.0.0.$1 has not accepted a job: $(<answer)"
@@ -59,6 +68,7 @@ within 30 says "$first" "10.0.0.$leader:5000 is unreachable" || fail "the status
 
 on "$leader" jobnode serve >>"$leader.log" 2>&1 &
 within 30 finds_only "$first" --cluster-listen || fail "the loopback port is not named: $(<findings)"
+grep -q "this node on 10.0.0.$leader," findings || fail "the machine of that port is not named: $(<findings)"
 # The symptoms would appear within this time.
 sleep 9
 for node in 1 2 3; do
@@ -68,11 +78,12 @@ done
 # Without a leader, that node's own warning no longer reaches the others.
 stop "$second" KILL
 within 30 says "$first" "10.0.0.$leader:5001 now advertises 127.0.0.1" || fail "the loopback port is not named without a leader."
+within 30 keeps_saying "$leader" '"condition":"no_quorum","reason":"[^"]*--cluster-listen' ||
+    fail "10.0.0.$leader waits for an election that nobody can win: $(<status)"
 
-# Two voters on loopback can elect one of them, which then cannot send its entries to the other. No data is lost by that.
+# A second voter on loopback wins if it has the whole log, but then cannot send that to the first. No data is lost by that.
 on "$second" jobnode serve >>"$second.log" 2>&1 &
 within 30 says "$second" "cannot reach this node" || fail "the second loopback port is not named."
-for node in "$leader" "$second"; do
-    ! within 4 says "$node" entries_missing || fail "10.0.0.$node takes its loopback port for lost entries."
-done
+within 30 keeps_saying "$leader" '"condition":"(disconnected|no_quorum)"' ||
+    fail "10.0.0.$leader takes its loopback port for an election or for lost entries: $(<status)"
 echo "three-hosts: all 5 results are correct, and the status names the dead leader 10.0.0.$leader:5000."

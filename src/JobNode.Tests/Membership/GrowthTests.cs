@@ -78,6 +78,7 @@ public sealed class GrowthTests
     [Theory]
     [InlineData(AddToken, AddSetting, "tokens", "this node must leave its data behind")]
     [InlineData(AddJob, AddSetting, "jobs", "That one has no jobs, but holds settings, which would be lost. To let each")]
+    [InlineData(AddJob, "GET /jobs", "jobs", "restart it with a new --data-dir. Stop them all first")]
     [InlineData(AddJob, AddJob, "jobs", "To join it, first pull this node's results")]
     public async Task If_its_peers_have_a_cluster_a_node_says_what_it_holds_and_which_side_should_give_up(
         string own, string theirs, string held, string remedy)
@@ -93,6 +94,24 @@ public sealed class GrowthTests
 
         await UntilRefusesAsync(cluster, 0, remedy);
         Assert.Contains($"ran alone and holds {held}", Assert.Single(cluster.Get<NodeConditions>(0).Warnings));
+    }
+
+    [Fact]
+    public async Task A_node_whose_only_setting_is_removed_needs_only_a_restart_to_join()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await RunAloneAsync(cluster, 0, AddSetting);
+        cluster.Change(1, options => options with { Peers = [] });
+        await RunAloneAsync(cluster, 1, AddJob);
+        await cluster.StartAsync();
+        await UntilRefusesAsync(cluster, 0, "holds settings");
+
+        SecureCluster.Succeed(await CliRun.OfAsync($"config unset retention --node {cluster.OptionsOf(0).Listen}"));
+
+        await UntilRefusesAsync(cluster, 0, "holds nothing any more. Restart it");
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+        await cluster.UntilRejoinedAsync(0, voters: [0, 1]);
     }
 
     [Fact]
@@ -171,11 +190,15 @@ public sealed class GrowthTests
     {
         var member = new Member { Address = "127.0.0.1:5001", LoopbackProblem = "Cause.", Warnings = { "Cause." } };
 
-        Assert.True(AbsentPeers.AreOnLoopback(["b:5001"], [member]));
-        Assert.False(AbsentPeers.AreOnLoopback(["b:5001", "c:5001"], [member]));
-        Assert.False(AbsentPeers.AreOnLoopback(["b:5001"], [new Member(member) { IsUnreachable = true }]));
-        Assert.False(AbsentPeers.AreOnLoopback(["b:5001"], [new Member(member) { Address = "c:5001" }]));
-        Assert.False(AbsentPeers.AreOnLoopback(["b:5001"], [new Member { Address = member.Address }]));
+        Assert.Empty(Absent(member, "b:5001"));
+        Assert.Equal(["b:5001", "c:5001"], Absent(member, "b:5001", "c:5001"));
+        Assert.Equal(["c:5001"], Absent(new(member) { MachineAddress = "b:5001" }, "b:5001", "c:5001"));
+        Assert.Single(Absent(new(member) { IsUnreachable = true, MachineAddress = "b:5001" }, "b:5001"));
+        Assert.Single(Absent(new(member) { Address = "c:5001" }, "b:5001"));
+        Assert.Single(Absent(new() { Address = member.Address }, "b:5001"));
+
+        static string[] Absent(Member other, params string[] peers) =>
+            AbsentPeers.ExceptOnLoopback(peers, [other], peer => [peer]);
     }
 
     [Fact]

@@ -17,5 +17,6 @@ internal sealed class NetworkDescription(
         member.AuthFailures.Add(authFailures.Current);
         member.AbsentPeers.Add(absent.Current);
         member.LoopbackProblem = loopback.Problem ?? "";
+        member.MachineAddress = member.LoopbackProblem.Length > 0 ? $"{loopback.MachineAddress}" : "";
     }
 }

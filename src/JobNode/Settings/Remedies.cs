@@ -35,7 +35,8 @@ internal sealed record Remedies(
     public static Remedies ForFlags { get; } = new(
         StartEmpty: "start it with the other voters in --peers",
         StartAfresh: "restart it with a new --data-dir",
-        UseCertificates: "Start all nodes with --cluster-ca, --cluster-cert and --cluster-key.",
+        UseCertificates: "Start all nodes with --cluster-ca, --cluster-cert and --cluster-key. If you have no CA of your own, "
+            + "see docs/growing.md#tls-and-tokens.",
         ReplaceCertificate: CreateCertificate,
         UseSameCa: CreateCertificate,
         RenewCertificate: $"Renew it, for example with 'jobnode certs node NAME --replace'; no restart is needed. {Deployments}",

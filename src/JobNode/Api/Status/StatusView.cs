@@ -112,10 +112,11 @@ internal sealed class StatusView(
     }
 
     /// <summary>A voter's last heartbeat may still miss a peer that has just arrived.</summary>
-    private static string[]? ListAbsentPeers(Report cluster)
+    private string[]? ListAbsentPeers(Report cluster)
     {
         IEnumerable<string> missed = cluster.Members.Where(member => member.IsVoter).SelectMany(voter => voter.AbsentPeers);
-        string[] absent = [.. missed.Except(cluster.Members.Select(member => member.Address)).Order()];
+        IEnumerable<string> present = cluster.Members.Select(member => member.Address);
+        string[] absent = [.. missed.Distinct().Where(peer => !names.Expand(peer).Intersect(present).Any()).Order()];
         return absent.Length > 0 ? absent : null;
     }
 

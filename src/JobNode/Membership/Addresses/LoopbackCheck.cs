@@ -1,3 +1,4 @@
+using JobNode.Client.Settings;
 using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
@@ -40,6 +41,9 @@ internal sealed class LoopbackCheck(
 
     /// <summary>See <see cref="Member.LoopbackProblem"/>.</summary>
     public string? Problem => _wasReached ? null : _problem;
+
+    /// <summary>All nodes on loopback have the same address, so this tells them apart. Null without a network.</summary>
+    public HostPort? MachineAddress => LocalAddress.List() is [var host, ..] ? options.ClusterListen with { Host = host } : null;
 
     /// <summary>A leader rarely calls a worker, so its <see cref="ReachabilityCheck"/> decides about that.</summary>
     public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
@@ -100,7 +104,8 @@ internal sealed class LoopbackCheck(
         string remedy = options is { Insecure: false, ClusterTls: null }
             ? $"Restart it with its usual flags, including any --peers. On a trusted network, it needs --insecure {flags}."
             : $"Restart it with {flags}.";
-        return $"{HumanFormat.List(remote, AbsentPeers.MaxNames)} cannot reach this node, because it listens for them only on "
+        string node = MachineAddress is { } machine ? $"this node on {machine.Host}" : "this node";
+        return $"{HumanFormat.List(remote, AbsentPeers.MaxNames)} cannot reach {node}, because it listens for them only on "
             + $"{options.ClusterListen}. {remedy} If a tunnel leads there, this warning ends with the first call through it.";
     }
 }

@@ -36,7 +36,10 @@ internal sealed class AbsentPeers(
     private volatile string? _cause;
 
     /// <summary>Empty unless this node is one of at most two voters.</summary>
-    public string[] Current => IsNeeded ? _absent ?? [.. self.Peers.Except([self.Cluster])] : [];
+    public string[] Current => IsNeeded ? _absent ?? PresumedAbsent : [];
+
+    /// <summary>A sole voter must not pass for well before its first round. One of two would list its partner's alias.</summary>
+    private string[] PresumedAbsent => voters.IsSoleVoter ? [.. self.Peers.Except([self.Cluster])] : [];
 
     private bool IsNeeded => voters.IsVoter && voters.Count < RaftSettings.BootstrapVoters;
 
@@ -45,11 +48,19 @@ internal sealed class AbsentPeers(
         WarningKind.AbsentPeers, () => voters.IsSoleVoter && conditions.NotReadyReason is null ? Describe(Current) : null);
 
     /// <summary>
-    /// A peer that is restarted without its flags joins from a loopback address, which does not tell which peer it is. If there
-    /// are enough such members to be all the absent peers, their own warnings give the cause.
+    /// A peer that is restarted without its flags joins from a loopback address, and its own warning gives the cause. Its
+    /// machine's address may not be the one in <c>--peers</c>, so it also suffices that there are enough such members.
     /// </summary>
-    internal static bool AreOnLoopback(string[] absent, IEnumerable<Member> others) => absent.Length
-        <= others.Count(member => !member.IsUnreachable && member.IsOnLoopback() && OwnAddresses.IsLoopback(member.Address));
+    internal static string[] ExceptOnLoopback(
+        string[] absent, IEnumerable<Member> others, Func<string, IEnumerable<string>> expand)
+    {
+        string[] intended =
+        [
+            .. others.Where(member => !member.IsUnreachable && member.IsOnLoopback() && OwnAddresses.IsLoopback(member.Address))
+                .Select(member => member.MachineAddress),
+        ];
+        return absent.Length <= intended.Length ? [] : [.. absent.Where(peer => !expand(peer).Intersect(intended).Any())];
+    }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         self.Peers.Count > 0 ? loop.RunAsync("look for its peers", Interval, CheckAsync, stoppingToken) : Task.CompletedTask;
@@ -75,7 +86,12 @@ internal sealed class AbsentPeers(
         }
 
         string[] absent = FindAbsent();
-        _absent = absent;
+        if (voters.IsSoleVoter)
+        {
+            // The probes may take a second, for which the warning should not wait.
+            _absent = absent;
+        }
+
         GreetReply?[] replies = await Task.WhenAll(absent.Select(peer => greeter.ProbeAsync(peer, token)));
         foreach ((string peer, GreetReply? reply) in absent.Zip(replies))
         {
@@ -96,7 +112,7 @@ internal sealed class AbsentPeers(
         HashSet<string> ids = [directory.NodeId, .. members.Select(member => member.Id)];
         HashSet<string> addresses = [self.Cluster, .. members.Select(member => member.Address)];
         string[] absent = [.. self.Peers.Except(addresses).Where(peer => !IsAlias(peer))];
-        return AreOnLoopback(absent, members.Where(member => member.Id != directory.NodeId)) ? [] : absent;
+        return ExceptOnLoopback(absent, members.Where(member => member.Id != directory.NodeId), names.Expand);
 
         // A worker behind a firewall does not answer, but its name may resolve to the address that it advertises.
         bool IsAlias(string peer) =>

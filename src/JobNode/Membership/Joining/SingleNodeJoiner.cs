@@ -89,9 +89,15 @@ internal sealed class SingleNodeJoiner(
     /// <param name="alone">The nodes that run alone, and should join this one.</param>
     private Condition? DescribeOtherClusters(GreetReply? other, string[] alone)
     {
+        if (IsUnused && (other is not null || alone.Length > 0))
+        {
+            return new(
+                other is null ? ConditionKind.PeersHoldJobs : ConditionKind.HoldsOwnJobs,
+                "This node ran alone, but holds nothing any more. Restart it, and it joins the nodes in --peers.");
+        }
+
         Holdings held = holdings.Current;
-        string former = holdings.HasEverHadJobs ? "has had jobs" : "held data when it started";
-        string has = held == Holdings.None ? former : $"holds {OwnHoldings.Describe(held)}";
+        string has = held == Holdings.None ? "has had jobs" : $"holds {OwnHoldings.Describe(held)}";
         string past = $"This node ran alone and {has}";
         string startAfresh = Remedies.Of(options).StartAfresh;
         string giveUp = held.HasFlag(Holdings.Jobs)

@@ -25,6 +25,11 @@ internal sealed class VoterSeeder(
             return "it is still reading its data";
         }
 
+        if (voters.IsSoleVoter && !identity.IsForeign(request.ClusterId))
+        {
+            return "its address leads to a sole voter, such as the leader itself";
+        }
+
         try
         {
             log.RequireOpen();
