@@ -16,6 +16,17 @@ public sealed class ClientVerbTests
 {
     private const string Id = "0198c0de-0000-7000-8000-000000000000";
 
+    [Theory]
+    [InlineData("disconnected", 4)]
+    [InlineData("diskLow", 0)]
+    public async Task The_status_of_a_node_that_knows_its_leader_fails_only_if_it_cannot_reach_it(string state, int code)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => null);
+        node.Status = node.Status with { Node = node.Status.Node with { State = state } };
+
+        Assert.Equal(code, (await node.RunAsync("status")).Code);
+    }
+
     [Fact]
     public async Task An_unreachable_node_exits_with_3_and_no_leader_with_4()
     {

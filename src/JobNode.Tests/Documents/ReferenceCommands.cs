@@ -18,7 +18,7 @@ internal static partial class ReferenceCommands
         [ExitCode.Failed] = "The command failed: for example, a request was rejected or a result is wrong.",
         [ExitCode.Usage] = "Usage error: an invalid flag, argument or variable.",
         [ExitCode.Unreachable] = "The node is unreachable or timed out.",
-        [ExitCode.NoLeader] = "The cluster has no leader, or the node responded with 503 for another reason.",
+        [ExitCode.NoLeader] = "The node reaches no leader, or it responded with 503 for another reason.",
         [ExitCode.Interrupted] = "Interrupted by SIGINT, SIGTERM or SIGHUP before the work was done.",
     };
 

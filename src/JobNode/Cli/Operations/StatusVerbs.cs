@@ -149,7 +149,7 @@ internal static class StatusVerbs
             Terminal.Open(parsed.Out).Write(frame.Render(parsed, isVerbose));
         }
 
-        return frame.Status.Leader is null ? ExitCode.NoLeader : 0;
+        return frame.Status is { Leader: null } or { Node.State: "disconnected" } ? ExitCode.NoLeader : 0;
     }
 
     /// <summary>
