@@ -69,17 +69,38 @@ public sealed class VerdictTests
     }
 
     [Theory]
-    [InlineData("no such name.", false)]
-    [InlineData("its disk is full.", true)]
-    public void The_reason_why_a_worker_cannot_vote_is_listed_unless_its_warning_has_it(string reason, bool isListed)
+    [InlineData("Cause.", "c: Cause.")]
+    [InlineData(null, "c cannot become a voter: it is silent.")]
+    public void A_failed_promotion_is_listed_unless_the_leader_cannot_call_that_worker(string? problem, string finding)
     {
-        const string Problem = "On the leader, no such name.";
-        MemberStatus worker = Node("c", "worker") with { CannotVote = reason, Warnings = [Problem], AddressProblem = Problem };
-        string[] listed = isListed ? [$"c cannot become a voter: {reason}"] : [];
+        string[] warnings = problem is null ? [] : [problem];
+        MemberStatus node = Node("c", "worker") with { CannotVote = "it is silent.", Warnings = warnings };
 
-        Verdict verdict = StatusOf(Node("a", "leader"), Node("b"), worker).Verdict;
+        Verdict verdict = StatusOf(Node("a", "leader"), Node("b"), node with { AddressProblem = problem }).Verdict;
 
-        Assert.Equal(["The cluster has 2 voters, and should have 3.", .. listed, $"c: {Problem}"], verdict.Findings);
+        Assert.Equal(["The cluster has 2 voters, and should have 3.", finding], verdict.Findings);
+    }
+
+    [Theory]
+    [InlineData("no_quorum", "Stopped")]
+    [InlineData("no_leader", "Stalled")]
+    public void A_stall_is_the_headline_unless_it_is_known_why_there_is_no_leader(string condition, string headline)
+    {
+        ClusterStatus status = StatusOf(Node("a"), Node("b"), Node("c"));
+        NodeStatus node = status.Node with { State = "noQuorum", Condition = condition, Stalled = true };
+
+        Assert.Equal(headline, (status with { Leader = null, Node = node }).Verdict.Headline);
+    }
+
+    [Fact]
+    public void A_leader_on_loopback_is_the_headline_unless_it_is_the_sole_voter()
+    {
+        const string Headline = "The other nodes cannot reach the leader";
+        MemberStatus leader = Node("a", "leader") with { OnLoopback = true };
+
+        Assert.StartsWith(Headline, StatusOf(leader, Node("b") with { Alive = false }).Verdict.Headline);
+        Assert.DoesNotContain(Headline, StatusOf(leader).Verdict.Headline);
+        Assert.DoesNotContain(Headline, StatusOf(Node("a", "leader"), Node("b") with { OnLoopback = true }).Verdict.Headline);
     }
 
     [Theory]

@@ -36,7 +36,7 @@ public sealed class ReplacementTests
 
         await cluster.StopAsync(first);
 
-        await UntilFindsAsync(cluster, leader, Spare, " cannot become a voter: it does not answer the leader's calls");
+        await UntilFindsAsync(cluster, leader, Spare, ": The leader cannot reach this worker");
         await ClusterUnderTest.UntilAsync(
             () => cluster.Get<ClusterMonitor>(leader).FailedPromotions.Values.Any(failure => failure.Attempts > 1), "it retries");
         int logged = cluster.Log.Format().Count(line => line.Contains($":{cluster.PortOf(Spare)} failed: "));

@@ -49,11 +49,14 @@ internal static class StatusFindings
         $"It keeps only {HumanFormat.Percent(status.FedShare)} of the lanes busy, so more workers would not help. Use a faster "
         + "leader, longer jobs or a second cluster: see docs/sizing.md#large-clusters.";
 
+    public static bool IsLeaderOnLoopback(IEnumerable<MemberStatus> nodes) =>
+        nodes.Any(node => node is { IsLeader: true, Alive: true, OnLoopback: true });
+
     /// <summary>Nodes that are unreachable for the same reason share a finding.</summary>
     private static IEnumerable<string> DescribeUnreachable(IReadOnlyList<MemberStatus> nodes, int maxNames)
     {
         // No heartbeat reaches a leader on loopback, so silence says nothing about the others.
-        bool isLeaderOnLoopback = nodes.Any(node => node is { IsLeader: true, Alive: true, OnLoopback: true });
+        bool isLeaderOnLoopback = IsLeaderOnLoopback(nodes);
         bool IsExplained(MemberStatus node) => node.Refusal is null && (node.Draining || isLeaderOnLoopback);
 
         IEnumerable<MemberStatus> unreachable = nodes.Where(node => !node.Alive && !IsExplained(node));
@@ -151,8 +154,7 @@ internal static class StatusFindings
         // During a rolling upgrade, old workers cannot vote. That is no cause for concern until a voter is needed.
         if (voters < wanted || nodes.Any(MayNeedReplacing))
         {
-            IEnumerable<MemberStatus> unexplained =
-                blocked.Where(node => node.AddressProblem?.Contains(node.CannotVote!, StringComparison.Ordinal) != true);
+            IEnumerable<MemberStatus> unexplained = blocked.Where(node => node.AddressProblem is null);
             foreach (IGrouping<string?, string> names in unexplained.GroupBy(node => node.CannotVote, Verdict.NameOf))
             {
                 yield return $"{HumanFormat.List([.. names], maxNames)} cannot become a voter: {names.Key}";

@@ -43,7 +43,8 @@ internal sealed record Verdict(
         var voters = VoterCounts.Of(status);
 
         // Without a quorum, a stall is only a symptom.
-        bool shouldCommit = status.Leader is not null || voters.Alive >= voters.Quorum;
+        bool hasQuorum = voters.Alive >= voters.Quorum && ConditionTable.Find(status.Node.Condition) != ConditionKind.NoQuorum;
+        bool shouldCommit = status.Leader is not null || hasQuorum;
         if (status.Node.Stalled && shouldCommit)
         {
             return Down(
@@ -116,6 +117,12 @@ internal sealed record Verdict(
         if (status.Refusals is { Count: > 0 } refusals)
         {
             return Concern(WithWork($"Some work is refused{risk}"), refusals[0], [.. refusals.Skip(1), .. findings], isUrgent);
+        }
+
+        if (voters.Total > 1 && StatusFindings.IsLeaderOnLoopback(status.Nodes))
+        {
+            const string Effect = "Only the leader accepts jobs and delivers results.";
+            return Concern(WithWork("The other nodes cannot reach the leader"), Effect, findings, isUrgent);
         }
 
         if (isUrgent)

@@ -75,7 +75,7 @@ internal sealed class ReachabilityCheck(
             return null;
         }
 
-        return $"The leader cannot reach this worker at {node.Address}, so it could not replace a voter. Open that address to "
+        return $"The leader cannot reach this worker at {node.Address}, so it cannot become a voter. Open that address to "
             + $"the other nodes, correct --advertise, or start it with --compute-only. {Remedies.KeepPortsOpen}";
     }
 
