@@ -66,6 +66,13 @@ enqueue "$first"
 within 30 pull "$second" 5 || fail "a result is missing after the crash: $(<results)"
 within 30 says "$first" "10.0.0.$leader:5000 is unreachable" || fail "the status does not name the dead node."
 
+# The warning must name the address that the peers know, and not that of the default route.
+on "$leader" ip -batch - <<EOF
+link add uplink up type veth peer name router
+link set router up
+address add 192.0.2.2/24 dev uplink
+route replace default via 192.0.2.1
+EOF
 on "$leader" jobnode serve >>"$leader.log" 2>&1 &
 within 30 finds_only "$first" --cluster-listen || fail "the loopback port is not named: $(<findings)"
 grep -q "this node on 10.0.0.$leader," findings || fail "the machine of that port is not named: $(<findings)"

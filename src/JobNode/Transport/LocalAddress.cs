@@ -46,6 +46,27 @@ internal static class LocalAddress
         return Array.Find(List(), host => IPAddress.Parse(host).GetAddressBytes().AsSpan().StartsWith(subnet)) ?? $"{source}";
     }
 
+    /// <summary>Returns the host from which this machine would call an address; null for a name, or without a route.</summary>
+    public static string? FindSourceFor(string address)
+    {
+        if (!IPEndPoint.TryParse(address, out IPEndPoint? remote))
+        {
+            return null;
+        }
+
+        try
+        {
+            // Connecting a UDP socket looks up the route, and sends nothing.
+            using var socket = new Socket(remote.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
+            socket.Connect(remote);
+            return OfSource(((IPEndPoint)socket.LocalEndPoint!).Address);
+        }
+        catch (SocketException)
+        {
+            return null;
+        }
+    }
+
     private static string[] Rank()
     {
         IPAddress[] temporary = TemporaryAddresses.List();

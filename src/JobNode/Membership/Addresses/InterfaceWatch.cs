@@ -1,5 +1,6 @@
 using JobNode.Forwarding;
 using JobNode.Runtime;
+using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -12,6 +13,7 @@ namespace JobNode.Membership.Addresses;
 internal sealed class InterfaceWatch(
     AddressLearner learner,
     LeaderDiscovery discovery,
+    PeerAuthFailures authFailures,
     OwnAddresses self,
     NodeOptions options,
     BackgroundWriter writer,
@@ -45,6 +47,12 @@ internal sealed class InterfaceWatch(
         if (self.IsUsable || discovery.Current is not null)
         {
             return null;
+        }
+
+        Dictionary<string, string> rejected = authFailures.Current;
+        if (learner.Others.FirstOrDefault(rejected.ContainsKey) is { } peer)
+        {
+            return $"This node learns its address from another node, but cannot connect to {peer}: {rejected[peer]}";
         }
 
         string problem = learner.LastHost switch

@@ -23,6 +23,7 @@ internal sealed class LoopbackCheck(
     AbsentPeers absent,
     AddressBook addresses,
     Greeter greeter,
+    NameLookups names,
     OwnAddresses self,
     NodeOptions options,
     ObserverLoop loop) : BackgroundService, IFaultSource
@@ -37,13 +38,14 @@ internal sealed class LoopbackCheck(
 
     private volatile bool _wasReached;
     private volatile string? _problem;
+    private volatile string? _host;
     private int _rounds;
 
     /// <summary>See <see cref="Member.LoopbackProblem"/>.</summary>
     public string? Problem => _wasReached ? null : _problem;
 
-    /// <summary>All nodes on loopback have the same address, so this tells them apart. Null without a network.</summary>
-    public HostPort? MachineAddress => LocalAddress.List() is [var host, ..] ? options.ClusterListen with { Host = host } : null;
+    /// <summary>All nodes on loopback have the same address, so this tells them apart. Null without a route.</summary>
+    public HostPort? MachineAddress => _host is { } host ? options.ClusterListen with { Host = host } : null;
 
     /// <summary>A leader rarely calls a worker, so its <see cref="ReachabilityCheck"/> decides about that.</summary>
     public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
@@ -74,6 +76,7 @@ internal sealed class LoopbackCheck(
             _wasReached = true;
         }
 
+        _host = remote.SelectMany(names.Expand).Select(LocalAddress.FindSourceFor).FirstOrDefault(LocalAddress.List().Contains);
         _problem = remote.Length > 0 && ++_rounds >= RoundsBeforeWarning ? Describe(remote) : null;
     }
 
@@ -104,7 +107,7 @@ internal sealed class LoopbackCheck(
         string remedy = options is { Insecure: false, ClusterTls: null }
             ? $"Restart it with its usual flags, including any --peers. On a trusted network, it needs --insecure {flags}."
             : $"Restart it with {flags}.";
-        string node = MachineAddress is { } machine ? $"this node on {machine.Host}" : "this node";
+        string node = _host is null ? "this node" : $"this node on {_host}";
         return $"{HumanFormat.List(remote, AbsentPeers.MaxNames)} cannot reach {node}, because it listens for them only on "
             + $"{options.ClusterListen}. {remedy} If a tunnel leads there, this warning ends with the first call through it.";
     }
