@@ -169,6 +169,22 @@ public sealed class GrowthTests
     }
 
     [Fact]
+    public async Task Two_voters_tell_an_absent_peer_that_runs_from_one_that_is_down()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await RunAloneAsync(cluster, 0, AddJob);
+        await RunAloneAsync(cluster, 2, AddJob);
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        await cluster.UntilVotersAsync(0, 1);
+
+        await cluster.StartAsync(2);
+        await UntilSaysAsync(cluster, 1, $"is absent: {cluster.OptionsOf(2).ClusterListen} is running");
+
+        await cluster.StopAsync(2);
+        await UntilSaysAsync(cluster, 1, "in --peers is absent.");
+    }
+
+    [Fact]
     public async Task Neither_its_own_alias_nor_that_of_a_connected_worker_is_missing()
     {
         await using var cluster = new ClusterUnderTest(2, adapt: (options, node) => options with

@@ -27,7 +27,7 @@ namespace JobNode.Api;
 /// <param name="LastQuarantineAt">When a node was last quarantined, even if it has left since; null if all are released.</param>
 /// <param name="AbsentPeers">While there are fewer than three voters, the addresses in their <c>--peers</c> that belong to no
 /// member; null if there are none.</param>
-/// <param name="AbsentPeerProblem">The error for the first of those whose name does not resolve, or null.</param>
+/// <param name="AbsentPeerProblem">Why one of those is absent, such as a name that does not resolve; null if unknown.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,

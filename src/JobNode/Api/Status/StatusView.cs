@@ -5,6 +5,7 @@ using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Jobs;
+using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
 using JobNode.Membership.Voters;
 using JobNode.Protocol;
@@ -27,6 +28,7 @@ internal sealed class StatusView(
     NodeDescription description,
     AddressBook addresses,
     NameLookups names,
+    AbsentPeers absentPeers,
     ClusterIdentity identity,
     NodeConditions conditions,
     ClusterMonitor monitor,
@@ -108,7 +110,7 @@ internal sealed class StatusView(
             Differences: isCurrent ? ListDifferences(cluster) : null,
             LastQuarantineAt: totals.LastQuarantineMs == 0 ? null : IsoTime.Format(totals.LastQuarantineMs),
             AbsentPeers: absent,
-            AbsentPeerProblem: absent?.Select(names.FindProblem).FirstOrDefault(problem => problem is not null));
+            AbsentPeerProblem: absentPeers.FindProblem(absent ?? []));
     }
 
     /// <summary>A voter's last heartbeat may still miss a peer that has just arrived.</summary>

@@ -33,6 +33,9 @@ internal sealed class AbsentPeers(
     /// <summary>Null until the first round with so few voters.</summary>
     private volatile string[]? _absent;
 
+    /// <summary>The first absent peer that answers, or null.</summary>
+    private volatile string? _running;
+
     private volatile string? _cause;
 
     /// <summary>Empty unless this node is one of at most two voters.</summary>
@@ -46,6 +49,11 @@ internal sealed class AbsentPeers(
     /// <summary>A node that is not ready has a better explanation, such as a peer with a cluster of its own.</summary>
     public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
         WarningKind.AbsentPeers, () => voters.IsSoleVoter && conditions.NotReadyReason is null ? Describe(Current) : null);
+
+    /// <summary>Says why one of these peers is absent, as a clause with the remedy; null if they may just be down.</summary>
+    public string? FindProblem(string[] absent) => _running is { } running && absent.Contains(running)
+        ? DescribeRunning(running)
+        : absent.Select(names.FindProblem).FirstOrDefault(problem => problem is not null);
 
     /// <summary>
     /// A peer that is restarted without its flags joins from a loopback address, and its own warning gives the cause. Its
@@ -64,6 +72,9 @@ internal sealed class AbsentPeers(
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         self.Peers.Count > 0 ? loop.RunAsync("look for its peers", Interval, CheckAsync, stoppingToken) : Task.CompletedTask;
+
+    private static string DescribeRunning(string peer) =>
+        $"{peer} is running, and 'jobnode status' there says what it is waiting for.";
 
     private string? Describe(string[] absent)
     {
@@ -100,8 +111,9 @@ internal sealed class AbsentPeers(
 
         absent = FindAbsent();
         _absent = absent;
-        _cause = absent.FirstOrDefault(peer => _answered.GetValueOrDefault(peer) is not null) is { } running
-            ? $"A node runs at {running}, and 'jobnode status' there says what it is waiting for."
+        _running = absent.FirstOrDefault(peer => _answered.GetValueOrDefault(peer) is not null);
+        _cause = _running is { } running
+            ? DescribeRunning(running)
             : await diagnosis.FindCauseAsync([.. absent.Take(MaxNames)], token);
     }
 
