@@ -76,7 +76,8 @@ internal sealed class LoopbackCheck(
             _wasReached = true;
         }
 
-        _host = remote.SelectMany(names.Expand).Select(LocalAddress.FindSourceFor).FirstOrDefault(LocalAddress.List().Contains);
+        _host = remote.SelectMany(names.Expand).Select(LocalAddress.FindSourceFor)
+            .FirstOrDefault(host => LocalAddress.List().Contains(host));
         _problem = remote.Length > 0 && ++_rounds >= RoundsBeforeWarning ? Describe(remote) : null;
     }
 
