@@ -18,6 +18,9 @@ namespace JobNode.Security.Enrollment;
 /// <param name="Root">The folder.</param>
 internal sealed record NodeCredentials(string Root)
 {
+    /// <summary>A new leader and its first requests all read the founding file, and any of them may delete it.</summary>
+    private static readonly Lock FoundingLock = new();
+
     /// <summary>The certificate and its key share a file, so that a renewal replaces both at once.</summary>
     public TlsFiles Tls => new(PathOf(SavedLogin.CaFile), PathOf(SavedLogin.CertificateFile), PathOf(SavedLogin.CertificateFile));
 
@@ -78,8 +81,11 @@ internal sealed record NodeCredentials(string Root)
     public string ReadSigningKey() => TextFile.Read(SigningKeyFile, FileLimit.Certificates);
 
     /// <summary>The invitations that <c>jobnode init</c> has printed; none once the cluster has them.</summary>
-    public ClusterConfig ReadFounding() =>
-        IsFounding ? ClusterConfig.Parser.ParseFrom(TextFile.ReadBytes(FoundingFile, FileLimit.Tokens)) : new ClusterConfig();
+    public ClusterConfig ReadFounding()
+    {
+        using Lock.Scope scope = FoundingLock.EnterScope();
+        return IsFounding ? ClusterConfig.Parser.ParseFrom(TextFile.ReadBytes(FoundingFile, FileLimit.Tokens)) : new();
+    }
 
     /// <summary>Returns the CA with its signing key.</summary>
     /// <exception cref="IOException">The key is missing or unusable, or the CA is not valid now.</exception>
@@ -122,7 +128,11 @@ internal sealed record NodeCredentials(string Root)
     /// <summary>From now on, this node founds no cluster, even if it loses its log.</summary>
     public void EndFounding()
     {
-        File.Delete(FoundingFile);
+        lock (FoundingLock)
+        {
+            File.Delete(FoundingFile);
+        }
+
         DurableFile.SyncDirectory(Root);
     }
 
