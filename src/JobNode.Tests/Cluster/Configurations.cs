@@ -26,6 +26,15 @@ internal static class Configurations
         }
     }
 
+    /// <summary>Starts the first three nodes, and waits until all is well.</summary>
+    public static async Task<(int Leader, int One, int Other)> StartThreeAsync(this ClusterUnderTest cluster)
+    {
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));
+        await cluster.UntilHealthyAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        return (leader, (leader + 1) % 3, (leader + 2) % 3);
+    }
+
     /// <summary>Enqueues jobs until every running voter has compacted all entries so far.</summary>
     /// <returns>Their IDs.</returns>
     public static async Task<List<string>> CompactAsync(this ClusterUnderTest cluster)

@@ -12,10 +12,7 @@ public sealed class CutOffVoterTests
     public async Task A_voter_that_is_cut_off_from_the_leader_blames_neither_old_copies_nor_an_election(bool canWitnessCall)
     {
         await using var cluster = new ClusterUnderTest(3);
-        await cluster.StartAsync();
-        await cluster.UntilHealthyAsync();
-        int leader = await cluster.WaitForLeaderAsync();
-        (int witness, int cutOff) = ((leader + 1) % 3, (leader + 2) % 3);
+        (int leader, int witness, int cutOff) = await cluster.StartThreeAsync();
 
         cluster.Network.Cut(cluster.PortOf(leader), cluster.PortOf(cutOff));
         await cluster.EnqueueAsync(leader);
@@ -44,10 +41,7 @@ public sealed class CutOffVoterTests
     public async Task A_voter_that_is_needed_for_an_election_but_cannot_be_called_names_its_port()
     {
         await using var cluster = new ClusterUnderTest(3);
-        await cluster.StartAsync();
-        await cluster.UntilHealthyAsync();
-        int leader = await cluster.WaitForLeaderAsync();
-        (int dead, int closed) = ((leader + 1) % 3, (leader + 2) % 3);
+        (int leader, int dead, int closed) = await cluster.StartThreeAsync();
         cluster.Network.CutOneWay(cluster.PortOf(leader), cluster.PortOf(closed));
         await cluster.EnqueueAsync(leader);
 

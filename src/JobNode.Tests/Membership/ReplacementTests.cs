@@ -29,7 +29,7 @@ public sealed class ReplacementTests
     public async Task A_dead_voter_stays_while_its_only_successor_cannot_be_called()
     {
         await using ClusterUnderTest cluster = Create(4);
-        (int leader, int first, int second) = await StartThreeAsync(cluster);
+        (int leader, int first, int second) = await cluster.StartThreeAsync();
         long term = cluster.Get<RaftLog>(leader).Term;
         ClosePort(cluster, Spare);
         await cluster.StartAsync(Spare);
@@ -38,7 +38,9 @@ public sealed class ReplacementTests
 
         await UntilFindsAsync(cluster, leader, Spare, ": The leader cannot reach this worker");
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterMonitor>(leader).FailedPromotions.Values.Any(failure => failure.Attempts > 1), "it retries");
+            () => cluster.Get<ClusterMonitor>(leader).FailedPromotions.Values.Any(
+                failure => failure.Attempts > 1 && failure.Reason.Contains("does not answer the leader's calls")),
+            "it retries");
         int logged = cluster.Log.Format().Count(line => line.Contains($":{cluster.PortOf(Spare)} failed: "));
         Assert.InRange(logged, 1, 1 + cluster.Get<RaftLog>(leader).Term - term);
         Assert.Equal(3, cluster.Get<VoterSet>(leader).Count);
@@ -51,7 +53,7 @@ public sealed class ReplacementTests
     public async Task A_spare_that_is_prepared_but_never_catches_up_yields_to_another()
     {
         await using ClusterUnderTest cluster = Create(5);
-        (int leader, int dead, int other) = await StartThreeAsync(cluster);
+        (int leader, int dead, int other) = await cluster.StartThreeAsync();
         cluster.Network.Hold = request =>
             request.RequestUri!.Port == cluster.PortOf(Spare) && request.Headers.Contains(RaftHeaders.Type)
                 ? Task.FromException(new HttpRequestException("lost"))
@@ -75,7 +77,7 @@ public sealed class ReplacementTests
     {
         Needs.Unix();
         await using ClusterUnderTest cluster = Create(4);
-        (int leader, int broken, int other) = await StartThreeAsync(cluster);
+        (int leader, int broken, int other) = await cluster.StartThreeAsync();
         cluster.Incidents.Allow(Incidents.Removed, broken);
         cluster.Incidents.Allow("No space left on device", broken);
         Inflict(cluster, broken, defect);
@@ -107,7 +109,7 @@ public sealed class ReplacementTests
     public async Task A_voter_is_not_replaced_while_a_message_to_it_is_in_flight()
     {
         await using ClusterUnderTest cluster = Create(4);
-        (int leader, int slow, _) = await StartThreeAsync(cluster);
+        (int leader, int slow, _) = await cluster.StartThreeAsync();
         await cluster.StartAsync(Spare);
 
         // The calm cluster never times out a message, as if this one were a snapshot that makes progress.
@@ -125,7 +127,7 @@ public sealed class ReplacementTests
     public async Task A_leader_that_the_voters_cannot_call_hands_over()
     {
         await using ClusterUnderTest cluster = Create(3);
-        (int closed, int other, _) = await StartThreeAsync(cluster);
+        (int closed, int other, _) = await cluster.StartThreeAsync();
 
         cluster.UseRealTimeouts();
         ClosePort(cluster, closed);
@@ -145,7 +147,7 @@ public sealed class ReplacementTests
             cluster.Change(node, options => options with { MaxMemoryBytes = mebibytes << 20 });
         }
 
-        (int leader, int lost, int other) = await StartThreeAsync(cluster);
+        (int leader, int lost, int other) = await cluster.StartThreeAsync();
 
         await Task.WhenAll(cluster.StartAsync(Spare), cluster.StartAsync(4));
 
@@ -160,14 +162,6 @@ public sealed class ReplacementTests
 
     private static ClusterUnderTest Create(int nodes) =>
         new(nodes, adapt: (options, _) => options with { ReplaceAfter = ReplaceAfter });
-
-    private static async Task<(int Leader, int One, int Other)> StartThreeAsync(ClusterUnderTest cluster)
-    {
-        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));
-        await cluster.UntilHealthyAsync();
-        int leader = await cluster.WaitForLeaderAsync();
-        return (leader, (leader + 1) % 3, (leader + 2) % 3);
-    }
 
     private static void ClosePort(ClusterUnderTest cluster, int node)
     {
