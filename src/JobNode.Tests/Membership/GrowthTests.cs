@@ -78,7 +78,7 @@ public sealed class GrowthTests
     [Theory]
     [InlineData(AddToken, AddSetting, "tokens", "this node must leave its data behind")]
     [InlineData(AddJob, AddSetting, "jobs", "That one has no jobs, but holds settings, which would be lost. To let each")]
-    [InlineData(AddJob, "GET /jobs", "jobs", "restart it with a new --data-dir. Stop them all first")]
+    [InlineData(AddJob, "GET /jobs", "jobs", "directory away, and start it with the same --peers. Stop them all first")]
     [InlineData(AddJob, AddJob, "jobs", "To join it, first pull this node's results")]
     public async Task If_its_peers_have_a_cluster_a_node_says_what_it_holds_and_which_side_should_give_up(
         string own, string theirs, string held, string remedy)
@@ -199,6 +199,20 @@ public sealed class GrowthTests
         await cluster.StartAsync(1);
 
         await cluster.UntilHealthyAsync();
+    }
+
+    [Fact]
+    public async Task Two_voters_that_list_each_other_by_aliases_miss_nobody()
+    {
+        await using var cluster = new ClusterUnderTest(
+            2, adapt: (options, _) => options with { Peers = [.. options.Peers.Select(at => at with { Host = "localhost" })] });
+        await RunAloneAsync(cluster, 0, AddJob);
+
+        await cluster.StartAsync();
+
+        await cluster.UntilVotersAsync(0, 1);
+        await cluster.UntilHealthyAsync();
+        Assert.Equal("2 nodes. The loss of either voter stops the cluster.", (await cluster.StatusAsync(0)).Verdict.Detail);
     }
 
     [Fact]

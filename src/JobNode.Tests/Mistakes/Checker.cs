@@ -155,7 +155,7 @@ internal sealed class Checker(Site site)
     private string? FindForeignRemedy(NodeView view)
     {
         string[] foreign = site.IsFromInit
-            ? ["--cluster-ca", "jobnode certs", "new --data-dir", "other voters in --peers", "same --peers"]
+            ? ["--cluster-ca", "jobnode certs", "other voters in --peers", "same --peers"]
             : ["jobnode init", "jobnode join", "invitation"];
         return Array.Find(foreign, view.Advice.Contains) is { } remedy ? $"advises '{remedy}' in this kind of cluster" : null;
     }

@@ -34,7 +34,7 @@ internal sealed record Remedies(
 
     public static Remedies ForFlags { get; } = new(
         StartEmpty: "start it with the other voters in --peers",
-        StartAfresh: "restart it with a new --data-dir",
+        StartAfresh: "stop it, move the contents of its data directory away, and start it with the same --peers",
         UseCertificates: "Start all nodes with --cluster-ca, --cluster-cert and --cluster-key. If you have no CA of your own, "
             + "see docs/growing.md#tls-and-tokens.",
         ReplaceCertificate: CreateCertificate,

@@ -20,6 +20,7 @@ internal sealed class AbsentPeers(
     PeerDiagnosis diagnosis,
     OwnAddresses self,
     DataDirectory directory,
+    IHostApplicationLifetime host,
     ObserverLoop loop) : BackgroundService, IFaultSource
 {
     /// <summary>A message names this many peers, and counts the rest.</summary>
@@ -70,8 +71,17 @@ internal sealed class AbsentPeers(
         return absent.Length <= intended.Length ? [] : [.. absent.Where(peer => !expand(peer).Intersect(intended).Any())];
     }
 
-    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        self.Peers.Count > 0 ? loop.RunAsync("look for its peers", Interval, CheckAsync, stoppingToken) : Task.CompletedTask;
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        if (self.Peers.Count > 0)
+        {
+            // This node's own aliases answer only once it listens.
+            var listening = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            host.ApplicationStarted.Register(listening.SetResult);
+            await listening.Task.WaitAsync(stoppingToken);
+            await loop.RunAsync("look for its peers", Interval, CheckAsync, stoppingToken);
+        }
+    }
 
     private static string DescribeRunning(string peer) =>
         $"{peer} is running, and 'jobnode status' there says what it is waiting for.";
@@ -103,10 +113,15 @@ internal sealed class AbsentPeers(
             _absent = absent;
         }
 
-        GreetReply?[] replies = await Task.WhenAll(absent.Select(peer => greeter.ProbeAsync(peer, token)));
-        foreach ((string peer, GreetReply? reply) in absent.Zip(replies))
+        await foreach (var probe in Task.WhenEach(absent.Select(async peer => (peer, await greeter.ProbeAsync(peer, token)))))
         {
+            (string peer, GreetReply? reply) = await probe;
             _answered[peer] = reply?.Node;
+            if (reply?.Node == directory.NodeId)
+            {
+                // Nor should it list this node until a silent peer has timed out.
+                _absent = _absent?.Except([peer]).ToArray();
+            }
         }
 
         absent = FindAbsent();
