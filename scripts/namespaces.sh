@@ -44,6 +44,24 @@ stop() {
     within 60 have_ended "${pids[@]}" || fail "10.0.0.$1 has not stopped."
 }
 
+# says NODE TEXT: the status there has that text.
+says() { on "$1" curl -s -m 5 http://127.0.0.1:5000/status >status && grep -qF -- "$2" status; }
+
+# keeps_saying NODE PATTERN: the status there matches that for four seconds.
+keeps_saying() {
+    for _ in {1..20}; do
+        on "$1" curl -s -m 5 http://127.0.0.1:5000/status >status
+        grep -Eq "$2" status || return 1
+        sleep 0.2
+    done
+}
+
+# finds_only NODE TEXT: the status there has one finding, which has that text.
+finds_only() {
+    on "$1" curl -s -m 5 http://127.0.0.1:5000/status | grep -o '"findings":.*' >findings
+    grep -q "^\"findings\":\[\"[^\"]*$2[^\"]*\"\]" findings
+}
+
 # result_of FILE: prints the result of three iterations.
 result_of() {
     local digest

@@ -8,18 +8,6 @@ set -euo pipefail
 . "$(dirname "$0")/namespaces.sh"
 line=$(grep -x 'jobnode serve --peers .*' "$root/README.md")
 
-# says NODE TEXT: the status there has that text.
-says() { [[ $(on "$1" curl -s -m 5 http://127.0.0.1:5000/status) = *"$2"* ]]; }
-
-# keeps_saying NODE PATTERN: the status there matches that for four seconds.
-keeps_saying() {
-    for _ in {1..20}; do
-        on "$1" curl -s -m 5 http://127.0.0.1:5000/status >status
-        grep -Eq "$2" status || return 1
-        sleep 0.2
-    done
-}
-
 enqueue() {
     on 4 curl -s -m 30 "http://10.0.0.$1:5000/enqueue?iterations=3" -F "data=@dummy" -X PUT >answer || true
     grep -q '"id"' answer || fail "10.0.0.$1 has not accepted a job: $(<answer)"
@@ -29,12 +17,6 @@ enqueue() {
 pull() {
     on 4 curl -s -m 30 -X POST "http://10.0.0.$1:5000/pullCompleted?top=10" >>results
     [ "$(grep -o "\"result\":\"$right\"" results | wc -l)" -eq "$2" ]
-}
-
-# finds_only NODE TEXT: the status there has one finding, which has that text.
-finds_only() {
-    on "$1" curl -s -m 5 http://127.0.0.1:5000/status | grep -o '"findings":.*' >findings
-    grep -q "^\"findings\":\[\"[^\"]*$2[^\"]*\"\]" findings
 }
 
 head -c 100000 /dev/urandom >4/dummy

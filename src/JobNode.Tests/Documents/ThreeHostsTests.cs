@@ -17,6 +17,15 @@ public sealed class ThreeHostsTests
     }
 
     [Fact]
+    public async Task A_pair_that_is_restarted_without_its_flags_is_told_which_are_missing()
+    {
+        Needs.Namespaces("--net", "--mount", "--pid", "--mount-proc", "--fork");
+        Needs.Binary();
+
+        Assert.Contains("has named each mistake", await Shell.RunAsync("bash scripts/two-hosts.sh"));
+    }
+
+    [Fact]
     public async Task One_node_grows_to_three_with_TLS_as_the_manual_says_and_keeps_every_result()
     {
         Needs.Namespaces("--net", "--mount", "--pid", "--mount-proc", "--fork");

@@ -28,6 +28,7 @@ namespace JobNode.Api;
 /// <param name="AbsentPeers">While there are fewer than three voters, the addresses in their <c>--peers</c> that belong to no
 /// member; null if there are none.</param>
 /// <param name="AbsentPeerProblem">Why one of those is absent, such as a name that does not resolve; null if unknown.</param>
+/// <param name="StoppedPartner">The cluster address of the other of two voters, while it is shut down; otherwise null.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -48,7 +49,8 @@ internal sealed record ClusterStatus(
     IReadOnlyList<SettingDifference>? Differences = null,
     string? LastQuarantineAt = null,
     IReadOnlyList<string>? AbsentPeers = null,
-    string? AbsentPeerProblem = null)
+    string? AbsentPeerProblem = null,
+    string? StoppedPartner = null)
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);

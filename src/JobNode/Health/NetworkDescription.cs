@@ -1,5 +1,6 @@
 using JobNode.Membership.Addresses;
 using JobNode.Membership.Joining;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Transport;
@@ -8,7 +9,7 @@ namespace JobNode.Health;
 
 /// <summary>Describes this node's addresses, and what keeps it and its peers apart.</summary>
 internal sealed class NetworkDescription(
-    OwnAddresses self, PeerAuthFailures authFailures, AbsentPeers absent, LoopbackCheck loopback)
+    OwnAddresses self, PeerAuthFailures authFailures, AbsentPeers absent, StoppedPartner partner, LoopbackCheck loopback)
 {
     public void AddTo(Member member)
     {
@@ -16,6 +17,7 @@ internal sealed class NetworkDescription(
         member.ApiAddress = self.Api;
         member.AuthFailures.Add(authFailures.Current);
         member.AbsentPeers.Add(absent.Current);
+        member.StoppedPartner = partner.Address ?? "";
         member.LoopbackProblem = loopback.Problem ?? "";
         member.MachineAddress = member.LoopbackProblem.Length > 0 ? $"{loopback.MachineAddress}" : "";
     }

@@ -31,6 +31,7 @@ internal sealed class NodeDescription(
             ComputeOnly = options.ComputeOnly,
             Draining = lifetime.IsDraining,
             IsLeaving = lifetime.IsLeaving,
+            ExpectsToReturn = lifetime.ExpectsToReturn,
             Failure = lifetime.Failure ?? "",
             Warnings = { conditions.Warnings },
             DiskLow = disk.IsLow,

@@ -34,7 +34,8 @@ internal static class NodeDrain
             await WaitAsync(() => discovery.Current is not null && !discovery.IsSelf, time, timeout.Token);
 
             // With two voters, the other keeps a quorum only if it becomes the sole voter.
-            lifetime.IsLeaving |= voters.Count == 2;
+            lifetime.ExpectsToReturn = voters.Count == 2 && !lifetime.IsLeaving;
+            lifetime.IsLeaving |= lifetime.ExpectsToReturn;
             if (lifetime.IsLeaving || voters.Count > RaftSettings.BootstrapVoters)
             {
                 // Once a report shows this voter as draining, every later leader knows that it may be removed in a scale-down.

@@ -33,6 +33,7 @@ internal static class MembershipRegistration
         .AddSingleton<Registrar>()
         .AddHostedSingleton<CertificateRenewal>()
         .AddLeaderService<ClusterMonitor>()
+        .AddSingleton<StoppedPartner>()
         .AddLeaderService<VoterReconciler>()
         .AddSingleton<LeadershipTransfer>();
 }

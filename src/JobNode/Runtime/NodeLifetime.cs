@@ -37,6 +37,9 @@ internal sealed partial class NodeLifetime(NodeConditions conditions, NodeOption
     /// <summary>Whether this node is asking to be removed from the voters.</summary>
     public bool IsLeaving { get; set; }
 
+    /// <summary>Whether it leaves only so that the other of two voters keeps a quorum.</summary>
+    public bool ExpectsToReturn { get; set; }
+
     /// <summary>The error with which the process exits, or null.</summary>
     public string? FatalError { get; private set; }
 

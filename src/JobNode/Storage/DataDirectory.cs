@@ -145,6 +145,13 @@ internal sealed partial class DataDirectory : IDisposable
         }
     }
 
+    /// <summary>A hint for the status: the other voter of a pair, while it is shut down. Older versions ignore it.</summary>
+    public IReadOnlyList<string> StoppedPartner
+    {
+        get => ReadLines("stopped-partner");
+        set => WriteLines("stopped-partner", value);
+    }
+
     /// <summary>This node's permanent name as a voter. Null until <see cref="ResolveVoterName"/> is called.</summary>
     public Uri? VoterName { get; private set; }
 

@@ -1,7 +1,10 @@
 using System.Net;
+using System.Net.Sockets;
 using Grpc.Core;
 using Grpc.Net.Client;
+using JobNode.Client.Http;
 using JobNode.Client.Runtime;
+using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Security;
@@ -63,6 +66,29 @@ internal sealed class Greeter(
         {
             token.ThrowIfCancellationRequested();
             return null;
+        }
+    }
+
+    /// <summary>Whether anything accepts connections there. Unlike a probe, this needs no credentials, so it raises no warning
+    /// in a cluster that has taken over the address.</summary>
+    public async Task<bool> IsListeningAsync(string address, CancellationToken token)
+    {
+        if (!HostPort.TryParse(address, HostPort.DefaultClusterPort, out HostPort node, out _))
+        {
+            return false;
+        }
+
+        using var timeout = new TimeoutTokenSource(ProbeTimeout, failureClock, token);
+        try
+        {
+            await using Stream connection =
+                await Dialer.ConnectAsync(new DnsEndPoint(node.Host, node.Port), failureClock, timeout.Token);
+            return true;
+        }
+        catch (Exception error) when (error is SocketException or OperationCanceledException)
+        {
+            token.ThrowIfCancellationRequested();
+            return false;
         }
     }
 }

@@ -21,6 +21,7 @@ internal sealed class MemberRemoval(
     VoterReconciler reconciler,
     ClusterMonitor monitor,
     VoterSet voters,
+    StoppedPartner partner,
     LeaderConfig config,
     NodeOptions options,
     EventLog log,
@@ -61,10 +62,11 @@ internal sealed class MemberRemoval(
 
         await RevokeAsync(enrolled, http);
         string revoked = enrolled.Length > 0 ? ", and its certificate is revoked" : "";
+        bool wasPartner = partner.Forget(id) || (found is not null && partner.Forget(found.Id));
         if (node is null)
         {
             // The previous leader may have removed it, and failed before it could say so.
-            bool isRemoved = enrolled.Length > 0 || WriteProgress.Of(http).MayHaveEffect;
+            bool isRemoved = wasPartner || enrolled.Length > 0 || WriteProgress.Of(http).MayHaveEffect;
             return isRemoved ? new JsonResponse(new Done($"{id} is no longer a member{revoked}.")) : Problems.MemberUnknown(id);
         }
 

@@ -110,7 +110,8 @@ internal sealed class StatusView(
             Differences: isCurrent ? ListDifferences(cluster) : null,
             LastQuarantineAt: totals.LastQuarantineMs == 0 ? null : IsoTime.Format(totals.LastQuarantineMs),
             AbsentPeers: absent,
-            AbsentPeerProblem: absentPeers.FindProblem(absent ?? []));
+            AbsentPeerProblem: absentPeers.FindProblem(absent ?? []),
+            StoppedPartner: NullIfEmpty((voters.IsVoter ? me : Array.Find(reachable, node => node.IsLeader))?.StoppedPartner));
     }
 
     /// <summary>A voter's last heartbeat may still miss a peer that has just arrived.</summary>
@@ -207,7 +208,8 @@ internal sealed class StatusView(
         string? refusal = FindRejection(node.Address, authFailures);
         if (IsReplaced(node.Address) && !authFailures[node.Address].Any())
         {
-            refusal = "a node without its data now runs there, and will be resynced once there is a leader.";
+            refusal = "a node without its data now runs there. It is resynced once there is a leader, unless 'jobnode status' "
+                + "there says otherwise.";
         }
 
         // Docker and Kubernetes drop the name of a node that has stopped.
@@ -284,7 +286,7 @@ internal sealed class StatusView(
 
     private static string HostOf(string address) => new Uri($"http://{address}/").Host.Trim('[', ']');
 
-    private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
+    private static string? NullIfEmpty(string? text) => text is "" ? null : text;
 
     private static MemberStatus View(Member member, Member[] voting, long queueBytes) => new(
         member.Id,

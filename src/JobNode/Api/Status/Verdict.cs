@@ -155,8 +155,14 @@ internal sealed record Verdict(
             1 => "; any one of them can fail",
             _ => "; any two of them can fail at once",
         };
-        return Well(WithWork("All is well"), $"{HumanFormat.Count(status.Nodes.Count, "node")}{margin}.{pair}");
+        string partner = status.StoppedPartner is { } stopped ? DescribeStoppedPartner(stopped) : "";
+        return Well(WithWork("All is well"), $"{HumanFormat.Count(status.Nodes.Count, "node")}{margin}.{pair}{partner}");
     }
+
+    /// <summary>This is no finding, because stopping one of two voters is also the simplest way back to a single node.</summary>
+    private static string DescribeStoppedPartner(string address) =>
+        $" {address} was shut down, so only one disk holds the jobs. Run both nodes with their usual flags, or "
+        + $"'jobnode members remove {address}' if it is gone for good.";
 
     /// <summary>Two voters look redundant, but their majority is both.</summary>
     private static string DescribeTwoVoters(string[] absent, string? problem)

@@ -1,6 +1,7 @@
 using JobNode.Client.Settings;
 using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -21,6 +22,7 @@ internal sealed class LoopbackCheck(
     VoterSet voters,
     ClusterMonitor monitor,
     AbsentPeers absent,
+    StoppedPartner partner,
     AddressBook addresses,
     Greeter greeter,
     NameLookups names,
@@ -70,7 +72,7 @@ internal sealed class LoopbackCheck(
 
     private async Task CheckAsync(CancellationToken token)
     {
-        string[] remote = _wasReached ? [] : [.. ListOthers().Where(IsRemote).Order()];
+        string[] remote = _wasReached ? [] : [.. (await ListOthersAsync(token)).Where(IsRemote).Order()];
         if (remote.Length > 0 && (HasCallers() || await IsForwardedAsync(token)))
         {
             _wasReached = true;
@@ -81,14 +83,20 @@ internal sealed class LoopbackCheck(
         _problem = remote.Length > 0 && ++_rounds >= RoundsBeforeWarning ? Describe(remote) : null;
     }
 
-    private IEnumerable<string> ListOthers()
+    private async Task<IEnumerable<string>> ListOthersAsync(CancellationToken token)
     {
-        if (voters.IsSoleVoter)
+        if (!voters.IsSoleVoter)
         {
-            return absent.Current;
+            return addresses.HasVoters ? addresses.OtherVoterAddresses : self.Peers;
         }
 
-        return addresses.HasVoters ? addresses.OtherVoterAddresses : self.Peers;
+        if (absent.Current is { Length: > 0 } peers)
+        {
+            return peers;
+        }
+
+        // While its partner stays down, a node without --peers may be meant to run alone.
+        return partner.Address is { } other && IsRemote(other) && await greeter.IsListeningAsync(other, token) ? [other] : [];
     }
 
     private bool IsRemote(string address) => address != self.Cluster
@@ -109,7 +117,10 @@ internal sealed class LoopbackCheck(
             ? $"Restart it with its usual flags, including any --peers. On a trusted network, it needs --insecure {flags}."
             : $"Restart it with {flags}.";
         string node = _host is null ? "this node" : $"this node on {_host}";
+        string ending = voters.IsSoleVoter && absent.Current is []
+            ? $"To run alone, use 'jobnode members remove {remote[0]}'."
+            : "If a tunnel leads there, this warning ends with the first call through it.";
         return $"{HumanFormat.List(remote, AbsentPeers.MaxNames)} cannot reach {node}, because it listens for them only on "
-            + $"{options.ClusterListen}. {remedy} If a tunnel leads there, this warning ends with the first call through it.";
+            + $"{options.ClusterListen}. {remedy} {ending}";
     }
 }

@@ -34,8 +34,9 @@ internal sealed record QuorumAdvice(
                 ?? $"use 'jobnode recover' on {Self.Address}: see docs/recovery.md#most-voters-are-lost.";
             return new(
                 ConditionKind.NoQuorum,
-                "Too few voters answer. Start the others with their usual flags, and open their cluster ports. If all have new "
-                + $"addresses, restart this node with those in --peers. Only if their data is lost for good, {lastResort}");
+                "Too few voters answer. Start the others with their usual flags. If they are running, check that their "
+                + "--cluster-listen is open to this node. If all have new addresses, restart this node with those in --peers. "
+                + $"Only if their data is lost for good, {lastResort}");
         }
 
         string problem = lost.Any(node => node.IsHalted)

@@ -40,8 +40,8 @@ internal sealed class QuorumWatch(
 
     private static readonly Condition NoVoter = new(
         ConditionKind.NoQuorum,
-        "No voter answers. Start them with their usual flags, and open their cluster ports. If all their addresses have changed, "
-        + "restart this node with the new ones in --peers.");
+        "No voter answers. Start them with their usual flags. If they are running, check that their --cluster-listen is open to "
+        + "this node. If all their addresses have changed, restart this node with the new ones in --peers.");
 
     private volatile Condition? _found;
 

@@ -27,6 +27,7 @@ internal sealed partial class VoterReconciler(
     ClusterNetwork network,
     LeaderDiscovery discovery,
     ClusterMonitor monitor,
+    StoppedPartner partner,
     NameLookups names,
     DataDirectory directory,
     EffectiveSettings settings,
@@ -55,6 +56,7 @@ internal sealed partial class VoterReconciler(
         while (true)
         {
             await Task.Delay(ReconcileInterval, time, leading);
+            partner.ForgetIfAmong(monitor.Nodes);
             await WaitForPreviousChangeAsync(leading);
             if (await ReconcileAsync(superseded: null, leading) is { } superseded)
             {
@@ -149,6 +151,7 @@ internal sealed partial class VoterReconciler(
                 LogRemoval(logger, node.Address, reason);
                 bool isRequested = node.IsLeaving || _unwanted.Contains(VoterName.Of(node));
                 Replaced = isRequested ? Replaced.Remove(node.Address) : Replaced.Add(node.Address);
+                partner.OnRemoving(node);
                 await raft.RemoveVoterAsync(VoterName.Of(node), leading);
                 return null;
             }

@@ -1,0 +1,108 @@
+using System.Net;
+using JobNode.Membership.Voters;
+using JobNode.Raft;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+using static JobNode.Tests.Cluster.UnreadableDataTests;
+
+namespace JobNode.Tests.Membership;
+
+/// <summary>The last voter of a pair tells a partner that was shut down from one that is gone for good.</summary>
+public sealed class StoppedPartnerTests
+{
+    [Theory]
+    [InlineData("id")]
+    [InlineData("cluster address")]
+    [InlineData("API address")]
+    public async Task A_partner_is_named_even_after_a_restart_until_it_is_removed(string by)
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        string id = await StopPartnerAsync(cluster, "/drain");
+        using HttpResponseMessage unknown = await cluster.Http.DeleteAsync(cluster.Api(0, "/members/192.0.2.1:5001"));
+        Assert.Equal(HttpStatusCode.NotFound, unknown.StatusCode);
+        await UntilSaysAsync(cluster, 0, $"All is well. No jobs to do. 1 node. {cluster.OptionsOf(1).ClusterListen} was shut");
+        string name = by switch
+        {
+            "id" => id,
+            "cluster address" => $"{cluster.OptionsOf(1).ClusterListen}",
+            _ => $"{cluster.OptionsOf(1).Listen}",
+        };
+
+        (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{name}"))).EnsureSuccessStatusCode();
+
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+        await AssertAloneAsync(cluster);
+    }
+
+    [Fact]
+    public async Task A_partner_that_has_left_is_not_missed()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+
+        await StopPartnerAsync(cluster, "/drain?leave=true");
+
+        await AssertAloneAsync(cluster);
+    }
+
+    [Fact]
+    public async Task A_partner_that_returns_only_to_compute_is_no_longer_missed()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, "/drain");
+        Assert.NotNull(cluster.Get<StoppedPartner>(0).Address);
+        cluster.Wipe(1);
+        cluster.Change(1, options => options with { ComputeOnly = true });
+
+        await cluster.StartAsync(1);
+
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<StoppedPartner>(0).Address is null, "it is forgotten");
+    }
+
+    [Fact]
+    public async Task A_recovered_node_has_no_partner()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.StopAsync(0);
+
+        await OfflineData.RecoverAsync(cluster.OptionsOf(0).DataDirectory, apply: true, CancellationToken.None);
+
+        await cluster.StartAsync(0);
+        await AssertAloneAsync(cluster);
+    }
+
+    private static async Task AssertAloneAsync(ClusterUnderTest cluster)
+    {
+        await cluster.UntilHealthyAsync();
+        Assert.Equal("1 node.", (await cluster.StatusAsync(0)).Verdict.Detail);
+    }
+
+    /// <summary>Starts a pair, drains node 1, and restarts node 0 without its peers.</summary>
+    /// <returns>The ID of node 1.</returns>
+    private static async Task<string> StopPartnerAsync(ClusterUnderTest cluster, string route)
+    {
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+
+        // A drain has four seconds, which an election on a busy machine could use up.
+        await ClusterUnderTest.UntilAsync(TryLeadAsync, () => $"node 0 leads\n{cluster.Describe()}");
+        await cluster.UntilHealthyAsync();
+        string id = cluster.Get<DataDirectory>(1).NodeId;
+        (await cluster.Http.PostAsync(cluster.Api(1, route), null)).EnsureSuccessStatusCode();
+        await cluster.UntilVotersAsync(0);
+        Assert.Null(await cluster.WaitForExitAsync(1));
+        await cluster.StopAsync(0);
+        cluster.Change(0, options => options with { Peers = [] });
+        await cluster.StartAsync(0);
+        await cluster.UntilHealthyAsync();
+        return id;
+
+        async Task<bool> TryLeadAsync()
+        {
+            using HttpResponseMessage response =
+                await cluster.Http.PostAsync(cluster.Api(0, $"/transfer?to={cluster.OptionsOf(0).Listen}"), null);
+            return response.IsSuccessStatusCode;
+        }
+    }
+}
