@@ -3,11 +3,13 @@ using JobNode.Membership.Voters;
 using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Cluster.UnreadableDataTests;
 
 namespace JobNode.Tests.Membership;
 
 /// <summary>The last voter of a pair tells a partner that was shut down from one that is gone for good.</summary>
+[SystemTest]
 public sealed class StoppedPartnerTests
 {
     [Theory]
@@ -70,6 +72,49 @@ public sealed class StoppedPartnerTests
 
         await cluster.StartAsync(0);
         await AssertAloneAsync(cluster);
+    }
+
+    [Theory]
+    [InlineData("/drain", 0)]
+    [InlineData("/drain", 1)]
+    [InlineData("/drain?leave=true", 0)]
+    public async Task A_pair_that_has_stored_nothing_forms_again_whichever_starts_first(string route, int first)
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, route);
+        await cluster.StopAsync(0);
+        cluster.Change(0, options => options with { Peers = cluster.OptionsOf(1).Peers });
+        cluster.Incidents.Allow(Incidents.Removed, node: 1);
+
+        await cluster.StartAsync(first);
+        await cluster.StartAsync(1 - first);
+
+        await cluster.UntilOneConfigurationAsync(0, 1);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task A_last_voter_that_has_stored_nothing_joins_a_peer_with_jobs_whichever_starts_first(int first)
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        var peers = cluster.OptionsOf(0).Peers;
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.StopAsync(0);
+        cluster.Wipe(1);
+        cluster.Change(1, options => options with { Peers = [] });
+        await cluster.StartAsync(1);
+        await cluster.EnqueueAsync(1);
+        await cluster.StopAsync(1);
+        cluster.Change(0, options => options with { Peers = peers });
+        cluster.Change(1, options => options with { Peers = peers });
+
+        await cluster.StartAsync(first);
+        await cluster.WaitForLeaderAsync();
+        await cluster.StartAsync(1 - first);
+
+        await cluster.UntilRejoinedAsync(0, voters: [0, 1]);
+        Assert.Equal(1, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
     }
 
     private static async Task AssertAloneAsync(ClusterUnderTest cluster)

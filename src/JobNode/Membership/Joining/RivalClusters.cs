@@ -75,6 +75,11 @@ internal sealed class RivalClusters(
         }
     }
 
+    /// <summary>A sole voter logs every change of the voters before any other node learns of it, unless it runs on an old copy.
+    /// </summary>
+    public bool KnowsNewerVoters(GreetReply member) =>
+        !log.IsChangingVoters && voters.IsSoleVoter && member.ConfigurationVersion > voters.Configuration.Version;
+
     protected override Task ExecuteAsync(CancellationToken stoppingToken) => Task.WhenAll(
         loop.RunLaterAsync("look for other clusters", CallbackInterval, CallBackAsync, stoppingToken),
         loop.RunLaterAsync("greet its absent peers", PeerProbeInterval, ProbeAbsentPeerAsync, stoppingToken));
@@ -173,8 +178,7 @@ internal sealed class RivalClusters(
     {
         if (!identity.IsForeign(other))
         {
-            // A sole voter logs every change of the voters before any other node learns of it, unless it runs on an old copy.
-            return !log.IsChangingVoters && voters.IsSoleVoter && other.ConfigurationVersion > voters.Configuration.Version;
+            return KnowsNewerVoters(other);
         }
 
         // A shared voter means that one of the two IDs is corrupt. And whoever restores a cluster has given up the old one.

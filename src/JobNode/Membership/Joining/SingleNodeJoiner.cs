@@ -17,6 +17,7 @@ internal sealed class SingleNodeJoiner(
     OwnHoldings holdings,
     LeaderDiscovery discovery,
     RivalClusters rivals,
+    ClusterIdentity identity,
     OwnAddresses self,
     NodeOptions options,
     TimeProvider time)
@@ -52,7 +53,10 @@ internal sealed class SingleNodeJoiner(
     /// <returns>The restart with which this node gives up its cluster; null if it stays.</returns>
     public async Task<Rejoin?> JoinAsync(string[] others, CancellationToken token)
     {
-        if (IsUnused)
+        // A voter that has left this cluster may still count on this node for its quorum, and would take it for wiped.
+        bool hasHadOtherVoters = voters.Configuration.Version > 0;
+        bool wasUnused = IsUnused;
+        if (wasUnused && !hasHadOtherVoters)
         {
             if ((await discovery.GreetAllAsync(others, token)).All(reply => reply?.Address == self.Cluster))
             {
@@ -60,14 +64,18 @@ internal sealed class SingleNodeJoiner(
                 return null;
             }
 
-            const string Reason = "this node has stored nothing, so it can join the nodes in --peers";
-            return new Rejoin(Reason, KnownVoters: [], KeepsLog: false) { IsStillSafe = () => IsUnused };
+            return GiveUp();
         }
 
         // Empty nodes can join this one. If they hold something too, the operator must decide whose data to keep.
         while (voters.Count == 1)
         {
             GreetReply[] replies = [.. (await discovery.GreetAllAsync(others, token)).OfType<GreetReply>()];
+            if (wasUnused && IsUnused && replies.Any(HasClusterToJoin))
+            {
+                return GiveUp();
+            }
+
             GreetReply? other = replies.FirstOrDefault(reply => reply.Leader.Length > 0 && !ShouldJoinThis(reply));
             _leaderToJoin = other?.Leader;
             _hasProbedPeers = true;
@@ -83,6 +91,25 @@ internal sealed class SingleNodeJoiner(
         bool ShouldJoinThis(GreetReply other) => other.IsAlone
             && other.Peers.Contains(self.Cluster)
             && string.CompareOrdinal(other.Address, self.Cluster) > 0;
+    }
+
+    private Rejoin GiveUp()
+    {
+        const string Reason = "this node has stored nothing, so it can join the nodes in --peers";
+        _hasProbedPeers = false;
+        return new Rejoin(Reason, KnownVoters: [], KeepsLog: false) { IsStillSafe = () => IsUnused && voters.IsSoleVoter };
+    }
+
+    private bool HasClusterToJoin(GreetReply peer)
+    {
+        if (!identity.IsForeign(peer))
+        {
+            return rivals.KnowsNewerVoters(peer);
+        }
+
+        // A single node that names no leader is about to give up its own cluster, unless it waits because of what it holds.
+        return peer is { Leader.Length: > 0 } or { IsMember: true, IsAlone: false }
+            || ConditionTable.Find(peer.Condition) == ConditionKind.HoldsOwnJobs;
     }
 
     /// <param name="other">A node of a cluster that this one should join, or null.</param>
