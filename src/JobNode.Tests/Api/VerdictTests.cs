@@ -35,6 +35,7 @@ public sealed class VerdictTests
         ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"));
 
         AssertVerdict(status, ClusterHealth.Well, Pair);
+        AssertVerdict(status with { StoppedPartner = "b:5001" }, ClusterHealth.Well, Pair);
         AssertVerdict(status with { AbsentPeers = ["c:5001"] }, ClusterHealth.Well, $"{Pair} c:5001 in --peers is absent.");
         AssertVerdict(
             status with { AbsentPeers = ["c:5001"], AbsentPeerProblem = "no such name." },

@@ -155,7 +155,10 @@ internal sealed record Verdict(
             1 => "; any one of them can fail",
             _ => "; any two of them can fail at once",
         };
-        string partner = status.StoppedPartner is { } stopped ? DescribeStoppedPartner(stopped) : "";
+
+        // A partner is among the nodes for a moment after it has stopped, and before it votes again.
+        bool isAlone = status.Nodes.Count(node => !node.ComputeOnly) == 1;
+        string partner = isAlone && status.StoppedPartner is { } stopped ? DescribeStoppedPartner(stopped) : "";
         return Well(WithWork("All is well"), $"{HumanFormat.Count(status.Nodes.Count, "node")}{margin}.{pair}{partner}");
     }
 

@@ -113,6 +113,12 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
             credentials.WriteFounding(new() { Invitations = { node.ToGrant(now, Invitation.DefaultLifetime), asOperator } });
             listening.Write(credentials);
         });
+        if (directory.StoppedPartner.Count > 0)
+        {
+            // Without a certificate, that voter can return only as a new node.
+            directory.StoppedPartner = [];
+        }
+
         return (node, client);
     }
 

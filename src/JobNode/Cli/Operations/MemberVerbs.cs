@@ -179,8 +179,9 @@ internal static class MemberVerbs
             api.FailOver();
         }
 
-        // The leader resolves an address, since the status lacks the nodes that have left it with a valid certificate.
-        string? name = id ?? (MayBeEnrolled(api, status) ? MemberLookup.ToAddress(text, HostPort.DefaultApiPort) : null);
+        // The leader resolves an address, since the list lacks a stopped partner, and nodes that left with a valid certificate.
+        bool mayBeUnlisted = MayBeEnrolled(api, status) || status.StoppedPartner is not null;
+        string? name = id ?? (mayBeUnlisted ? MemberLookup.ToAddress(text, HostPort.DefaultApiPort) : null);
         if (name is null || !await TryRemoveAsync(parsed, api, name, cancellation))
         {
             await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(MemberLookup.Find(status.Nodes, text)), cancellation);

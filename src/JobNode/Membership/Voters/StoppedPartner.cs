@@ -25,14 +25,16 @@ internal sealed class StoppedPartner(
     public void OnRemoving(Member voter) =>
         Set(voter.ExpectsToReturn ? new(voter.Id, addresses.AddressOf(VoterName.Of(voter)), voter.ApiAddress) : null);
 
-    /// <summary>The partner returns under a new ID, and possibly as a node that does not vote.</summary>
-    public void ForgetIfAmong(IEnumerable<NodeInfo> nodes)
+    /// <summary>The partner returns under a new ID. It is back once it votes, or says that it never will.</summary>
+    public void ForgetIfBack(IEnumerable<NodeInfo> nodes)
     {
-        if (_partner is { Address: var address }
-            && nodes.Any(node => node is { IsConnected: true, Member.Draining: false } && node.Member.Address == address))
+        if (_partner is { } partner && nodes.Any(node => node.Member.Address == partner.Address && IsBack(node)))
         {
             Set(null);
         }
+
+        bool IsBack(NodeInfo node) => node is { IsConnected: true, Member.Draining: false }
+            && (node.Member.ComputeOnly || voters.Contains(VoterName.Of(node.Member)));
     }
 
     /// <param name="name">A node's ID, or one of its addresses.</param>

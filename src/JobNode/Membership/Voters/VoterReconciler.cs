@@ -56,7 +56,7 @@ internal sealed partial class VoterReconciler(
         while (true)
         {
             await Task.Delay(ReconcileInterval, time, leading);
-            partner.ForgetIfAmong(monitor.Nodes);
+            partner.ForgetIfBack(monitor.Nodes);
             await WaitForPreviousChangeAsync(leading);
             if (await ReconcileAsync(superseded: null, leading) is { } superseded)
             {
