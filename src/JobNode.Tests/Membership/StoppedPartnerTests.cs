@@ -1,8 +1,12 @@
 using System.Net;
+using JobNode.Membership.Joining;
+using JobNode.Membership.Reports;
 using JobNode.Membership.Voters;
 using JobNode.Raft;
 using JobNode.Storage;
+using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Cluster.UnreadableDataTests;
 
@@ -30,7 +34,7 @@ public sealed class StoppedPartnerTests
             _ => $"{cluster.OptionsOf(1).Listen}",
         };
 
-        (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{name}"))).EnsureSuccessStatusCode();
+        SecureCluster.Succeed(await CliRun.OfAsync($"members remove {name} --node {cluster.OptionsOf(0).Listen}"));
 
         await cluster.StopAsync(0);
         await cluster.StartAsync(0);
@@ -52,6 +56,8 @@ public sealed class StoppedPartnerTests
     {
         await using var cluster = new ClusterUnderTest(2);
         await StopPartnerAsync(cluster, "/drain");
+        var candidate = new NodeInfo(new() { Address = $"{cluster.OptionsOf(1).ClusterListen}" }, TimeSpan.Zero, true);
+        cluster.Get<StoppedPartner>(0).ForgetIfBack([candidate]);
         Assert.NotNull(cluster.Get<StoppedPartner>(0).Address);
         cluster.Wipe(1);
         cluster.Change(1, options => options with { ComputeOnly = true });
@@ -115,6 +121,38 @@ public sealed class StoppedPartnerTests
 
         await cluster.UntilRejoinedAsync(0, voters: [0, 1]);
         Assert.Equal(1, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
+    }
+
+    [Fact]
+    public async Task A_last_voter_that_has_stored_nothing_takes_neither_jobs_nor_workers_until_its_peers_answer()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.StopAsync(0);
+        cluster.Change(0, options => options with { Peers = cluster.OptionsOf(1).Peers });
+
+        await cluster.StartAsync(0);
+
+        await cluster.WaitForLeaderAsync();
+        await UntilSaysAsync(cluster, 0, $"New jobs are refused. Waiting for {cluster.OptionsOf(1).ClusterListen}");
+        Assert.Equal("", (await cluster.Get<GreetingHandler>(0).HandleAsync(new() { IsCallback = true })).Leader);
+        cluster.Wipe(1);
+        await cluster.StartAsync(1);
+        await cluster.UntilRejoinedAsync(0, voters: [0, 1]);
+    }
+
+    [Fact]
+    public async Task A_new_CA_ends_the_wait_for_a_partner()
+    {
+        await using var cluster = new SecureCluster(2);
+        await StopPartnerAsync(cluster.Nodes, "/drain");
+        await cluster.Nodes.StopAsync(0);
+
+        await cluster.InitAsync();
+
+        await cluster.ServeAsync(0);
+        await cluster.Nodes.WaitForLeaderAsync();
+        Assert.Null(cluster.Nodes.Get<StoppedPartner>(0).Address);
     }
 
     private static async Task AssertAloneAsync(ClusterUnderTest cluster)

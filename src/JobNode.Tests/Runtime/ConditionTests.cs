@@ -30,6 +30,7 @@ public sealed class ConditionTests
         new("no_address", "starting", ClusterHealth.Down, "Waiting for the network"),
         new("holds_own_jobs", "starting", ClusterHealth.Concern, Refused, "not-ready"),
         new("peers_hold_jobs", "starting", ClusterHealth.Concern, "Starting"),
+        new("awaits_peers", "starting", ClusterHealth.Concern, Refused, "not-ready"),
         new("quorum_lost", "noQuorum", ClusterHealth.Down, "Stopped"),
         new("entries_missing", "noQuorum", ClusterHealth.Down, "Stopped"),
         new("cluster_down", "noQuorum", ClusterHealth.Down, "Stopped"),

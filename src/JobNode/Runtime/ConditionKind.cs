@@ -33,6 +33,10 @@ internal enum ConditionKind
     /// <summary>It ran alone, and so did nodes in <c>--peers</c>, which cannot join it with what they have stored.</summary>
     PeersHoldJobs,
 
+    /// <summary>It is the last voter of an unused cluster, and its peers have yet to show whether they still belong to that.
+    /// </summary>
+    AwaitsPeers,
+
     /// <summary>So many voters have lost their data that only an operator can bring the cluster back.</summary>
     QuorumLost,
 

@@ -40,7 +40,7 @@ internal static class ConditionTable
         ConditionKind.Draining => new("draining", Refuses: Refused.NewJobs),
         ConditionKind.Loading or ConditionKind.Joining => Starting,
         ConditionKind.NoAddress => new("starting", "Waiting for the network", IsDown: true, IsWarning: true),
-        ConditionKind.HoldsOwnJobs => Starting with { Refuses = Refused.NewJobs },
+        ConditionKind.HoldsOwnJobs or ConditionKind.AwaitsPeers => Starting with { Refuses = Refused.NewJobs },
         ConditionKind.PeersHoldJobs => Starting with { Detail = "This node is not part of a cluster yet." },
         ConditionKind.QuorumLost or ConditionKind.EntriesMissing or ConditionKind.ClusterDown => Stopped,
         ConditionKind.Conflict => new("conflict", Refuses: Refused.NewJobs),

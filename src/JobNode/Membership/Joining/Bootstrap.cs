@@ -105,9 +105,8 @@ internal sealed class Bootstrap(
     {
         string[] unreachable = [.. others.Where((_, i) => replies[i] is null)];
         string[] needed = [.. self.Peers.Take(RaftSettings.BootstrapVoters).Where(unreachable.Contains)];
-        string awaited = HumanFormat.List(needed.Length > 0 ? needed : unreachable);
         return await diagnosis.FindCauseAsync(unreachable, token)
-            ?? $"Waiting for {awaited} to form a cluster. {PeerDiagnosis.StartThem}";
+            ?? PeerDiagnosis.DescribeWait(needed.Length > 0 ? needed : unreachable);
     }
 
     /// <summary>Blocks the bootstrap if any peer has data: a new cluster must never replace an existing one.</summary>

@@ -17,7 +17,7 @@ internal sealed class SingleNodeJoiner(
     OwnHoldings holdings,
     LeaderDiscovery discovery,
     RivalClusters rivals,
-    ClusterIdentity identity,
+    PeerDiagnosis diagnosis,
     OwnAddresses self,
     NodeOptions options,
     TimeProvider time)
@@ -53,29 +53,22 @@ internal sealed class SingleNodeJoiner(
     /// <returns>The restart with which this node gives up its cluster; null if it stays.</returns>
     public async Task<Rejoin?> JoinAsync(string[] others, CancellationToken token)
     {
-        // A voter that has left this cluster may still count on this node for its quorum, and would take it for wiped.
-        bool hasHadOtherVoters = voters.Configuration.Version > 0;
-        bool wasUnused = IsUnused;
-        if (wasUnused && !hasHadOtherVoters)
+        if (await IsUnusedButNeededAsync(others, token))
         {
-            if ((await discovery.GreetAllAsync(others, token)).All(reply => reply?.Address == self.Cluster))
-            {
-                // --peers has only other names of this node. A new cluster ID would only strand its workers.
-                return null;
-            }
+            _blocker = null;
+            return null;
+        }
 
-            return GiveUp();
+        if (IsUnused)
+        {
+            const string Reason = "this node has stored nothing, so it can join the nodes in --peers";
+            return new Rejoin(Reason, KnownVoters: [], KeepsLog: false) { IsStillSafe = () => IsUnused && voters.IsSoleVoter };
         }
 
         // Empty nodes can join this one. If they hold something too, the operator must decide whose data to keep.
         while (voters.Count == 1)
         {
             GreetReply[] replies = [.. (await discovery.GreetAllAsync(others, token)).OfType<GreetReply>()];
-            if (wasUnused && IsUnused && replies.Any(HasClusterToJoin))
-            {
-                return GiveUp();
-            }
-
             GreetReply? other = replies.FirstOrDefault(reply => reply.Leader.Length > 0 && !ShouldJoinThis(reply));
             _leaderToJoin = other?.Leader;
             _hasProbedPeers = true;
@@ -93,23 +86,49 @@ internal sealed class SingleNodeJoiner(
             && string.CompareOrdinal(other.Address, self.Cluster) > 0;
     }
 
-    private Rejoin GiveUp()
+    /// <summary>
+    /// Whether other nodes depend on this unused cluster. A voter that has left it still counts on this node for its quorum, and
+    /// would take it for wiped. So a node that has had other voters first waits for the peers that a new cluster would need.
+    /// </summary>
+    private async Task<bool> IsUnusedButNeededAsync(string[] others, CancellationToken token)
     {
-        const string Reason = "this node has stored nothing, so it can join the nodes in --peers";
-        _hasProbedPeers = false;
-        return new Rejoin(Reason, KnownVoters: [], KeepsLog: false) { IsStillSafe = () => IsUnused && voters.IsSoleVoter };
-    }
-
-    private bool HasClusterToJoin(GreetReply peer)
-    {
-        if (!identity.IsForeign(peer))
+        bool hasHadOtherVoters = voters.Configuration.Version > 0;
+        while (voters.IsSoleVoter && IsUnused)
         {
-            return rivals.KnowsNewerVoters(peer);
+            GreetReply?[] replies = await discovery.GreetAllAsync(others, token);
+            if (replies.All(reply => reply?.Address == self.Cluster))
+            {
+                // --peers has only other names of this node. A new cluster ID would only strand its workers.
+                return true;
+            }
+
+            if (!hasHadOtherVoters)
+            {
+                return false;
+            }
+
+            GreetReply[] peers = [.. replies.OfType<GreetReply>().Where(peer => HasLoaded(peer) && peer.Address != self.Cluster)];
+            if (Array.FindAll(peers, discovery.IsOwn) is { Length: > 0 } own)
+            {
+                return !own.Any(rivals.KnowsNewerVoters);
+            }
+
+            string[] awaited =
+                [.. others.Where((_, i) => !HasLoaded(replies[i])).Intersect(self.Peers.Take(RaftSettings.BootstrapVoters))];
+            if (awaited.Length == 0 || peers.Any(peer => peer.Leader.Length > 0))
+            {
+                return false;
+            }
+
+            string cause = await diagnosis.FindCauseAsync(awaited, token) ?? PeerDiagnosis.DescribeWait(awaited);
+            _blocker = new(ConditionKind.AwaitsPeers, cause);
+            await Task.Delay(PollInterval, time, token);
         }
 
-        // A single node that names no leader is about to give up its own cluster, unless it waits because of what it holds.
-        return peer is { Leader.Length: > 0 } or { IsMember: true, IsAlone: false }
-            || ConditionTable.Find(peer.Condition) == ConditionKind.HoldsOwnJobs;
+        return !voters.IsSoleVoter;
+
+        static bool HasLoaded(GreetReply? peer) =>
+            peer is not null && ConditionTable.Find(peer.Condition) != ConditionKind.Loading;
     }
 
     /// <param name="other">A node of a cluster that this one should join, or null.</param>
@@ -128,7 +147,7 @@ internal sealed class SingleNodeJoiner(
         string past = $"This node ran alone and {has}";
         string startAfresh = Remedies.Of(options).StartAfresh;
         string giveUp = held.HasFlag(Holdings.Jobs)
-            ? $"first pull this node's results, and then {startAfresh}"
+            ? $"first pull this node's results. This node must then leave its data behind: {startAfresh}"
             : $"this node must leave its data behind: {startAfresh}";
         if (other is not null)
         {
