@@ -136,6 +136,7 @@ public sealed class StoppedPartnerTests
         await cluster.WaitForLeaderAsync();
         await UntilSaysAsync(cluster, 0, $"New jobs are refused. Waiting for {cluster.OptionsOf(1).ClusterListen}");
         Assert.Equal("", (await cluster.Get<GreetingHandler>(0).HandleAsync(new() { IsCallback = true })).Leader);
+        Assert.Equal(4, (await CliRun.OfAsync($"status --node {cluster.OptionsOf(0).Listen}")).Code);
         cluster.Wipe(1);
         await cluster.StartAsync(1);
         await cluster.UntilRejoinedAsync(0, voters: [0, 1]);

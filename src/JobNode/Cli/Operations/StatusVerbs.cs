@@ -6,6 +6,7 @@ using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Http;
 using JobNode.Client.Runtime;
+using JobNode.Runtime;
 using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
@@ -149,7 +150,10 @@ internal static class StatusVerbs
             Terminal.Open(parsed.Out).Write(frame.Render(parsed, isVerbose));
         }
 
-        return frame.Status is { Leader: null } or { Node.State: "disconnected" } ? ExitCode.NoLeader : 0;
+        // A node that awaits its peers leads only the unused cluster that it may give up.
+        bool lacksLeader = frame.Status is { Leader: null } or { Node.State: "disconnected" }
+            || ConditionTable.Find(frame.Status.Node.Condition) == ConditionKind.AwaitsPeers;
+        return lacksLeader ? ExitCode.NoLeader : 0;
     }
 
     /// <summary>
