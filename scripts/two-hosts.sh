@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Stops a pair of voters in turn, and restarts them with some of their flags missing. The status must name each mistake, and a node
-# that is meant to run alone must be well. Requires root.
+# Stops a pair of voters in turn, and restarts them with some of their flags missing. The status must name each mistake, and a
+# node that is meant to run alone must be well. Requires root.
 # Usage: scripts/two-hosts.sh
 set -euo pipefail
 

@@ -1,13 +1,16 @@
 using System.Net;
+using JobNode.Client.Settings;
 using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
 using JobNode.Membership.Voters;
 using JobNode.Raft;
+using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
+using JobNode.Transport;
 using static JobNode.Tests.Cluster.UnreadableDataTests;
 
 namespace JobNode.Tests.Membership;
@@ -143,6 +146,41 @@ public sealed class StoppedPartnerTests
     }
 
     [Fact]
+    public async Task An_unused_pair_does_not_form_again_beside_a_working_cluster()
+    {
+        await using ClusterUnderTest cluster = CreatePairAndThird(third => third with { Peers = [] });
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(2);
+        await cluster.EnqueueAsync(2);
+        await cluster.StartAsync(1);
+        cluster.Change(0, options => options with { Peers = [.. cluster.Running.Select(ClusterAddressOf)] });
+
+        await cluster.StartAsync(0);
+
+        await cluster.UntilRestartedAsync(0);
+        await cluster.UntilVotersAsync(0, 2);
+
+        HostPort ClusterAddressOf(int node) => cluster.OptionsOf(node).ClusterListen;
+    }
+
+    [Fact]
+    public async Task A_worker_says_whom_the_last_voter_waits_for()
+    {
+        await using ClusterUnderTest cluster = CreatePairAndThird(third => third with { ComputeOnly = true });
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.StartAsync(2);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<AddressBook>(2).HasVoters, "the worker has its first report");
+        await cluster.StopAsync(0);
+        await UntilSaysAsync(cluster, 2, "No voter answers");
+        cluster.Change(0, options => options with { Peers = cluster.OptionsOf(1).Peers });
+
+        await cluster.StartAsync(0);
+
+        await UntilSaysAsync(cluster, 2, $"reports: Waiting for {cluster.OptionsOf(1).ClusterListen}");
+    }
+
+    [Fact]
     public async Task A_new_CA_ends_the_wait_for_a_partner()
     {
         await using var cluster = new SecureCluster(2);
@@ -156,6 +194,9 @@ public sealed class StoppedPartnerTests
         Assert.Null(cluster.Nodes.Get<StoppedPartner>(0).Address);
     }
 
+    private static ClusterUnderTest CreatePairAndThird(Func<NodeOptions, NodeOptions> adaptThird) =>
+        new(3, adapt: (options, node) => node == 2 ? adaptThird(options) : options with { Peers = [.. options.Peers.Take(2)] });
+
     private static async Task AssertAloneAsync(ClusterUnderTest cluster)
     {
         await cluster.UntilHealthyAsync();
@@ -166,7 +207,7 @@ public sealed class StoppedPartnerTests
     /// <returns>The ID of node 1.</returns>
     private static async Task<string> StopPartnerAsync(ClusterUnderTest cluster, string route)
     {
-        await cluster.StartAsync();
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
         await cluster.UntilHealthyAsync();
 
         // A drain has four seconds, which an election on a busy machine could use up.

@@ -164,8 +164,8 @@ internal sealed record Verdict(
 
     /// <summary>This is no finding, because stopping one of two voters is also the simplest way back to a single node.</summary>
     private static string DescribeStoppedPartner(string address) =>
-        $" {address} was shut down and has not rejoined, so only one disk holds the jobs. Run both nodes with their usual flags, or "
-        + $"'jobnode members remove {address}' if it is gone for good.";
+        $" {address} was shut down and has not rejoined, so only one disk holds the jobs. Run both nodes with their usual "
+        + $"flags, or 'jobnode members remove {address}' if it is gone for good.";
 
     /// <summary>Two voters look redundant, but their majority is both.</summary>
     private static string DescribeTwoVoters(string[] absent, string? problem)

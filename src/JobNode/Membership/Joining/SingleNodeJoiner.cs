@@ -95,6 +95,12 @@ internal sealed class SingleNodeJoiner(
         bool hasHadOtherVoters = voters.Configuration.Version > 0;
         while (voters.IsSoleVoter && IsUnused)
         {
+            if (hasHadOtherVoters)
+            {
+                // Silent peers take seconds to time out, and a job in that time would decide the matter.
+                _blocker ??= new(ConditionKind.AwaitsPeers, "This node is looking for the nodes in --peers.");
+            }
+
             GreetReply?[] replies = await discovery.GreetAllAsync(others, token);
             if (replies.All(reply => reply?.Address == self.Cluster))
             {
@@ -108,6 +114,12 @@ internal sealed class SingleNodeJoiner(
             }
 
             GreetReply[] peers = [.. replies.OfType<GreetReply>().Where(peer => HasLoaded(peer) && peer.Address != self.Cluster)];
+            if (peers.Any(peer => peer.Leader.Length > 0 && !discovery.IsOwn(peer)))
+            {
+                // A stranded partner says what to do, whereas a second cluster would split the jobs.
+                return false;
+            }
+
             if (Array.FindAll(peers, discovery.IsOwn) is { Length: > 0 } own)
             {
                 return !own.Any(rivals.KnowsNewerVoters);
@@ -115,7 +127,7 @@ internal sealed class SingleNodeJoiner(
 
             string[] awaited =
                 [.. others.Where((_, i) => !HasLoaded(replies[i])).Intersect(self.Peers.Take(RaftSettings.BootstrapVoters))];
-            if (awaited.Length == 0 || peers.Any(peer => peer.Leader.Length > 0))
+            if (awaited.Length == 0)
             {
                 return false;
             }
