@@ -191,7 +191,8 @@ public sealed class UnreadableDataTests
     {
         await using ClusterUnderTest cluster = await ClusterWithTwoOldCopiesAsync();
 
-        // This voter would otherwise win some of the elections by chance.
+        // This voter would otherwise win some of the elections by chance. In standby, it would never forget its last leader.
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<RaftNode>(2).Leader is null, "it has lost its leader");
         await cluster.Get<RaftNode>(2).EnterStandbyAsync(default);
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
         long committed = cluster.Get<RaftLog>(2).CommitIndex;
