@@ -25,7 +25,7 @@ public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>
         (await node.Http.PostAsync("/senders?batch=announced&source=a&lease=1h", null)).EnsureSuccessStatusCode();
         List<BatchView> all = (await node.Http.GetFromJsonAsync("/batches", ApiJson.Default.ListBatchView))!;
 
-        List<BatchPage> pages = await ReadPagesAsync(node.Http, "limit=10");
+        List<BatchPage> pages = await BatchReader.ReadPagesAsync(node.Http, "limit=10");
 
         Assert.All(pages[..^1], page => Assert.Equal(10, page.Batches.Count));
         Assert.Equal(Serialize(all), Serialize([.. pages.SelectMany(page => page.Batches)]));
@@ -44,7 +44,7 @@ public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>
         await node.EnqueueAsync("x", "iterations=9&batch=filtered-waiting");
         (await node.Http.PostAsync("/senders?batch=filtered-sending&source=a&lease=1h", null)).EnsureSuccessStatusCode();
 
-        List<BatchPage> pages = await ReadPagesAsync(node.Http, query);
+        List<BatchPage> pages = await BatchReader.ReadPagesAsync(node.Http, query);
 
         Assert.Equal(expected, string.Join(' ', pages.SelectMany(page => page.Batches).Select(batch => batch.Name)));
     }
@@ -64,7 +64,7 @@ public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>
         using var http = new HttpClient { BaseAddress = cluster.Api(0, "") };
         await EnqueueAsync(http, Enumerable.Range(0, BatchScan.MaxScanned + 1).Select(number => $"{number}"));
 
-        List<BatchPage> pages = await ReadPagesAsync(http, "search=none");
+        List<BatchPage> pages = await BatchReader.ReadPagesAsync(http, "search=none");
 
         Assert.Equal([0, 0], pages.Select(page => page.Batches.Count));
     }
@@ -95,18 +95,6 @@ public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>
         });
 
         await AssertListedAsync(old.Address, [".", "a"]);
-    }
-
-    internal static async Task<List<BatchPage>> ReadPagesAsync(HttpClient http, string query)
-    {
-        List<BatchPage> pages = [];
-        do
-        {
-            string cursor = pages.Count == 0 ? "" : $"&cursor={pages[^1].NextCursor}";
-            pages.Add((await http.GetFromJsonAsync($"/batches?{query}{cursor}", ApiJson.Default.BatchPage))!);
-        }
-        while (pages[^1].NextCursor is not null);
-        return pages;
     }
 
     private static async Task AssertListedAsync(string address, string[] names)

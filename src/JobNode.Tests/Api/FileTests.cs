@@ -4,7 +4,6 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
-using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
@@ -82,17 +81,10 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
         string Maybe(string field) => random.Next(3) > 0 ? field : "";
     }
 
-    internal static UInt128 KeyOf(NewJob file)
-    {
-        var rows = new JobRow[1];
-        FileKey.Assign([file with { Settings = file.Settings with { SourceKey = 1 } }], rows, new([HashFunction.Sha512.Stream]));
-        return rows[0].Key;
-    }
-
     [Fact]
     public void The_key_of_a_file_never_changes() => Assert.Equal(
         Query.ParseKey("file-59457013ca04b38bc95c3dd19fe1fcd8", "enqueue"),
-        KeyOf(new NewJob(new JobSettings { ClientName = "ana", Batch = "b", Iterations = 3, Priority = 1 })
+        TestFiles.KeyOf(new NewJob(new JobSettings { ClientName = "ana", Batch = "b", Iterations = 3, Priority = 1 })
         {
             Path = "/d/a",
             Digest = Digest512.From(Convert.FromHexString(Sha512)),

@@ -53,14 +53,14 @@ public sealed class FormTests(OneNode node) : IClassFixture<OneNode>
     /// <returns>Null if the form is rejected.</returns>
     private static async Task<List<(string Name, string Content)>?> ReadAsync(RandomForm form, JobFields fields, Random random)
     {
-        MultipartPipeReader reader = MultipartPipeReaderTests.Open(form.Bytes, form.Boundary, random);
+        MultipartPipeReader reader = ArrivingForm.Open(form.Bytes, form.Boundary, random);
         var files = new List<(string Name, string Content)>();
         try
         {
             while (await FormPart.ReadNextAsync(reader) is { } part)
             {
                 if (!await part.TryReadSettingAsync(fields)
-                    && await MultipartPipeReaderTests.ReadContentAsync(part.Body, random) is var content
+                    && await ArrivingForm.ReadContentAsync(part.Body, random) is var content
                     && !(part.MayBePlaceholder && content.Length == 0))
                 {
                     files.Add((part.FileName ?? "", content));

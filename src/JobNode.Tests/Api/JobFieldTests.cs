@@ -122,7 +122,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         Outcome retry = machine.Apply(LogProtocol.ToEnqueue(new Job(JobWith(field)) { Id = key, Key = key }), 1);
 
         Assert.Equal(Samples[field].IdentifiesJob ? Code.KeyReused : Code.Duplicate, retry.Code);
-        Assert.True(!Samples[field].IdentifiesJob || FileTests.KeyOf(Parse(field)) != FileTests.KeyOf(Parse(null)));
+        Assert.True(!Samples[field].IdentifiesJob || TestFiles.KeyOf(Parse(field)) != TestFiles.KeyOf(Parse(null)));
     }
 
     [Theory]

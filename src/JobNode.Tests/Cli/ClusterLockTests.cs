@@ -149,7 +149,7 @@ public sealed class ClusterLockTests : IDisposable
     [Fact]
     public async Task No_variable_sends_a_lock_to_a_cluster_or_breaks_a_local_one()
     {
-        await File.WriteAllTextAsync(Progress, OutputFlagTests.NearlyFinishedProgress());
+        await File.WriteAllTextAsync(Progress, TestLocks.NearlyFinishedProgress());
 
         CliRun run = await CliRun.OfAsync(
             Command.Replace("--cluster", ""), ("JOBNODE_CLUSTER", "yes"), ("JOBNODE_NODE", "no such://address"));

@@ -15,7 +15,7 @@ public sealed class FinishedWorkTests : IDisposable
 
     /// <summary>The simulated disk knows its files by their paths, and <c>-o</c> resolves any links in those.</summary>
     private readonly TempPath _directory = TempPath.CreateDirectory(SymbolicLinks.Resolve);
-    private readonly TimeLock _lock = OutputFlagTests.CreateShortLock(Encoding.ASCII.GetBytes(Secret));
+    private readonly TimeLock _lock = TestLocks.CreateShortLock(Encoding.ASCII.GetBytes(Secret));
     private readonly ManualClock _clock = new();
 
     /// <summary>A part of the names of the files that the disk of <see cref="FillDiskDuringWork"/> has no room for.</summary>
@@ -24,7 +24,7 @@ public sealed class FinishedWorkTests : IDisposable
     public FinishedWorkTests()
     {
         File.WriteAllText($"{_directory}/key", Secret);
-        File.WriteAllText(Progress, OutputFlagTests.NearlyFinishedProgress());
+        File.WriteAllText(Progress, TestLocks.NearlyFinishedProgress());
         File.WriteAllText(Locked, _lock.ToJson());
     }
 
@@ -50,7 +50,7 @@ public sealed class FinishedWorkTests : IDisposable
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Finished));
 
         File.Move(Locked, $"{_directory}/renamed");
-        await File.WriteAllTextAsync(Locked, OutputFlagTests.CreateShortLock("other"u8).ToJson());
+        await File.WriteAllTextAsync(Locked, TestLocks.CreateShortLock("other"u8).ToJson());
         Assert.Equal("other", (await CliRun.OfAsync($"unlock {Locked}")).Output);
 
         await File.WriteAllTextAsync($"{_directory}/renamed.place", "the work on another lock");

@@ -1,5 +1,4 @@
 using JobNode.Hashing.Chains;
-using JobNode.Hashing.Diagnostics;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
@@ -16,8 +15,8 @@ public sealed class OutputFlagTests : IDisposable
     public OutputFlagTests()
     {
         File.WriteAllText($"{_directory}/key", "the secret");
-        File.WriteAllText(Progress, NearlyFinishedProgress());
-        File.WriteAllText($"{_directory}/lock", CreateShortLock("the secret"u8).ToJson());
+        File.WriteAllText(Progress, TestLocks.NearlyFinishedProgress());
+        File.WriteAllText($"{_directory}/lock", TestLocks.CreateShortLock("the secret"u8).ToJson());
     }
 
     private string Output => $"{_directory}/out";
@@ -70,7 +69,8 @@ public sealed class OutputFlagTests : IDisposable
         }
 
         Assert.Empty(node.Calls);
-        Assert.Equal(("key link lock progress", NearlyFinishedProgress()), (Files, await File.ReadAllTextAsync(Progress)));
+        Assert.Equal(
+            ("key link lock progress", TestLocks.NearlyFinishedProgress()), (Files, await File.ReadAllTextAsync(Progress)));
     }
 
     [Fact]
@@ -88,7 +88,7 @@ public sealed class OutputFlagTests : IDisposable
     {
         await CliRun.OfAsync(LockCommand);
         string written = await File.ReadAllTextAsync(Output);
-        await File.WriteAllTextAsync(Progress, NearlyFinishedProgress());
+        await File.WriteAllTextAsync(Progress, TestLocks.NearlyFinishedProgress());
         await File.WriteAllTextAsync($"{_directory}/key", secret);
 
         CliRun run = await CliRun.OfAsync(LockCommand.Replace("--for 1s", $"--for {time}"));
@@ -102,7 +102,7 @@ public sealed class OutputFlagTests : IDisposable
     [InlineData("the Secret", 1, "key lock lock.place out progress")]
     public async Task A_repeat_deletes_the_progress_of_a_written_secret(string written, int code, string files)
     {
-        var state = new UnlockState(CreateShortLock("the secret"u8));
+        var state = new UnlockState(TestLocks.CreateShortLock("the secret"u8));
         state.CompleteChain([Vectors.Compute(state.Remaining)]);
         await File.WriteAllTextAsync($"{_directory}/lock.place", $"{state}");
         await File.WriteAllTextAsync(Output, written);
@@ -213,17 +213,6 @@ public sealed class OutputFlagTests : IDisposable
         Assert.StartsWith("{", await File.ReadAllTextAsync(Output));
         Assert.Matches(@"fsync\(1<(?s:.*)unlink.*/progress""", calls);
     }
-
-    /// <summary>The progress of a lock for 1 s, with one iteration left.</summary>
-    internal static string NearlyFinishedProgress()
-    {
-        var builder = new LockBuilder([BurnIn.SeedOf(1, TimeLock.ChainFunction)], 20_000_000, copies: 1);
-        builder.Pieces[0] = builder.Pieces[0] with { Done = builder.Iterations - 1 };
-        return $"{builder}";
-    }
-
-    internal static TimeLock CreateShortLock(ReadOnlySpan<byte> secret) =>
-        TimeLock.Create(secret, [default], [Vectors.Compute(TimeLock.CreatePiece(default, 0, 3))], iterations: 3);
 
     private Task<string> RunBinaryAsync(string script) =>
         Shell.RunAsync($"cd '{_directory}'; export jobnode='{Needs.Binary()}'\n{script}");

@@ -28,7 +28,7 @@ public sealed class CorruptionTests : IDisposable
         await WriteAsync();
         string file = Directory.GetFiles(Path.Combine(DataPath, "journal")).Single();
         byte[] intact = await File.ReadAllBytesAsync(file);
-        int end = JournalTests.FindLastWrite(intact);
+        int end = JournalBytes.FindLastWrite(intact);
         var random = new Random(1);
         for (int i = 0; i < 50; i++)
         {
@@ -62,7 +62,7 @@ public sealed class CorruptionTests : IDisposable
         ClusterUnderTest.CopyDirectory(DataPath, copy);
         string file = Directory.GetFiles(copy).Single();
         byte[] corrupt = await File.ReadAllBytesAsync(file);
-        corrupt[JournalTests.FindLastWrite(corrupt) - 5] ^= 1;
+        corrupt[JournalBytes.FindLastWrite(corrupt) - 5] ^= 1;
         await File.WriteAllBytesAsync(file, corrupt);
 
         Assert.Throws<IntegrityException>(() => Journal.Read(copy, _ => { }, mayBeNew: false));

@@ -116,7 +116,7 @@ public sealed class RescueTests
         var files = new RescueFiles(OwnFiles, Path.Combine(root.FullName, "data"));
         var savedAt = new DateTime(2026, 3, 4, 5, 6, 7, DateTimeKind.Utc);
         string path = Path.Combine(root.FullName, files.CreateName(new DateTimeOffset(savedAt)));
-        File.Copy(FormatTests.Sample("0.26.backup"), path);
+        File.Copy(FormatSamples.PathOf("0.26.backup"), path);
         File.SetLastWriteTimeUtc(path, savedAt);
         File.WriteAllText(Path.Combine(root.FullName, files.CreateName(new DateTimeOffset(savedAt))), "This is no backup.");
         BackupSummary summary = BackupSummary.Read(path)!;

@@ -109,7 +109,7 @@ public sealed class StaleVoterTests
     private static ClusterUnderTest CreateStaleCluster()
     {
         var cluster = new ClusterUnderTest(5);
-        FormatTests.Unpack("0.16-stale-voter", Path.GetDirectoryName(cluster.OptionsOf(0).DataDirectory)!);
+        FormatSamples.Unpack("0.16-stale-voter", Path.GetDirectoryName(cluster.OptionsOf(0).DataDirectory)!);
         return cluster;
     }
 

@@ -279,7 +279,7 @@ internal static class DiskWorkloads
 
         public override async Task PrepareAsync(string root)
         {
-            FormatTests.Unpack("0.4", NodeIn(root));
+            FormatSamples.Unpack("0.4", NodeIn(root));
             _oldJobs = await DescribeAsync(root);
             _oldId = await File.ReadAllTextAsync(Path.Combine(NodeIn(root), "node-id"));
         }
@@ -331,7 +331,7 @@ internal static class DiskWorkloads
     /// <summary>A restore that was interrupted is either complete or can be repeated.</summary>
     private sealed class Restore : DiskWorkload
     {
-        private static readonly string s_backup = FormatTests.Sample("0.4.backup");
+        private static readonly string s_backup = FormatSamples.PathOf("0.4.backup");
 
         private string? _jobs;
 
@@ -404,7 +404,7 @@ internal static class DiskWorkloads
         {
             Directory.CreateDirectory($"{root}/state");
             await File.WriteAllTextAsync($"{root}/key", "the secret");
-            await File.WriteAllTextAsync($"{root}/state/progress", OutputFlagTests.NearlyFinishedProgress());
+            await File.WriteAllTextAsync($"{root}/state/progress", TestLocks.NearlyFinishedProgress());
         }
 
         public override async Task RunAsync(string root, SimulatedDisk disk)

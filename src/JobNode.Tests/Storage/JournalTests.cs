@@ -152,7 +152,7 @@ public sealed class JournalTests : IDisposable
 
         string file = Directory.GetFiles(_directory).Single();
         byte[] intact = await File.ReadAllBytesAsync(file);
-        int end = FindLastWrite(intact);
+        int end = JournalBytes.FindLastWrite(intact);
         for (int length = end - 140; length < end; length += 7)
         {
             byte[] torn = [.. intact[..length], .. new byte[intact.Length - length]];
@@ -202,19 +202,6 @@ public sealed class JournalTests : IDisposable
     }
 
     public void Dispose() => _directory.Dispose();
-
-    /// <summary>Returns the end of the last data block. Any blocks after it hold only the commit index.</summary>
-    internal static int FindLastWrite(byte[] journal)
-    {
-        int committed = JournalBlock.Of(RecordKind.CommitIndex, new byte[8]).Seal(1, 0).Length;
-        int last = 0;
-        for (int at = 0, size; (size = (int)JournalBlock.SizeOf(journal.AsSpan(at), at, segment: 1)) > 0; at += size)
-        {
-            last = size == committed ? last : at + size;
-        }
-
-        return last;
-    }
 
     private static byte[] BlockWith(RecordKind kind)
     {

@@ -29,7 +29,7 @@ public sealed class VoterConfigurationTests
     public void The_encoding_is_the_one_that_DotNext_wrote_for_older_versions()
     {
         using var root = TempPath.CreateDirectory();
-        FormatTests.Unpack("0.14", root);
+        FormatSamples.Unpack("0.14", root);
         using (var directory = new DataDirectory(root))
         {
             byte[] written = File.ReadAllBytes(directory.SavedVoters);

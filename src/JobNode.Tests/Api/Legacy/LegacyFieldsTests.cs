@@ -40,7 +40,7 @@ public sealed class LegacyFieldsTests : IDisposable
     [Fact]
     public async Task A_cluster_restored_from_version_0_1_finds_its_keys()
     {
-        await OfflineData.RestoreAsync(FormatTests.Sample("0.1.backup"), _root);
+        await OfflineData.RestoreAsync(FormatSamples.PathOf("0.1.backup"), _root);
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataDirectory = _root });
         await cluster.StartAsync();
         await ClusterUnderTest.UntilAsync(

@@ -82,7 +82,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal(both, await ListAsync($"batch={Uri.EscapeDataString(shown.Name)}"));
         foreach (string filter in (string[])["", "&unfinished=true"])
         {
-            List<BatchPage> pages = await BatchPagingTests.ReadPagesAsync(node.Http, $"limit=1&search={id}{filter}");
+            List<BatchPage> pages = await BatchReader.ReadPagesAsync(node.Http, $"limit=1&search={id}{filter}");
             BatchView paged = Assert.Single(pages.SelectMany(page => page.Batches));
             Assert.Equal((shown.Name, 1, 1), (paged.Name, paged.Pending, paged.Completed));
         }

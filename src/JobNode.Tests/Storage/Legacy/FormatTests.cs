@@ -1,4 +1,3 @@
-using System.Formats.Tar;
 using System.IO.Compression;
 using System.Security.Cryptography;
 using JobNode.Api;
@@ -49,7 +48,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.30")]
     public async Task A_backup_is_restored_whole(string version)
     {
-        await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
+        await OfflineData.RestoreAsync(FormatSamples.PathOf($"{version}.backup"), DataPath);
         Assert.Equal(JobsOfBackup(version), ListJobs(ReadState()));
     }
 
@@ -73,7 +72,7 @@ public sealed class FormatTests : IDisposable
     {
         Unpack(version);
         await OfflineData.RecoverAsync(DataPath, apply: true, default);
-        Assert.Equal(await File.ReadAllLinesAsync(Sample($"{version}.jobs")), ListJobs(ReadState()));
+        Assert.Equal(await File.ReadAllLinesAsync(FormatSamples.PathOf($"{version}.jobs")), ListJobs(ReadState()));
     }
 
     [Theory]
@@ -83,7 +82,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.12", 1, 1)]
     public async Task Leases_proofs_and_pauses_are_kept(string version, int pausedJobs, int pausedBatches)
     {
-        await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
+        await OfflineData.RestoreAsync(FormatSamples.PathOf($"{version}.backup"), DataPath);
         Assert.Equal((1, 1, pausedJobs, pausedBatches), Count(ReadState()));
 
         // The directory holds the backup as its snapshot, plus the same amount again in its journal.
@@ -124,7 +123,7 @@ public sealed class FormatTests : IDisposable
         // Finished jobs are old enough to have expired.
         static bool IsPending(string job) => job.Contains("\tpending\t", StringComparison.Ordinal);
         Assert.Equal(
-            (await File.ReadAllLinesAsync(Sample($"{version}.jobs"))).Where(IsPending),
+            (await File.ReadAllLinesAsync(FormatSamples.PathOf($"{version}.jobs"))).Where(IsPending),
             cluster.JobsOf(0).Read(ListJobs).Where(IsPending));
     }
 
@@ -295,11 +294,13 @@ public sealed class FormatTests : IDisposable
     [Fact]
     public async Task Requests_retried_after_the_upgrade_find_their_jobs_and_results()
     {
-        await OfflineData.RestoreAsync(Sample("0.1.backup"), DataPath);
+        await OfflineData.RestoreAsync(FormatSamples.PathOf("0.1.backup"), DataPath);
         JobTables tables = ReadState();
         Assert.True(tables.LegacyRules.MayHaveOldKeys);
         string known = new JobId(tables.Jobs.Keys[tables.Jobs.Keys.Find(TextKey.Of("enqueue:put-0"))].Job).ToString();
-        Assert.Contains(await File.ReadAllLinesAsync(Sample("0.1.jobs")), job => job.StartsWith(known, StringComparison.Ordinal));
+        Assert.Contains(
+            await File.ReadAllLinesAsync(FormatSamples.PathOf("0.1.jobs")),
+            job => job.StartsWith(known, StringComparison.Ordinal));
 
         var repeated = new Command
         {
@@ -330,7 +331,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.8")]
     public async Task A_backup_may_be_compressed_but_not_truncated_or_corrupt(string version)
     {
-        byte[] whole = await File.ReadAllBytesAsync(Sample($"{version}.backup"));
+        byte[] whole = await File.ReadAllBytesAsync(FormatSamples.PathOf($"{version}.backup"));
         using var compressed = new MemoryStream();
         await using (var gzip = new GZipStream(compressed, CompressionLevel.Fastest, leaveOpen: true))
         {
@@ -357,17 +358,8 @@ public sealed class FormatTests : IDisposable
 
     public void Dispose() => _root.Dispose();
 
-    internal static string Sample(string name) => Repository.PathOf($"src/JobNode.Tests/Storage/Legacy/Formats/{name}");
-
-    internal static void Unpack(string version, string directory)
-    {
-        using var compressed = new GZipStream(File.OpenRead(Sample($"{version}.tgz")), CompressionMode.Decompress);
-        Directory.CreateDirectory(directory);
-        TarFile.ExtractToDirectory(compressed, directory, overwriteFiles: false);
-    }
-
-    private static string[] JobsOfBackup(string version) =>
-        File.ReadAllLines(new[] { Sample($"{version}.backup.jobs"), Sample($"{version}.jobs") }.First(File.Exists));
+    private static string[] JobsOfBackup(string version) => File.ReadAllLines(
+        new[] { FormatSamples.PathOf($"{version}.backup.jobs"), FormatSamples.PathOf($"{version}.jobs") }.First(File.Exists));
 
     private static Google.Protobuf.ByteString Key(ulong number) => new UInt128(0, number).ToBytes();
 
@@ -395,7 +387,7 @@ public sealed class FormatTests : IDisposable
         return lines;
     }
 
-    private void Unpack(string version) => Unpack(version, DataPath);
+    private void Unpack(string version) => FormatSamples.Unpack(version, DataPath);
 
     private JobTables ReadState() =>
         SnapshotFile.Load(SnapshotFile.FindNewest(Path.Combine(DataPath, "snapshots"))!.File.FullName);

@@ -1,0 +1,21 @@
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Diagnostics;
+using JobNode.Tests.Hashing;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary>Time locks that take almost no work to finish or to open.</summary>
+internal static class TestLocks
+{
+    /// <summary>The progress of a lock for 1 s, with one iteration left.</summary>
+    public static string NearlyFinishedProgress()
+    {
+        var builder = new LockBuilder([BurnIn.SeedOf(1, TimeLock.ChainFunction)], 20_000_000, copies: 1);
+        builder.Pieces[0] = builder.Pieces[0] with { Done = builder.Iterations - 1 };
+        return $"{builder}";
+    }
+
+    /// <summary>Creates a lock with one chain of three iterations.</summary>
+    public static TimeLock CreateShortLock(ReadOnlySpan<byte> secret) =>
+        TimeLock.Create(secret, [default], [Vectors.Compute(TimeLock.CreatePiece(default, 0, 3))], iterations: 3);
+}
