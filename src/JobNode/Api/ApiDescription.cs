@@ -146,7 +146,10 @@ internal static class ApiDescription
         }
     }
 
-    /// <summary>Other routes share the description of a job field, such as "batch". A count is a string, to allow 5M.</summary>
+    /// <summary>
+    /// Returns a parameter's type and description, or null if it has none. A parameter named like a job field, such as "batch",
+    /// gets that field's description on every route. Counts are declared as strings, to allow values such as 5M.
+    /// </summary>
     private static (JsonSchemaType Type, string Text)? Describe(string parameter)
     {
         if (_parameters.TryGetValue(parameter, out (JsonSchemaType, string) known))
@@ -162,7 +165,10 @@ internal static class ApiDescription
         return (found.Type == FieldType.Count ? JsonSchemaType.String : TypeOf(found).Type, found.Description);
     }
 
-    /// <summary>A bulk enqueue requires no parameter, since its lines may have the field.</summary>
+    /// <summary>
+    /// Lists the job fields that an enqueue accepts in its query or headers. None is required for a bulk enqueue, because each
+    /// line of the body may supply the field.
+    /// </summary>
     private static List<IOpenApiParameter> ParametersIn(Places query) =>
     [
         .. Documented(query).Select(field => new OpenApiParameter

@@ -46,7 +46,7 @@ internal sealed class ApiTokens(
     public static bool IsAllowed(string origin, NodeOptions options) => Uri.TryCreate(origin, UriKind.Absolute, out Uri? page)
         && options.AllowedHosts.Contains(page.Host, StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>An unknown path has nothing to protect, since the response is a 404.</summary>
+    /// <summary>Whether a request needs no authorization. That includes unknown paths, which only get a 404.</summary>
     public static bool IsPublic(HttpContext http) => http.GetEndpoint() is null || http.Allowed?.Audience == Audience.Public;
 
     /// <summary>Authorization middleware.</summary>
@@ -111,7 +111,8 @@ internal sealed class ApiTokens(
 
         if (accepted is null)
         {
-            // So far, it has run under another name, and without its token's limits.
+            // The token is valid, but the request was accepted before this node required tokens. It has run without the token's
+            // client name and scopes, so the client must send it again.
             throw new ProblemException(
                 Problems.NotReady("This node has only just learned the cluster's tokens: send the request again."));
         }
@@ -166,14 +167,17 @@ internal sealed class ApiTokens(
     private static bool IsLocal(HttpContext http) => http.Connection.RemoteIpAddress is { } remote
         && (IPAddress.IsLoopback(remote) || remote.Equals(http.Connection.LocalIpAddress));
 
-    /// <summary>A stream can last for days, so a request is aborted soon after its token is removed.</summary>
+    /// <summary>
+    /// Authorizes a request by its token, and serves it. A stream can last for days, so the token is rechecked periodically, and
+    /// the request is aborted once the token has been removed.
+    /// </summary>
     private async Task ServeWithTokenAsync(HttpContext http, AllowAttribute? required, RequestDelegate next)
     {
         string presented = BearerOf(http);
         TokenFile.Token? token = FindToken(http, presented);
         if (token is null && presented.Length > 0)
         {
-            // It may have been added a moment ago, through another node.
+            // Refresh the config before rejecting an unknown token, which may just have been added through another node.
             bool isCertain = await tryRefreshConfig(http.RequestAborted);
             token = tokens.Find(presented);
             if (token is null && !isCertain)
@@ -203,7 +207,10 @@ internal sealed class ApiTokens(
         }
     }
 
-    /// <summary>Only its own node knows the token of a local user, so the leader goes by that node's certificate.</summary>
+    /// <summary>
+    /// Returns the request's token, or null if it is unknown. A local user presents the token in a node's credentials, which only
+    /// that node knows. If such a request is forwarded, its scopes follow from the forwarding node's certificate.
+    /// </summary>
     private TokenFile.Token? FindToken(HttpContext http, string presented) =>
         Caller.Of(http) is { IsForwarded: true, IsLocalUser: true } && http.Features.Get<NodeIdentity>() is { } node
             ? AcceptedTokens.OfLocalUser(node.IsComputeOnly)
@@ -287,7 +294,8 @@ internal sealed class ApiTokens(
             return RefuseUnknownToken(http);
         }
 
-        // Of the tokens that are presented, only a local user's has no name.
+        // Attach the token to the caller. A nameless token identifies a local user here, because requests without a token were
+        // handled above, and all other tokens have names.
         http.Features.Set(token.IsAnonymous ? caller.WithToken(token) with { IsLocalUser = true } : caller.WithToken(token));
         string? scope = required?.Scope;
         if (scope is null || token.HasScope(scope))
@@ -335,7 +343,9 @@ internal sealed class ApiTokens(
         return Problems.TokenNeeded($"This token {problem}: ask the cluster's operator for a valid one.");
     }
 
-    /// <summary>A stream may be refused after its headers were sent.</summary>
+    /// <summary>
+    /// Sets WWW-Authenticate unless the headers have been sent, as they may have when a stream fails a recheck.
+    /// </summary>
     private static void Challenge(HttpResponse response, string challenge)
     {
         if (!response.HasStarted)

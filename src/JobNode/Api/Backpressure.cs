@@ -118,7 +118,8 @@ internal sealed class Backpressure(
             return Problems.MemoryLow(self.Name, "Send them to another node, or give this one more memory.");
         }
 
-        // The report is from before the queue was full, so its counts would mislead.
+        // The leader has refused a job, but its last report shows no full voter yet. Name the voter with the least room, and
+        // leave out the report's job counts, which are stale.
         Member? smallest =
             cluster?.Members.Where(node => QueueRoom.IsLiveVoter(node) && node.HasQueueRoom).MinBy(node => node.QueueRoom);
         return Problems.MemoryLow(smallest?.Name ?? self.Name, "Pull results, cancel jobs, or give the voters more memory.");

@@ -11,7 +11,10 @@ namespace JobNode.Api;
 /// </summary>
 internal sealed class ConfigGate(ApiTokens authorization, AcceptedTokens tokens, ConfigSync config, TimeProvider time)
 {
-    /// <summary>The status may wait another second for a silent leader, and clients give up on it after two.</summary>
+    /// <summary>
+    /// How long a request such as <c>GET /status</c> waits for the leader to confirm the config. It is short, because the status
+    /// may wait another second for an unresponsive leader, and clients time out after two.
+    /// </summary>
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Middleware before <see cref="ApiTokens"/>: brings the copy up to date, if a leader answers soon.</summary>
@@ -24,7 +27,9 @@ internal sealed class ConfigGate(ApiTokens authorization, AcceptedTokens tokens,
 
         if (http.IsJobRoute())
         {
-            // It is authorized again anyway. But a new node would ignore its token, and take it for another client's.
+            // A job request usually need not wait, because it is authorized again before it takes effect. The exception is one
+            // with a token, on a node that knows of no tokens yet: that node would ignore the token, and attribute the request to
+            // the wrong client.
             bool ignoresToken = !tokens.AreRequired && ApiTokens.BearerOf(http).Length > 0;
             return ignoresToken ? ConfirmAndServeAsync(http, awaitsLeader: true, next) : next(http);
         }

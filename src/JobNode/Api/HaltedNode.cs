@@ -28,8 +28,8 @@ internal static class HaltedNode
     }
 
     /// <summary>
-    /// A revoked node no longer learns which tokens were removed, and its clients should go to another node. So it answers only
-    /// its own machine's user.
+    /// Adds middleware that makes a revoked node refuse requests, except public ones and those of its local user. Such a node no
+    /// longer learns which tokens were removed, and its clients should go to another node.
     /// </summary>
     public static void UseRevocationCheck(this IApplicationBuilder app)
     {

@@ -97,7 +97,8 @@ internal static class Ownership
 
         string? client = jobs.Read(tables => OwnerFilter.Resolve(asked, batches, tables.Batches, tables.Senders));
 
-        // The header suggests that the request could be widened, which a confined caller's cannot.
+        // Tell the client that its preference for its own jobs has narrowed the request. Omit the header for a confined caller,
+        // because it implies that the request could be widened to all clients.
         if (client is not null && asked.IsPreference && !Caller.Of(http).IsConfined)
         {
             http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.OwnJobs;

@@ -25,14 +25,18 @@ internal static class PlainHttp
         }
     }
 
-    /// <summary>Some health checkers ask for HTML as a browser does, and would take a redirect for "ready".</summary>
+    /// <summary>
+    /// Makes an endpoint answer plain HTTP with an error instead of a redirect to HTTPS. Some health checkers ask for HTML as a
+    /// browser does, and would take a redirect for "ready".
+    /// </summary>
     public static RouteHandlerBuilder NeverRedirect(this RouteHandlerBuilder endpoint) => endpoint.WithMetadata(new NoRedirect());
 
     private static Task AnswerAsync(HttpContext http, bool isEnrolled)
     {
         HttpRequest request = http.Request;
 
-        // Behind NAT, only the caller knows the host and the port that lead here.
+        // Build the HTTPS address from the Host header if there is one. Behind NAT, only the caller knows the host and the port
+        // that lead here.
         HostString host = request.Host.HasValue
             ? new HostString(request.Host.Host, request.Host.Port ?? DefaultPort)
             : new HostString($"{LocalAddress.Unmap(http.Connection.LocalIpAddress!)}", http.Connection.LocalPort);
@@ -51,7 +55,7 @@ internal static class PlainHttp
             return Problems.HttpsRequired(detail).ExecuteAsync(http);
         }
 
-        // A browser would remember a permanent redirect, even once an open node has this port.
+        // Use a temporary redirect. A browser would cache a permanent one, even if a node without TLS later uses this port.
         string target = UriHelper.BuildAbsolute(Uri.UriSchemeHttps, host, path: request.Path, query: request.QueryString);
         http.Response.Redirect(target, permanent: false, preserveMethod: true);
         return Results.Text($"{detail}\n").ExecuteAsync(http);
@@ -64,7 +68,10 @@ internal static class PlainHttp
         return isRead && !hasBody && (IsLivenessProbe(request) || IsBrowserVisit(request));
     }
 
-    /// <summary>A container's probe may not know that the node has a certificate, and any answer shows that it lives.</summary>
+    /// <summary>
+    /// Whether the request is a probe of /livez, which may be redirected. A container's probe may not know that the node uses
+    /// TLS, and even a redirect proves that the process is alive.
+    /// </summary>
     private static bool IsLivenessProbe(HttpRequest request)
     {
         bool isLibrary = request.Headers.Accept.ToString().StartsWith("application/json", StringComparison.Ordinal);
@@ -74,15 +81,16 @@ internal static class PlainHttp
     }
 
     /// <summary>
-    /// To <c>curl -f</c> and to readiness probes, a redirect would be a success, and a client library would follow it and then
-    /// complain only about the certificate.
+    /// Whether the request comes directly from a browser, and so may be redirected. Other clients need an error: <c>curl -f</c>
+    /// and readiness probes count a redirect as a success, and a client library would follow it and then complain only about the
+    /// certificate.
     /// </summary>
     private static bool IsBrowserVisit(HttpRequest request)
     {
         bool isBrowser = request.GetTypedHeaders().Accept.Any(
             type => type.MediaType.Equals("text/html", StringComparison.OrdinalIgnoreCase) && type.Quality != 0);
 
-        // A proxy that ends TLS would bring the redirect back here.
+        // Behind a proxy that terminates TLS, the redirected request would arrive as plain HTTP again, and loop.
         bool isProxied = Array.Exists(_proxyHeaders, request.Headers.ContainsKey);
         bool isProbe = request.HttpContext.GetEndpoint()?.Metadata.GetMetadata<NoRedirect>() is not null;
         return isBrowser && !isProxied && !isProbe;

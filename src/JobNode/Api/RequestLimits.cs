@@ -24,7 +24,8 @@ internal static class RequestLimits
 
     public static Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        // The forwarding node has checked the request, and then added a prefix and headers.
+        // Skip forwarded requests. The forwarding node has checked them, and the prefix and headers that it has added could push
+        // a valid request over the limits.
         if (Caller.Of(http).IsForwarded)
         {
             return next(http);

@@ -38,7 +38,8 @@ internal static class ComputeOnlyCommands
     /// newer one would stop an older voter.</param>
     public static bool Allows(Command command, uint protocol)
     {
-        // A new leader may not know the voters' versions yet. But this node is enrolled, which needs LogProtocol.Config.
+        // Assume at least LogProtocol.Config, because a new leader may not know the voters' versions yet. That is safe: the
+        // sender is an enrolled node, and enrollment requires that protocol.
         uint supported = Math.Max(protocol, LogProtocol.Config);
         return IsValid(command)
             && IsClient(command.Caller)
@@ -93,7 +94,10 @@ internal static class ComputeOnlyCommands
         && IsName(job.Batch)
         && IsClient(job.ClientName);
 
-    /// <summary>A client may name the ID zero, which is sent as no bytes.</summary>
+    /// <summary>
+    /// Validates the job IDs of an ack or a nack. An empty ID is allowed, because a client may send the all-zero UUID, which is
+    /// encoded as no bytes.
+    /// </summary>
     private static bool AreJobs(RepeatedField<ByteString> ids) =>
         ids.Count is >= 1 and <= Limits.MaxJobsPerCommand && ids.All(IsKeyOrEmpty);
 

@@ -37,7 +37,8 @@ internal sealed class LeaderClient(
             }
             catch (LeaderLostException)
             {
-                // Raft knows best whether this node itself leads.
+                // Have discovery ignore a remote leader that has failed, and look for another. This node never suspects itself,
+                // because its own raft state says whether it still leads.
                 if (address != self.Cluster)
                 {
                     discovery.Suspect(address);

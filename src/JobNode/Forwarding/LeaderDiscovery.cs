@@ -248,7 +248,8 @@ internal sealed class LeaderDiscovery(
             witness = source;
         }
 
-        // A compute-only node is never a witness, since its reply has only a hint.
+        // The witness, whose reply vouches for the leader, must name that leader or be the leader itself. A compute-only node
+        // never qualifies, because the leader in its reply is kept only as a hint.
         if (witness is null || (witness.Leader != leader && witness.Leader != witness.Address) || !MayFollow)
         {
             return false;
@@ -256,11 +257,12 @@ internal sealed class LeaderDiscovery(
 
         if (witness.IsAlone && HasOlderVoters(witness))
         {
-            // It runs on a copy from before the cluster grew.
+            // Do not follow a standalone node whose configuration is older than this node's. It is running on a copy of its data
+            // from before the cluster grew.
             return false;
         }
 
-        // Until the log is open, it may hold another cluster ID.
+        // Adopt the witness's cluster ID if this node has none. Wait until the log is open, which may hold another ID.
         if (log.IsOpen)
         {
             identity.Adopt(witness);
@@ -271,7 +273,7 @@ internal sealed class LeaderDiscovery(
             return false;
         }
 
-        // The leader may not answer at the address that it advertises.
+        // Prefer the address book's entry for the leader, which may be unreachable at the address that it advertises.
         bool isLeader = witness.Leader == witness.Address;
         string? known = isLeader ? addresses.Find(VoterName.Of(witness.VoterName, witness.Address)) : null;
         _discovered = known ?? leader;
@@ -333,7 +335,8 @@ internal sealed class LeaderDiscovery(
             {
                 _unreachable.TryRemove(address, out _);
 
-                // A node that has moved during the call is no copy of itself.
+                // Exit if the peer reports a duplicate of this node that takes precedence. Skip that if this node's address has
+                // changed during the call, because the supposed duplicate may then be this node itself.
                 if (reply.Duplicate.Length > 0 && await MustYieldAsync(reply, token) && request.Address == self.Cluster)
                 {
                     lifetime.FailAsDuplicate(reply.Duplicate);
@@ -350,7 +353,10 @@ internal sealed class LeaderDiscovery(
         }
     }
 
-    /// <summary>Other nodes can name any number of addresses. Only those of voters and peers are probed again.</summary>
+    /// <summary>
+    /// Records a failed probe. Other nodes can name any number of addresses, so the set is bounded: on overflow, it keeps only
+    /// this address and those of voters and peers, which are probed again.
+    /// </summary>
     private void MarkUnreachable(string address)
     {
         if (_unreachable.TryAdd(address, true) && _unreachable.Count > MaxUnreachable)

@@ -16,8 +16,9 @@ internal sealed class DowngradeGuard(DataDirectory directory, VoterSet voters)
     public bool IsMarkerDue => Needed > directory.NeededVersion;
 
     /// <summary>
-    /// The marker stops every version up to 0.22, even one that could read the data. So it waits until no voter runs one, and
-    /// until then, an upgraded voter can go back.
+    /// The version that the marker must name, or null if none is needed yet. Versions up to 0.22 exit on any marker, even if they
+    /// could read the data. So the marker is written only once no voter runs such a version. Until then, an upgraded voter can
+    /// still be downgraded.
     /// </summary>
     private Version? Needed =>
         Math.Max(_used, voters.Protocol) >= LogProtocol.VersionMarkers ? LogProtocol.MarkerFor(_used) : null;

@@ -14,8 +14,10 @@ internal sealed class EntryClock(DebouncedClock clock)
     /// <summary>Retention ignores a jump for this long, in case the wall clock is corrected.</summary>
     public static readonly TimeSpan JumpGracePeriod = TimeSpan.FromMinutes(10);
 
-    /// <summary>Each leader change sets the log time back by a few milliseconds, which is not worth shifting all leases
-    /// for.</summary>
+    /// <summary>
+    /// The smallest forward jump that shifts active leases or gets a grace period. Each leader change leaves the log time a few
+    /// milliseconds behind the wall clock, which is not worth shifting all leases for.
+    /// </summary>
     private const long MinJumpMs = 1_000;
 
     /// <summary>Guards all fields.</summary>

@@ -140,7 +140,9 @@ internal static class OfflineData
     public static async Task<JobTables> ReadStateAsync(DataDirectory data, CancellationToken token) =>
         (await ReadAsync(data, salvage: false, token)).Tables;
 
-    /// <summary>Whether the data is from <c>jobnode init</c>, so that its node would run without TLS, and ask for a token.
+    /// <summary>
+    /// Whether the state belongs to a cluster from <c>jobnode init</c>, but the directory has no credentials. A node started on
+    /// it would require tokens, yet run without TLS.
     /// </summary>
     private static bool LacksCredentials(JobTables tables, string directory) =>
         !tables.Config.Current.Authority.IsEmpty && NodeCredentials.Find(directory) is null;
@@ -170,7 +172,10 @@ internal static class OfflineData
             + "and invitations that were added after it are dropped.\n";
     }
 
-    /// <summary>The node must not serve the jobs without their tokens, even for the moment until it leads.</summary>
+    /// <summary>
+    /// Writes the backup's config to the node's local copy, so that its tokens are required from startup. Otherwise the node
+    /// would serve the restored jobs without them until it becomes the leader.
+    /// </summary>
     private static void SaveConfig(DataDirectory data, JobTables tables)
     {
         if (!tables.Config.IsEmpty || File.Exists(data.Config))

@@ -335,7 +335,8 @@ internal sealed class RaftLog : IDisposable
     {
         using Lock.Scope scope = _lock.EnterScope();
 
-        // A node that has just stopped leading may have taken a newer configuration, which its match indexes predate.
+        // Count no quorum if the term has changed or the configuration is ahead of the commit index. A node that has just stopped
+        // leading may have adopted a newer configuration, for which its old match indexes prove no majority.
         VoterConfiguration configuration = _voters.Configuration;
         if (term != _term || configuration.Version > _commit.CommitIndex)
         {

@@ -20,7 +20,9 @@ internal sealed class VoterSet(DataDirectory directory)
 
     public bool IsVoter => Contains(Self);
 
-    /// <summary>A node that joins or has left a single-node cluster also knows only one voter, but that is the other node.
+    /// <summary>
+    /// Whether this node is the only voter. The count alone does not tell: a node that is joining or has left a single-node
+    /// cluster also knows just one voter, but that is the other node.
     /// </summary>
     public bool IsSoleVoter => Names is [var only] && only == Self;
 

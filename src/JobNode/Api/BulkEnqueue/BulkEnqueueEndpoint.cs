@@ -18,7 +18,10 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     /// <summary>This many jobs fill a log entry. Larger chunks would delay other clients.</summary>
     public const int MaxChunkJobs = 128;
 
-    /// <summary>While this node has no single enqueues to delay, fewer syncs make a bulk enqueue faster.</summary>
+    /// <summary>
+    /// The chunk size while this node receives no single enqueues, which large chunks would delay. Larger chunks need fewer disk
+    /// syncs, and so are faster.
+    /// </summary>
     private const int MaxUncontendedChunkJobs = 512;
 
     private const int MaxInvalidLines = 10;
@@ -200,7 +203,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
 
             if (result.Problem is null)
             {
-                // Without a source, the response to a retry is the same as the first.
+                // Mark a job as "replayed" only if the request has the parameter "source", that is, sends files. For other
+                // requests, a retry gets the same response as the first attempt.
                 response.Write(result with { IsReplay = result.IsReplay && fields.SourceKey != 0 });
             }
             else

@@ -105,8 +105,9 @@ internal sealed class JobLineReader(
     }
 
     /// <summary>
-    /// A single read rarely yields enough long lines to fill the lanes. Reading ahead is safe if the client sent
-    /// Content-Length, since it then does not wait for responses. Interrupting a read through a decoder would break it.
+    /// Whether to wait briefly for more lines before hashing, because a single read rarely yields enough long lines to fill the
+    /// SIMD lanes. That is safe if the client sent Content-Length, since it then does not wait for responses. Decompressed or
+    /// transcoded bodies are excluded, because interrupting a read would break their decoder.
     /// </summary>
     private bool ShouldReadAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
         http.Request.ContentLength is not null

@@ -28,7 +28,7 @@ internal sealed class BulkChanges(
     ProtocolGate gate,
     EventLog log)
 {
-    /// <summary>A client counts one selection at a time, which bounds its share of the memory and of the turns.</summary>
+    /// <summary>Limits each client to one dry run at a time, which bounds its share of the memory and of the scan time.</summary>
     private readonly ClientMutex _counting = new();
 
     public async Task<IResult> RunAsync(HttpContext http, Selection requested, BulkOptions options, Change change)
@@ -193,7 +193,8 @@ internal sealed class BulkChanges(
         JobAction action = kind == ChangeKind.Cancel && namesJobs ? JobAction.CancelByName : JobAction.Change;
         Ownership.AuthorizeEach(caller, action, ids ?? [], jobs);
 
-        // A pause made before the caller's first job covers all clients, so the same request as a resume must too.
+        // A resume ignores the preference for the caller's own jobs if a pause rule covers all clients. A pause with that
+        // preference creates such a rule when the caller has no jobs yet, and the matching resume must be able to lift it.
         UInt128 batch = selection.ParseBatch()?[^1] ?? 0;
         bool liftsSharedPause = kind == ChangeKind.Resume && selection.Search is null
             && jobs.Read(tables => tables.Pauses.HasRuleForAllClients(batch));

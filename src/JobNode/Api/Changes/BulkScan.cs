@@ -75,7 +75,10 @@ internal sealed class BulkScan(JobReader reader, Change change, PauseLevel level
         }
     }
 
-    /// <summary>A new priority moves jobs to another queue, which this scan may have passed already.</summary>
+    /// <summary>
+    /// Queues for another visit the selected jobs whose priority a concurrent change has just set. A new priority moves a job to
+    /// another queue, which this scan may have passed already.
+    /// </summary>
     public void OnMoved(JobTables tables, JobId[] jobs)
     {
         if (_next is not null && reader is { Ids: null, Filter.Batches: null } && Covered(tables, jobs) is [_, ..] covered)

@@ -58,7 +58,8 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         using IDisposable turn = await entering;
         try
         {
-            // This is a barrier: a request that failed may have left a command in the log.
+            // Commit an empty proposal as a barrier. An earlier request that failed may have left a command in the log, which
+            // must be applied before this request reads the state.
             await ProposeAsync([]);
         }
         catch (LeaderLostException lost)

@@ -11,7 +11,9 @@ internal sealed class ChangeTickets : IDisposable
     /// <summary>How long a ticket may hold up later changes. Its holder needs one round trip.</summary>
     public static readonly TimeSpan Grace = TimeSpan.FromSeconds(1);
 
-    /// <summary>This bounds the memory of tickets that hold up nobody.</summary>
+    /// <summary>
+    /// When an unused ticket expires even though no change is waiting behind it. This bounds the tickets' memory.
+    /// </summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(1);
 
     private readonly TimeProvider _time;

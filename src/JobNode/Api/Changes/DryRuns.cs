@@ -4,8 +4,8 @@ using JobNode.Jobs.Queries;
 namespace JobNode.Api.Changes;
 
 /// <summary>
-/// Remembers, on the leader, which jobs each recent dry run counted. A filter alone could not repeat the selection, since jobs
-/// arrive and change state while somebody reads the question.
+/// Remembers, on the leader, which jobs each recent dry run counted, so that the confirmed change affects only those. Running the
+/// filter again could select others, since jobs arrive and change state while the user reads the prompt.
 /// </summary>
 internal sealed class DryRuns(TimeProvider time)
 {
@@ -100,12 +100,15 @@ internal sealed class DryRuns(TimeProvider time)
 }
 
 /// <param name="Request">Identifies the caller, the action and its parameters.</param>
-/// <param name="Term">A leader keeps its tables, and so the slots of <paramref name="Jobs"/>, only for its term.</param>
+/// <param name="Term">The raft term of the dry run. It is valid only in that term, because <paramref name="Jobs"/> refers to
+/// slots in the leader's tables, which a snapshot may replace afterwards.</param>
 /// <param name="Selection">The selection, with the client that it resolved to.</param>
 /// <param name="Candidates">Finds the counted jobs, among others, even if they have started or resumed since.</param>
 /// <param name="Jobs">The jobs that were counted.</param>
 internal sealed record DryRun(string Request, long Term, Selection Selection, JobReader Candidates, JobSet Jobs)
 {
-    /// <summary>The size is an estimate. The request's text is also held by the selection and the search.</summary>
+    /// <summary>
+    /// The estimated memory use. The request's text counts several times, since the selection and the search also hold it.
+    /// </summary>
     public long Bytes { get; } = 1024 + (8L * Request.Length) + (16L * (Candidates.Ids?.Length ?? 0)) + Jobs.Bytes;
 }

@@ -111,7 +111,8 @@ internal static class ConfigEndpoints
         string words = retention.Describe(retention.Read(changed));
         int jobs = http.RequestServices.GetRequiredService<RetentionSweeper>().CountExpired(retention, changed);
 
-        // A new leader expires nothing until it knows the voters' retentions, so any value may be a shorter one.
+        // Warn of deletions if the retention becomes shorter. A new leader expires nothing until it knows the voters' retentions,
+        // so until then, any value that would delete jobs counts as shorter.
         bool isShorter = retention.IsShorter(changed, than: settings.Current) || (settings.Resolved is null && jobs > 0);
         return isShorter
             ? new SettingPreview($"{words} That deletes {HumanFormat.Count(jobs, "job")} now.", jobs)

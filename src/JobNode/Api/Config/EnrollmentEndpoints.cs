@@ -83,7 +83,8 @@ internal sealed class EnrollmentEndpoints(
         (EnrollRequest request, HostPort address) = Parse(encoded);
         var node = NodeIdentity.Create(isComputeOnly: invitation.Kind == InvitationKind.ComputeOnly);
 
-        // A node that never votes only dials out, so it may be behind a NAT or a firewall.
+        // Check that the leader can connect to the new node, as raft requires. A compute-only node is exempt: it never votes and
+        // only dials out, so it may be behind a NAT or a firewall.
         if (!node.IsComputeOnly && await Callback.FindProblemAsync(address, request.PublicKey.ToByteArray(), time) is { } problem)
         {
             return Problems.InvitationRefused(
@@ -107,7 +108,10 @@ internal sealed class EnrollmentEndpoints(
         return new JsonResponse(new EnrollmentView(certificate, cluster.Id, ListVoters()));
     }
 
-    /// <summary>Anybody may learn of a revocation, but more only with a valid invitation for nodes.</summary>
+    /// <summary>
+    /// Describes the status of an enrolled identity. Anybody may learn whether it is revoked. The cluster ID, the voters and
+    /// whether its node is connected require a valid invitation for nodes.
+    /// </summary>
     private EnrollmentView DescribeIdentity(HttpContext http, ClusterConfig stored, string identity)
     {
         EnrolledNode? enrolled = stored.Nodes.FirstOrDefault(node => node.Identity == identity);

@@ -13,7 +13,10 @@ internal sealed record KnownNode(string Id, NodeInfo? Info, EnrolledNode[] Certi
 {
     public IEnumerable<EnrolledNode> Valid => Certificates.Where(certificate => !certificate.IsRevoked);
 
-    /// <summary>Within seconds, the leader will know this voter's API address, or that it is down.</summary>
+    /// <summary>
+    /// Whether the leader is still waiting to hear from this voter. Within seconds, it will know the voter's API address, or that
+    /// it is down.
+    /// </summary>
     private bool IsAwaited => Info is { IsUnreachable: false, Member.ApiAddress: "" };
 
     private string State => Info switch
@@ -63,7 +66,10 @@ internal sealed record KnownNode(string Id, NodeInfo? Info, EnrolledNode[] Certi
     public static KnownNode? FindMember(IReadOnlyCollection<NodeInfo> members, string name) =>
         Find([.. members.Select(member => new KnownNode(IdOf(member), member, []))], name);
 
-    /// <summary>A leader that has never heard from a voter knows its ID only as a part of its name.</summary>
+    /// <summary>
+    /// Returns a member's node ID. If the leader has never heard from a voter, the ID is taken from its voter name, and failing
+    /// that, its address stands in.
+    /// </summary>
     private static string IdOf(NodeInfo node) =>
         node.Member.Id.Length > 0 ? node.Member.Id : VoterName.IdOf(node.Member) ?? node.Member.Address;
 

@@ -28,7 +28,10 @@ internal sealed class MemberRemoval(
     IHostApplicationLifetime lifetime,
     TimeProvider time)
 {
-    /// <summary>Nodes learn of a revocation within a second, and check their connections every two.</summary>
+    /// <summary>
+    /// How long to wait for a revoked node to become unreachable. Nodes learn of a revocation within a second, and check their
+    /// connections every two.
+    /// </summary>
     private static readonly TimeSpan CutOffTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
@@ -41,7 +44,8 @@ internal sealed class MemberRemoval(
         NodeInfo? node = found?.Info;
         if (node is { IsConnected: false, IsUnreachable: false })
         {
-            // Within seconds, this leader will know whether that node is down. The proxy asks again.
+            // The node is neither connected nor known to be down, which this leader will settle within seconds. This exception
+            // makes LeaderProxy retry the request.
             throw new LeaderLostException(mayBeLogged: false);
         }
 
@@ -93,7 +97,7 @@ internal sealed class MemberRemoval(
         IReadOnlyCollection<NodeInfo> members = monitor.Nodes;
         if (members.Count == 0 || (options.IsEnrolled && !voters.Supports(LogProtocol.Config)))
         {
-            // This leader is too new to know its nodes. The proxy asks again.
+            // A newly elected leader does not know its nodes or their protocols yet. This exception makes LeaderProxy retry.
             throw new LeaderLostException(mayBeLogged: false);
         }
 

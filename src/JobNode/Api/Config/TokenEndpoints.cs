@@ -91,7 +91,10 @@ internal static class TokenEndpoints
             ? new JsonResponse(new Done("An earlier request with this key has removed it."))
             : await RemoveAsync(http, name, config, accepted, log));
 
-    /// <summary>The text is a name or an ID, but may be the secret itself, so no message repeats it.</summary>
+    /// <summary>
+    /// Removes the tokens and invitations that match a client name, an ID or a secret. No message quotes the text, because it may
+    /// be a secret.
+    /// </summary>
     private static async Task<IResult> RemoveAsync(
         HttpContext http, string text, LeaderConfig config, AcceptedTokens accepted, EventLog log)
     {
@@ -117,7 +120,8 @@ internal static class TokenEndpoints
 
         RequireAdminLeft(stored, tokens, accepted);
 
-        // Until its invitations are gone, the client can get further tokens.
+        // Remove the invitations first, and then list the tokens again: until its invitations are gone, the client can use them
+        // to get more tokens.
         await RemoveAllAsync(invitations);
         tokens = [.. tokens.UnionBy((await config.ReadAsync(http.RequestAborted)).Tokens.Where(IsMeant), token => token.Hash)];
         await RemoveAllAsync(tokens);

@@ -86,7 +86,7 @@ internal static class ClusterEndpoints
                 "/members/{id}/release",
                 (HttpContext http, string id, ChangeSequencer sequencer, ClusterMonitor monitor, EventLog log) =>
                 {
-                    // A quarantine outlasts its node's membership.
+                    // If no member matches, use the ID as given: a node stays quarantined after it has left the cluster.
                     string node = KnownNode.FindMember(monitor.Nodes, id)?.Id ?? id;
                     return sequencer.RunAsync(http, (propose, _) => ReleaseAsync(http, node, propose, log));
                 })
@@ -134,7 +134,8 @@ internal static class ClusterEndpoints
         MemberStatus? missing = FindMissingVoter(status, isLeaving);
         if (isLeaving && missing is not null)
         {
-            // Its address may also be that of a node which it has replaced.
+            // Suggest removing the missing voter by its ID, if known. An address is ambiguous once one node has replaced another
+            // there.
             string name = missing.Id.Length > 0 ? missing.Id : missing.Address;
             throw new ProblemException(Problems.MembershipRefused(
                 $"{status.NameOfSelf()} keeps running, because the other voters would have no majority without it. First bring "
@@ -168,7 +169,7 @@ internal static class ClusterEndpoints
     private static async Task<IResult> ReleaseAsync(
         HttpContext http, string id, Func<Command, Task<Outcome>> propose, EventLog log)
     {
-        // The command is logged even if it names no node.
+        // Redact any secret that was pasted as the ID, because the command enters the raft log even if no node matches.
         id = Printable.WithoutSecrets(id);
         Outcome outcome = await propose(new Command { Release = id });
         if (outcome.Code != Code.Ok)
@@ -283,8 +284,9 @@ internal static class ClusterEndpoints
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
 
-        // A frozen state holds on to every record that changes. A spool ends that at the speed of the disk, however slow the
-        // client is. But a full or failing disk must not prevent a backup.
+        // Write the backup through a temporary spool file if possible. The frozen state retains the old value of every record
+        // that changes, and a spool releases it at the speed of the disk, however slow the client is. If no spool can be created,
+        // stream directly: a full or failing disk must not prevent a backup.
         async Task WriteAsync(Stream stream)
         {
             await using FileStream? spool = await TryCreateSpoolAsync();

@@ -151,7 +151,10 @@ internal static class JobEndpoints
         };
     }
 
-    /// <summary>Unlike <c>POST /jobs/cancel</c>, it covers all clients if the caller may, and then needs a known batch.</summary>
+    /// <summary>
+    /// Cancels a batch's unfinished jobs. Unlike <c>POST /jobs/cancel</c>, this includes other clients' jobs whenever the caller
+    /// may cancel those. In that case, an unknown batch is a 404.
+    /// </summary>
     private static async Task<IResult> CancelBatchAsync(HttpContext http, string name, BulkChanges bulk, ReplicatedJobs jobs)
     {
         name = Query.LastPathSegment(http);

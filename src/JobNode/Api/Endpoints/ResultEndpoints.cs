@@ -204,7 +204,8 @@ internal static class ResultEndpoints
                 "Specify either a delay for results that have failed, such as delay=5s, or unstarted=true for untried ones.");
         }
 
-        // Any other key can lease the same result again, and a delayed duplicate would then end that delivery.
+        // Require the lease to have a single-use key, which identifies one delivery. A reusable key can lease the same result
+        // again, and a delayed duplicate of this nack would then end that later delivery.
         UInt128 leaseKey = Query.ParseKey(key, KeyScope("pull", Caller.Of(http)));
         if (KindOfKey(key, leaseKey) != PullKeyKind.Once)
         {
@@ -224,7 +225,8 @@ internal static class ResultEndpoints
             return new JsonResponse(new List<string>());
         }
 
-        // As a preference, it works at older nodes too, which ignore it.
+        // Let a first retry skip the backlog if the client asks for that. It asks in a Prefer header, which older nodes ignore,
+        // whereas they would reject an unknown parameter.
         if (hasFailed && Ownership.Prefers(http.Request, ApiHeaders.FirstRetryAhead) && gate.Allows(LogProtocol.RetriesAhead))
         {
             http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.FirstRetryAhead;
@@ -273,7 +275,10 @@ internal static class ResultEndpoints
         ProblemException Invalid(string detail) => new(reject(detail));
     }
 
-    /// <summary>A confined caller has keys of its own, or it could replay another client's pull and read the results.</summary>
+    /// <summary>
+    /// Returns the namespace of a caller's idempotency keys. A confined caller (scope "own") gets a private one, or it could
+    /// replay another client's pull and read the results.
+    /// </summary>
     private static string KeyScope(string operation, Caller caller) =>
         caller.IsConfined ? $"{operation} {caller.Name}" : operation;
 

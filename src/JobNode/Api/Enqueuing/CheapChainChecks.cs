@@ -63,7 +63,10 @@ internal sealed partial class CheapChainChecks(
         return Array.TrueForAll(rulings, ruling => ruling.IsConfirmed);
     }
 
-    /// <summary>Every node knows the voters. A leader that is the only one asks its workers.</summary>
+    /// <summary>
+    /// Picks random nodes to ask from the leader's report, which lists the voters on every node. If it has no suitable one, as on
+    /// a sole voter, the leader falls back to its connected workers.
+    /// </summary>
     private IEnumerable<Member> ChooseWitnesses()
     {
         Member[] nodes = [.. monitor.Report?.Members.Where(IsWitness) ?? []];
@@ -126,7 +129,8 @@ internal sealed partial class CheapChainChecks(
         }
         catch (NoQuorumException)
         {
-            // The wrong result is discarded all the same, and the node's next one repeats the attempt.
+            // The quarantine may not have been committed. The wrong result is discarded anyway, and the next one that is detected
+            // triggers another attempt.
         }
     }
 

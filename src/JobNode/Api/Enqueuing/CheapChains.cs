@@ -22,7 +22,10 @@ internal sealed class CheapChains(
     ClusterMonitor monitor,
     EffectiveSettings settings)
 {
-    /// <summary>This many iterations take about 8 µs. Scheduling a job and logging its result take about 20.</summary>
+    /// <summary>
+    /// The longest chain that counts as cheap. It takes about 8 µs, whereas scheduling a job and logging its result take about 20
+    /// µs.
+    /// </summary>
     public const int MaxIterations = 32;
 
     private long _iterations;

@@ -34,7 +34,8 @@ internal sealed class Enqueuer(
     {
         var fields = JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
 
-        // This fails the whole request rather than each job, which is what clients expect.
+        // Check up front that the voters support the request's source and run. Clients expect a lack of support to fail the whole
+        // request, rather than each job.
         await gate.RequireAsync(fields.RequiredProtocol, http.RequestAborted);
         return fields;
     }
@@ -146,7 +147,10 @@ internal sealed class Enqueuer(
         return [.. commands];
     }
 
-    /// <summary>One wrong result discredits those that were computed with it, so all are left to the scheduler.</summary>
+    /// <summary>
+    /// Spot-checks a sample of the results that this node has computed. One wrong result discredits the others, so all are then
+    /// removed from the commands, and the jobs are scheduled as usual.
+    /// </summary>
     private async ValueTask<Command[]> SpotCheckAsync(Command[] commands, List<Job> sample)
     {
         bool mayStoreResults = await checks.CheckAsync(sample);
@@ -238,16 +242,21 @@ internal sealed class Enqueuer(
             return new Enqueued(problem);
         }
 
-        // A duplicate with the row's own ID is a command that this node sent twice, which the client never sees.
+        // Report a replay only if the existing job has another ID. A duplicate with the row's own ID means that this node sent
+        // the command twice, so the job is still new to the client.
         UInt128 id = outcome.Code == Code.Duplicate ? outcome.Id.ToUInt128() : row.Id;
         Digest512? result = FindResult(job, row, outcome);
         return new Enqueued(Problem: null, new JobId(id), IsReplay: id != row.Id, job.Hash, result, Explain(outcome.Absence));
     }
 
-    /// <summary>No text may need escaping in JSON, or be anything but ASCII. A newer leader may know other reasons.</summary>
+    /// <summary>
+    /// Returns the warning for a job that its batch does not list, or null. The texts are written verbatim into JSON and an HTTP
+    /// header, so they must be ASCII and need no escaping. The default case covers reasons from a newer leader.
+    /// </summary>
     private static string? Explain(Absence absence) => absence switch
     {
-        // A run may return to the list when it finishes, and the response to that says if it does not.
+        // A superseded run gets no warning per job. It may be listed again when it finishes, and if it is not, the response to
+        // finishing it says so.
         Absence.None or Absence.RunSuperseded => null,
         Absence.OtherBatch => "the batch does not list this job, because its idempotency key was first used for another batch, "
             + "or for none. To add it, send it with a new key.",

@@ -46,7 +46,10 @@ internal static class GeneratedClients
         });
     }
 
-    /// <summary>The data used to be the last argument, after the idempotency key.</summary>
+    /// <summary>
+    /// Orders the parameters that follow the idempotency key after the form's data. Programs written for older generated clients
+    /// pass the data as the argument right after that key.
+    /// </summary>
     private static void MoveNewerParametersAfterData(OpenApiOperation enqueue)
     {
         IEnumerable<OpenApiParameter> newer = enqueue.Parameters!.Cast<OpenApiParameter>()

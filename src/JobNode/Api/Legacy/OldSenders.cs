@@ -1,10 +1,16 @@
 // Needed for 'jobnode enqueue --again' of versions 0.18 to 0.21.
 namespace JobNode.Api.Legacy;
 
-/// <summary>These commands give every file a random key, but do not say so with ownKeys=false.</summary>
+/// <summary>
+/// Recognizes runs of <c>jobnode enqueue --again</c> from CLI versions 0.18 to 0.21. These force new jobs by giving every file a
+/// random idempotency key, but do not declare that with ownKeys=false.
+/// </summary>
 internal static class OldSenders
 {
-    /// <summary>Their --idempotency-key takes only one file, so the keys of several files can only come from --again.</summary>
+    /// <summary>
+    /// Whether any keys in a run must be random. The old CLI accepts --idempotency-key for only one file, so the keys of several
+    /// files can only come from --again.
+    /// </summary>
     public static bool HasRandomKeys(string run, ulong files) => run.StartsWith("cli-", StringComparison.Ordinal) && files > 1;
 
     /// <summary>

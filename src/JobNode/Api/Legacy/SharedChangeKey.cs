@@ -8,7 +8,8 @@ namespace JobNode.Api.Legacy;
 internal static class SharedChangeKey
 {
     /// <remarks>
-    /// Beside an older voter, 0.14 to 0.16 recorded it too, with a second key which says that the caller's own one decides.
+    /// In a cluster with an older voter, leaders of 0.14 to 0.16 record the shared key too, along with a "scoped change" marker.
+    /// If that marker exists, the shared key is ignored, and only the caller's own key identifies a replay.
     /// </remarks>
     public static bool IsRecorded(JobTables tables, string? text, string request) =>
         HasRecord(tables, text, $"change {request}") && !HasRecord(tables, text, $"scoped change {request}");

@@ -57,7 +57,8 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         string afterBoundary = (await ReadLineAsync(MaxBoundaryLineBytes)).Trim();
         if (afterBoundary == "--")
         {
-            // Only at its end is a compressed or chunked body known to be intact. A repeated closing boundary is harmless.
+            // This is the closing boundary. Read on to the end, because only then is a compressed or chunked body known to be
+            // intact. Reject any further part, but tolerate a repeated closing boundary.
             string[] epilogue = (await ReadMarginAsync(isPreamble: false)).Split($"--{boundary}");
             if (epilogue.Length > 1 && epilogue.Any(text => text.AsSpan().ContainsAnyExcept("- \t\r\n")))
             {
@@ -183,7 +184,8 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
 
     private void AddHeader(List<(string Name, string Value)> headers, string line)
     {
-        // After a blank line that ends with a bare LF, the sender has gone on to the content.
+        // Reject headers that run into the content or the next part. Lines are split at CRLF, so if the sender ended its headers
+        // with a bare LF, the content would be misread as a header.
         bool hasBlankLine = line.Contains("\n\n", StringComparison.Ordinal) || line[0] == '\n' || line[^1] == '\n';
         bool isBoundary = line is ['-', '-', .. var rest] && rest.StartsWith(boundary, StringComparison.Ordinal);
         if (hasBlankLine || isBoundary)

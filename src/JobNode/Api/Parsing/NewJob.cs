@@ -32,5 +32,5 @@ internal readonly record struct NewJob(JobSettings Settings)
 /// <summary>An idempotency key that a client chose.</summary>
 /// <param name="Value">The key under which a new job is stored.</param>
 /// <param name="OldForms">The keys under which an old version may have stored the job; empty in a new cluster.</param>
-/// <param name="IsRandom">Whether it is known to force a new job, and to mean nothing else.</param>
+/// <param name="IsRandom">Whether an old CLI generated the key for --again, only to force a new job.</param>
 internal sealed record OwnKey(UInt128 Value, ByteString[] OldForms, bool IsRandom = false);

@@ -57,7 +57,8 @@ internal sealed class LeaderProxy(
         }
         else if (http.Request.Headers.ContainsKey(CallerHeader))
         {
-            // A client could make a node up to 0.28.0 drop the prefix, to reach an endpoint for nodes with its certificate.
+            // Treat a request with the caller header as forwarded even without the prefix. A crafted path can make a node up to
+            // 0.28.0 drop the prefix, and the client would then reach an internal endpoint with that node's certificate.
             AcceptForwarded(http, http.Request.Path);
         }
 
@@ -304,7 +305,8 @@ internal sealed class LeaderProxy(
             return null;
         }
 
-        // An older leader lacks the route, and its cluster port does not say so in words.
+        // A 404 without a body comes from the cluster port of an older leader that lacks the route. Give the client a problem
+        // response instead.
         if ((int)response.StatusCode == StatusCodes.Status404NotFound && response.Content.Headers.ContentType is null)
         {
             return Problems.PathUnknown();
@@ -325,7 +327,8 @@ internal sealed class LeaderProxy(
         }
         catch (HttpRequestException) when (http.Response.HasStarted)
         {
-            // The leader is lost, or has abandoned a backup. The client must not take a part for the whole.
+            // The response broke off, because the leader was lost or has abandoned a backup. Abort the connection, so that the
+            // client cannot mistake the truncated body for a complete one.
             http.Abort();
         }
 

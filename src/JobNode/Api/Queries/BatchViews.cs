@@ -25,7 +25,10 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     /// <summary>Keeps the progress below 100% while a sender may add jobs.</summary>
     private const double MaxProgressWhileSending = 0.99;
 
-    /// <summary>A client's part names the batch's other owners only up to this many, since each of them may poll it.</summary>
+    /// <summary>
+    /// If a batch has more owners than this, one client's view of it omits the others. Every owner may be polling its own view,
+    /// so listing them all would have a quadratic cost.
+    /// </summary>
     private const int MaxOwnersOfPart = 100;
 
     /// <summary>A read ends early after this many owners and senders.</summary>

@@ -7,7 +7,10 @@ namespace JobNode.Api.Queries;
 /// <summary>Finds the batch or client that a mistyped name meant. Names are compared outside the state lock.</summary>
 internal static class NearestNames
 {
-    /// <summary>A hint is not worth more than some ten milliseconds, so it may be missing if there are more names.</summary>
+    /// <summary>
+    /// How many names are compared, which limits a search to roughly ten milliseconds. If there are more, the nearest may be
+    /// missed.
+    /// </summary>
     private const int MaxCandidates = 10_000;
 
     /// <summary>Says that a batch does not exist, and suggests the nearest one, among a client's if that is given.</summary>

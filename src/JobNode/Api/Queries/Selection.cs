@@ -212,7 +212,10 @@ internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client,
         reader.Find(tables, page.Length, from: default, slots);
     }
 
-    /// <summary>Between two pages, a client may be forgotten and its number given to another.</summary>
+    /// <summary>
+    /// Returns the pager for one read. The client's number is looked up each time, because between two pages, the client may be
+    /// forgotten and its number given to another.
+    /// </summary>
     private JobPages PagesOf(JobTables tables)
     {
         JobFilter filter = Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) };

@@ -133,7 +133,8 @@ internal sealed class DisplacedSenders(TimeProvider time)
                 continue;
             }
 
-            // A script may begin a run and abandon it at once. Its repeat must not wait long for that.
+            // Skip a run with a long lease that has sent neither a job nor a heartbeat. A script may begin a run and abandon it
+            // at once, and its next attempt must not have to wait for that lease to expire.
             bool mayBeAbandoned = run.Sent == 0 && !lease.IsHeartbeat && lease.Duration > ShortLease;
             if (!mayBeAbandoned)
             {

@@ -188,7 +188,8 @@ internal sealed class RunService(
 
         if (step.Code != Code.Ok)
         {
-            // A retry may overlap with the request that finishes the run.
+            // A refusal counts as success if the run has finished meanwhile: this request may be a retry that overlaps with the
+            // original.
             return FindRun(sender) is { IsFinished: true };
         }
 

@@ -63,7 +63,8 @@ internal static class UnrelatedRuns
         Run run = tables.Runs[slot];
         return tables.Runs.EarlierThan(run).FindAll(older => older.Successor != run.Number && !HasFirstFileOf(older));
 
-        // This works even if all jobs of the older run have expired, and their names with them.
+        // Whether the older run's first file now belongs to this run. It is looked up by key, which works even if all jobs of the
+        // older run have expired, and their names with them.
         bool HasFirstFileOf(Run older) => tables.Jobs.FindByKey(older.FirstKey) is { } job && tables.Labels.RunOf(job.Id) == slot;
     }
 

@@ -16,7 +16,10 @@ internal readonly record struct ScaleTarget(int Nodes, int Workers)
     /// </summary>
     public const double SaturatedShare = 0.7;
 
-    /// <summary>Voters and workers are measured separately, since they often run on different machines.</summary>
+    /// <summary>
+    /// Computes the target from the leader's report. The speeds of voters and workers are averaged separately, since they often
+    /// run on different kinds of machine.
+    /// </summary>
     public static ScaleTarget Of(Report report, TimeSpan drainTarget)
     {
         Totals totals = report.Totals ?? new Totals();

@@ -97,7 +97,10 @@ internal static class StatusFindings
         }
     }
 
-    /// <summary>A voter that has halted, cannot be called, or whose disk hangs, has a warning with the cause.</summary>
+    /// <summary>
+    /// Whether another warning already gives the cause of a voter's lag, so that the lag needs no finding. That is so if the
+    /// voter has halted, cannot be called, or has a hung disk.
+    /// </summary>
     private static bool ExplainsItsLag(MemberStatus voter) =>
         voter is { OnLoopback: true } or { AddressProblem: not null } or { Stalled: true, Warnings.Count: > 0 };
 
@@ -142,7 +145,7 @@ internal static class StatusFindings
     {
         int voters = nodes.Count(node => node.IsVoter);
 
-        // A node on loopback has a warning of its own.
+        // Leave out the nodes that listen on loopback, since a separate warning covers those.
         MemberStatus[] reachable = [.. nodes.Where(node => node is { Alive: true, OnLoopback: false })];
         int wanted = RaftSettings.VotersFor(reachable.Count(node => node is { ComputeOnly: false, Draining: false }));
         MemberStatus[] blocked = [.. reachable.Where(node => node.CannotVote is not null)];

@@ -145,7 +145,8 @@ internal sealed class AdmissionControl(
             return eviction;
         }
 
-        // It frees a little more than the excess, or every entry of a busy cluster would be followed by an eviction.
+        // Evict old history down to a target 1% below the soft limit, unless the grace period keeps more. Without that slack,
+        // every entry of a busy cluster would be followed by an eviction.
         long slack = room.SoftLimit / 100;
         long target = Math.Max(room.SoftLimit - slack, grace.Update(room, tables.Footprint, needsRoom: false));
         return bytes > target + slack ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;

@@ -11,7 +11,10 @@ internal sealed class AdmittedCommands(IReadOnlyList<Command> commands)
     /// <summary>By command, the first row that is refused, and the outcome of it and all later ones.</summary>
     private readonly Dictionary<int, (int Row, Outcome Refusal)> _cuts = [];
 
-    /// <summary>A run keeps its order, so its refusal also applies to the later commands that send to it.</summary>
+    /// <summary>
+    /// The runs (attempts to send a set of files to a batch) that have had a job refused, and why. Their later jobs in this entry
+    /// are refused too, so that each run's jobs stay in order.
+    /// </summary>
     private readonly Dictionary<ByteString, Shortage> _refusedRuns = [];
 
     public IEnumerable<Command> Logged

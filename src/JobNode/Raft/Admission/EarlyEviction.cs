@@ -69,7 +69,8 @@ internal sealed class EarlyEviction(EntryClock clock)
         SequenceQueue cancelled = tables.Queues.Cancelled;
         for (int left = Limits.MaxJobsPerCommand; cancelled.TryNext(_firstToBury, out ulong sequence, out int slot); left--)
         {
-            // The search is bounded, but later jobs may qualify. So it ends with a command, and the next call goes on.
+            // When the search reaches its bound, return a command even if this job cannot be buried. Null would mean that nothing
+            // can be evicted, but later jobs may qualify, and the next call resumes here.
             if (tables.MayBury(slot) || left == 0)
             {
                 uint max = CountToFree(tables, cancelled, sequence, bytes);
@@ -91,7 +92,8 @@ internal sealed class EarlyEviction(EntryClock clock)
         uint count = 0;
         while (bytes > 0 && count < Limits.MaxJobsPerCommand)
         {
-            // Beyond the end of the queue, a command goes on with other kinds of record.
+            // Keep counting past the end of the queue, at the minimum size per record, because the eviction command goes on with
+            // other kinds of record.
             bool isJob = queue.TryStep(isBackward: false, ref first, out int slot, JobState.None);
             int points = isJob ? tables.Jobs[slot].Weight - 1 : 0;
             bytes -= MinJobBytes + (points * Table<ProofPoint>.ItemBytes);

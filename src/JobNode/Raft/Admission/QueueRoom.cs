@@ -95,7 +95,10 @@ internal sealed record QueueRoom(
         return hasFailedSnapshot ? Shortage.Snapshot : Shortage.None;
     }
 
-    /// <summary>What an unreachable voter last said about its memory or disk no longer limits anybody.</summary>
+    /// <summary>
+    /// Whether a node is a reachable voter. Only those limit the queue: the memory and disk space that an unreachable voter last
+    /// reported are ignored.
+    /// </summary>
     public static bool IsLiveVoter(Member node) => node is { IsVoter: true, IsUnreachable: false };
 
     public static bool HasFailedSnapshot(Member node) => IsLiveVoter(node) && node.HasSnapshotFailureSeconds;
@@ -138,7 +141,10 @@ internal sealed record QueueRoom(
 
     private static int MinorityOf(int voters) => (voters - 1) / 2;
 
-    /// <summary>Up to 0.19, a node says only whether it has run out.</summary>
+    /// <summary>
+    /// Returns a voter's memory for the queue in bytes, or null if unknown. Versions up to 0.19 report only whether they have run
+    /// out, which counts as 0.
+    /// </summary>
     private static long? MemoryOf(Member voter) => voter switch
     {
         { HasQueueRoom: true } => Math.Max(0, voter.QueueRoom),

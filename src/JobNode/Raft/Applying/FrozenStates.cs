@@ -9,15 +9,16 @@ namespace JobNode.Raft.Applying;
 /// and then abandons the one that holds the most.
 /// </summary>
 /// <param name="stateLock">Also guards the list, the signal and the snapshots.</param>
-/// <param name="allowanceBytes">One entry may exceed this.</param>
+/// <param name="allowanceBytes">The memory limit for the old values. It is checked between log entries, so applying one entry may
+/// overshoot it.</param>
 /// <param name="time">Measures the waits.</param>
 /// <param name="logger">Is told of abandoned states.</param>
 internal sealed partial class FrozenStates(
     StateLock stateLock, long allowanceBytes, TimeProvider time, ILogger<FrozenStates> logger)
 {
     /// <summary>
-    /// In any interval, the applier's waits exceed the rest of its time by at most this. A limit for each entry would not do,
-    /// because a request may be queued behind many.
+    /// The applier's maximum budget for waiting on the writers. Waiting uses the budget up, and all other time refills it, as in
+    /// a token bucket. A timeout per entry would not bound latency, because a request may be queued behind many entries.
     /// </summary>
     public static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(400);
 

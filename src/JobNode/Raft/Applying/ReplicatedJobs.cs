@@ -79,7 +79,8 @@ internal sealed class ReplicatedJobs(
     /// <summary>Returns the path of the newest snapshot if somebody has deleted or truncated it; otherwise null.</summary>
     public string? FindLostFile()
     {
-        // A snapshot is replaced in memory before this node deletes it.
+        // Read the field again after checking the file, so that a concurrent compaction is not reported as a loss. The field
+        // always points to the new snapshot before this node deletes the old one.
         SnapshotFile? newest = _snapshot;
         return newest is { IsInPlace: false } && newest == _snapshot ? newest.File.FullName : null;
     }

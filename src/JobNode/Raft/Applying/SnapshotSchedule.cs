@@ -4,8 +4,9 @@ using JobNode.Storage;
 namespace JobNode.Raft.Applying;
 
 /// <summary>
-/// Decides when to write a snapshot. Ordinarily, that is when the log has outgrown the last one. On a tight disk, it is as soon
-/// as the journal is worth compacting, and none of it is kept for lagging voters.
+/// Decides when to write a snapshot. Ordinarily, that is when the log has outgrown the last one. A disk is tight if the next
+/// snapshot could take it below <c>--min-free-disk</c>. There, a snapshot is written as soon as the journal is worth compacting,
+/// and no older segment is kept for lagging voters.
 /// </summary>
 /// <remarks>The applier calls it, except while a snapshot is being written. Then the writer reports the outcome.</remarks>
 /// <param name="log">The log.</param>
@@ -20,8 +21,9 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
     private const long MinFreedBytes = 1 << 20;
 
     /// <summary>
-    /// A burst of changes may outrun a sound disk, so this many attempts in a row may be abandoned, which takes over eight
-    /// minutes. After that, only refusing jobs keeps the journal bounded.
+    /// How many snapshots in a row may be abandoned, because the state changed faster than it was written, before that counts as
+    /// a failure. A burst of changes can outrun even a healthy disk, so these retries span over eight minutes. After that, only
+    /// refusing jobs keeps the journal bounded.
     /// </summary>
     private const int MaxAbandoned = 20;
 
@@ -127,7 +129,8 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
 
     public void OnFailed(Exception error)
     {
-        // Each segment takes space, so the retries of an idle node share one.
+        // Let the retry begin another journal segment only if the log has grown enough since the last one began. Each segment
+        // takes disk space, so the retries of an idle node share one.
         if (_applied.Bytes - _bytesBeforeSegment >= MinFreedBytes)
         {
             _segmentStart = 0;
@@ -163,7 +166,8 @@ internal sealed class SnapshotSchedule(RaftLog log, int entriesPerSnapshot, Time
 
     private bool FreesSpace(SnapshotFile? last, long queueBytes)
     {
-        // The measurement may be from before the last compaction.
+        // Estimate how much of the journal a snapshot would free. If the last one replaced all segments, count the bytes applied
+        // since then, because the disk measurement may predate that compaction.
         long journalBytes = FreesAllSegments ? BytesSinceSaved : Disk!.JournalBytes;
         long worthwhile = Math.Max(MinFreedBytes, Math.Min(queueBytes, Disk!.MinFreeBytes) / 4);
         return journalBytes >= worthwhile || HasShrunk(last, queueBytes, MinFreedBytes);

@@ -101,7 +101,8 @@ internal static class DotNextSetup
             await storage.RepairAsync(configuration);
             if (http.Request.Headers[RaftHeaders.Type] == RaftHeaders.PreVote)
             {
-                // The leadership token would not do, because a leader gets it only with its first commit.
+                // Ask raft who leads, instead of testing the leadership token: a new leader gets that token only with its first
+                // commit, but must ignore candidates' configurations from the moment that it is elected.
                 await storage.LearnFromCandidateAsync(configuration, isLeader: node.Leader == voters.Self);
             }
 

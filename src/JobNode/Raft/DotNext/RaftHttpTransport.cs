@@ -111,7 +111,8 @@ internal sealed class RaftHttpTransport(
                 response = await base.SendAsync(request, timeout.Token);
             }
 
-            // A stale node must not count this reply: with too few voters, it could complete a false quorum.
+            // If the reply shows that this node has missed a membership change, adopt the new configuration and discard the
+            // reply. Counted against the stale set of voters, it could complete a false quorum.
             if (response.Headers.TryGetValues(ClusterHeaders.Voters, out IEnumerable<string>? configuration)
                 && await storage.RepairAsync(Convert.FromBase64String(configuration.First())))
             {
@@ -166,8 +167,11 @@ internal sealed class RaftHttpTransport(
             }
         }
 
-        /// <summary>Grows with each failed election, since a voter may be slow rather than dead. It then wraps around: while one
-        /// voter accepts connections but never replies, only an election with a short timeout succeeds.</summary>
+        /// <summary>
+        /// Returns the timeout of the next vote request. It grows while elections keep failing, since a voter may be slow rather
+        /// than dead. It wraps around at the election timeout: while one voter accepts connections but never replies, only an
+        /// election with a short timeout succeeds.
+        /// </summary>
         private long NextVoteTimeoutMs()
         {
             long now = (long)time.GetElapsedTime(_createdAt).TotalMilliseconds;

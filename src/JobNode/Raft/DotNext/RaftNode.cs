@@ -157,7 +157,8 @@ internal sealed class RaftNode
             error is NotLeaderException or LogFailedException or ObjectDisposedException
                 || (error is OperationCanceledException && leading.IsCancellationRequested && !token.IsCancellationRequested))
         {
-            // A leader that steps down disposes of the queue in which this call waits.
+            // Report these as a loss of leadership. That includes ObjectDisposedException: on stepping down, DotNext disposes of
+            // the queue in which this call waits.
             return false;
         }
     }

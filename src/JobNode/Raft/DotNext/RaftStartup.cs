@@ -30,7 +30,10 @@ internal sealed class RaftStartup(
     /// <summary>Why the data cannot be read, or null. Raft then stays stopped, and the log closed.</summary>
     public string? Corruption { get; private set; }
 
-    /// <summary>Call this before any service starts. A voter without its list would report that it has lost its log.</summary>
+    /// <summary>
+    /// Loads the saved raft configuration. Call this before any service starts: until it is loaded, a voter looks like an empty
+    /// node, and would report that it has lost its log.
+    /// </summary>
     public Task ReadVotersAsync() => RecordCorruptionAsync(() =>
     {
         voterStorage.Open();
@@ -63,7 +66,8 @@ internal sealed class RaftStartup(
             return;
         }
 
-        // A node saves its voters before it takes any entry. Without them, it could take itself for the only one.
+        // Log entries without a configuration mean that its file was lost, because a node saves the configuration before it
+        // accepts any entry. Treat that as corruption, or this node could start as the sole voter.
         long startIndex = jobs.IsRestored ? jobs.AppliedIndex : 0;
         if (log.LastIndex > startIndex)
         {

@@ -79,7 +79,8 @@ internal sealed partial class VoterStorage(
     {
         VoterConfiguration own = voters.Configuration;
 
-        // A sole voter cannot miss a change. If others know of one, it runs on an old copy, and its log has forked from theirs.
+        // A sole voter is never repaired: it commits every membership change itself, so it cannot miss one. If others know of a
+        // change, it is running on an old copy of its data, and its log has forked from theirs.
         if (encoded.IsEmpty || encoded.Span.SequenceEqual(own.Bytes.Span) || voters.IsSoleVoter)
         {
             return false;

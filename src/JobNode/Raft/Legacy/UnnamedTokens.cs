@@ -48,7 +48,10 @@ internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readToken
     private string[] Find(string name, int bucket) =>
         name.StartsWith(Prefix, StringComparison.Ordinal) ? [.. _namesByBucket.Value[bucket]] : [];
 
-    /// <summary>All resumes come first, because a resume also removes the narrower rules.</summary>
+    /// <summary>
+    /// Returns the commands that move pause rules to the tokens' new names: a resume of each old rule, and a pause under each new
+    /// name. All resumes come first, because a resume also removes the narrower rules.
+    /// </summary>
     private List<Command> Move(IEnumerable<(Pause Rule, string OldName, int Bucket)> rules)
     {
         List<Command> resumes = [];

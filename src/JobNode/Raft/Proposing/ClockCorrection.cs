@@ -10,7 +10,7 @@ namespace JobNode.Raft.Proposing;
 internal sealed partial class ClockCorrection(
     ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger<ClockCorrection> logger) : ILeaderService
 {
-    /// <summary>This exceeds the skew between healthy clocks.</summary>
+    /// <summary>How far the log time must be ahead of this node's clock to be rewound. Healthy clocks differ by less.</summary>
     private static readonly TimeSpan MinSkew = TimeSpan.FromMinutes(1);
 
     /// <summary>The skew must show in two consecutive checks, because the local clock may be behind just after boot.</summary>

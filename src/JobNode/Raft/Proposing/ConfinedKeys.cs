@@ -5,9 +5,10 @@ using JobNode.Protocol;
 namespace JobNode.Raft.Proposing;
 
 /// <summary>
-/// Keeps another client's idempotency key from swallowing the job of a client with the scope "own", which could not even read
-/// the job that it got instead. The leader gives such a job a key of its own, but only if the plain one is taken. Every other
-/// retry therefore finds its job through nodes of any version.
+/// Resolves idempotency key collisions for confined clients, whose scope "own" hides the jobs of others. If another client has
+/// used the same key, the enqueue would count as a retry, and return a job that the caller cannot read. So the leader stores the
+/// job under a key derived from the client's name. It does so only on a collision, so that all other retries find their job
+/// through nodes of any version.
 /// </summary>
 internal static class ConfinedKeys
 {

@@ -29,7 +29,10 @@ internal sealed class Proposer(
 {
     private const int MaxCommandsPerEntry = 4_096;
 
-    /// <summary>A client's command waits for at most two entries with this many of the scheduler's.</summary>
+    /// <summary>
+    /// The usual limit on the scheduler's commands in one entry. It bounds the latency that they add for a client, whose command
+    /// waits for at most two such entries: the one in flight, and its own.
+    /// </summary>
     public const int BackgroundCommandsPerEntry = 1_024;
 
     /// <summary>An entry with this many of the scheduler's commands is part of a flood.</summary>
@@ -196,11 +199,13 @@ internal sealed class Proposer(
         _commands.Clear();
         lock (_lock)
         {
-            // A client that interrupts a flood of results gets an entry of its own. The next one has results again.
+            // If the last entry held many of the scheduler's results and no client command, leave the results out of this one, so
+            // that a waiting client commits sooner. This never happens twice in a row, so the results cannot starve.
             bool isFlood = _lastBackgroundWeight >= MinFloodWeight && _lastForegroundWeight == 0;
             bool isInterruption = isFlood && _queue.Count > 0;
 
-            // Results go first, for the pulls in the same entry. Beside bulk enqueues they get an equal share, to keep up.
+            // Put the scheduler's results first, so that pulls in the same entry can return them. Their limit grows with the
+            // clients' share of the last entry, so that completions keep up with bulk enqueues.
             int backgroundLimit = Math.Clamp(_lastForegroundWeight, BackgroundCommandsPerEntry, MaxCommandsPerEntry);
             _lastBackgroundWeight = isInterruption ? 0 : Take(_background, backgroundLimit);
             _lastForegroundWeight = Take(_queue, MaxCommandsPerEntry);
@@ -320,7 +325,8 @@ internal sealed class Proposer(
     {
         var entry = new Entry();
 
-        // Fair limits are the last migration, and part of a new cluster's first entries.
+        // Add the data migrations that are due. Fair limits are the last of them, so a state that has those needs none. A new
+        // cluster runs the migrations too, in its first entries.
         if (!tables.LegacyRules.HasFairLimits)
         {
             migrations.AddDue(entry, tables);
@@ -376,8 +382,9 @@ internal sealed class Proposer(
     }
 
     /// <param name="Entry">The entry to log.</param>
-    /// <param name="Eviction">Set if it only makes room for the proposals, which need another.</param>
-    /// <param name="Admitted">Null if all of their commands are in it.</param>
+    /// <param name="Eviction">Set if the entry evicts old jobs to make room. The proposals then wait for a later entry.</param>
+    /// <param name="Admitted">Which of the proposed commands were admitted or refused; null if they were not checked one by
+    /// one.</param>
     private readonly record struct NextEntry(Entry Entry, Eviction? Eviction, AdmittedCommands? Admitted);
 
     /// <summary>One caller's commands. Completes with their outcomes.</summary>

@@ -4,12 +4,16 @@ using JobNode.Protocol;
 namespace JobNode.Raft.Proposing;
 
 /// <summary>
-/// Returns a superseded job to its list when its client sends it there again under its idempotency key. The rules of the log do
-/// that only for a file, so the leader logs the enqueue as that of one.
+/// Makes a batch list a superseded job (one that a later run has replaced) again when its client resends it under the same
+/// idempotency key. The state machine does that only for files, which are jobs with a source key. So the leader adds a source key
+/// to such an enqueue before logging it.
 /// </summary>
 internal static class SupersededKeys
 {
-    /// <summary>Any source will do, since only a new job records it.</summary>
+    /// <summary>
+    /// A placeholder source key, which marks the job as a file. Its value is irrelevant, because only a new job records its
+    /// source, and this job exists already.
+    /// </summary>
     private const ulong AnySource = 1;
 
     /// <summary>Returns the command to log. The original is not modified.</summary>
@@ -27,7 +31,10 @@ internal static class SupersededKeys
         });
     }
 
-    /// <summary>A cancelled job does not count: a file would replace it, and a key must never yield a second job.</summary>
+    /// <summary>
+    /// Whether the idempotency key belongs to a superseded job of the same batch and client. A cancelled job does not count:
+    /// enqueuing it as a file would replace it with a new job, and a key must never yield a second job.
+    /// </summary>
     private static bool IsSuperseded(JobTables tables, Job sent)
     {
         UInt128 batch = sent.BatchKey.ToUInt128();

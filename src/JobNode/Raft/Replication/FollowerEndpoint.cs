@@ -11,9 +11,10 @@ internal sealed class FollowerEndpoint(RaftLog log, VoterSet voters, ClusterIden
     public TransferProgress Progress => log.Progress;
 
     /// <summary>
-    /// An empty node stays out of raft until the leader prepares it: it may be a voter that lost its disk, and with it the record
-    /// of its votes and acknowledgments. A message may also be meant for a voter that had this address before, or come from
-    /// another cluster, whose entries have the same indexes and terms.
+    /// Whether this node may handle a raft message. A node without a configuration stays out of raft until the leader prepares
+    /// it: it may be a voter that lost its disk, and with it the record of its votes and acknowledgments. A message is also
+    /// rejected if it is meant for a voter that had this address before, or comes from another cluster, whose entries have the
+    /// same indexes and terms.
     /// </summary>
     /// <param name="receiver">The voter that the message is for.</param>
     /// <param name="clusterId">The sender's cluster ID; empty if unknown.</param>

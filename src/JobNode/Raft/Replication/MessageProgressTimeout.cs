@@ -12,7 +12,9 @@ namespace JobNode.Raft.Replication;
 internal sealed class MessageProgressTimeout(
     ClusterNetwork network, AdaptiveElectionTimeout electionTimeout, [FailureClock] TimeProvider time)
 {
-    /// <summary>A slow disk can block the receiver for seconds.</summary>
+    /// <summary>
+    /// The minimum time without progress before a transfer times out. A slow disk can block the receiver for seconds.
+    /// </summary>
     private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
