@@ -115,6 +115,48 @@ public sealed class FinishedWorkTests : IDisposable
     }
 
     [Fact]
+    public async Task The_progress_of_a_printed_lock_resumes_only_for_the_same_secret()
+    {
+        TimeLock printed = await PrintLockAsync();
+
+        await File.WriteAllTextAsync($"{_directory}/key", "another secret");
+        CliRun refused = await CliRun.OfAsync(LockCommand);
+        Assert.Contains($"rm {Progress}", refused.Errors);
+        Assert.Equal((1, false), (refused.Code, File.Exists(Output)));
+
+        await File.WriteAllTextAsync($"{_directory}/key", Secret);
+        Assert.Equal(0, (await CliRun.OfAsync(LockCommand)).Code);
+        Assert.Equal(printed.Sum, TimeLock.Parse(await File.ReadAllTextAsync(Output)).Sum);
+        Assert.Empty(Directory.GetFiles(_directory, "progress*"));
+    }
+
+    [Fact]
+    public async Task A_printed_lock_does_not_block_other_chains_at_the_same_path()
+    {
+        await PrintLockAsync();
+        var other = new LockBuilder([default], 20_000_000, copies: 1);
+        other.Pieces[0] = other.Pieces[0] with { Done = 19_999_999 };
+        await File.WriteAllTextAsync(Progress, $"{other}");
+        await File.WriteAllTextAsync($"{_directory}/key", "another secret");
+
+        Assert.Equal(0, (await CliRun.OfAsync(LockCommand)).Code);
+        Assert.Empty(Directory.GetFiles(_directory, "progress*"));
+    }
+
+    [Fact]
+    public async Task Finished_progress_that_only_another_user_can_read_is_left_alone()
+    {
+        Needs.FilePermissions();
+        await File.WriteAllTextAsync(Finished, "theirs");
+        File.SetUnixFileMode(Finished, UnixFileMode.None);
+
+        CliRun run = await CliRun.OfAsync($"unlock {Locked}");
+
+        Assert.Contains($"rm {Locked}.place", run.Errors);
+        Assert.Equal((0, Secret, UnixFileMode.None), (run.Code, run.Output, File.GetUnixFileMode(Finished)));
+    }
+
+    [Fact]
     public async Task Lock_waits_for_room_if_standard_error_is_full_too()
     {
         using SimulatedDisk disk = FillDiskDuringWork();
@@ -148,6 +190,12 @@ public sealed class FinishedWorkTests : IDisposable
 
         Assert.Contains($"--progress-file {Progress}", (await CliRun.OfAsync(LockCommand)).Errors);
         Assert.Contains($"Move {Locked}.place there", (await CliRun.OfAsync($"unlock {Locked}")).Errors);
+    }
+
+    private async Task<TimeLock> PrintLockAsync()
+    {
+        using SimulatedDisk disk = FillDiskDuringWork();
+        return TimeLock.Parse((await CliRun.OfAsync(_clock, LockCommand)).Errors);
     }
 
     private Task<int> RunAsync(string[] words, TextWriter output, TextWriter errors) =>

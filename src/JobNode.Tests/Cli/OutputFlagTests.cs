@@ -179,6 +179,26 @@ public sealed class OutputFlagTests : IDisposable
         Assert.Equal(("the secret", "key lock out progress"), (await File.ReadAllTextAsync(Output), Files));
     }
 
+    /// <summary>A directory with the name of the finished progress makes only the last save fail.</summary>
+    [Fact]
+    [SystemTest("script")]
+    [BinaryTest]
+    public async Task After_printing_on_a_terminal_unlock_waits_until_its_progress_is_saved()
+    {
+        string screen = await RunBinaryAsync("""
+            "$jobnode" unlock lock >/dev/null 2>&1
+            finished=$(echo unlocked-*.place)
+            rm "$finished"
+            mkdir "$finished"
+            mkfifo errors
+            (sed -n '/keep trying/q'; rmdir "$finished"; cat >/dev/null) <errors &
+            script -qec '"$jobnode" unlock lock 2>errors' /dev/null
+            test -f "$finished"
+            """);
+
+        Assert.Single(screen.Split("the secret")[1..]);
+    }
+
     [Theory]
     [BinaryTest]
     [InlineData("nohup: ignoring input\n", ">out 2>&1", false)]

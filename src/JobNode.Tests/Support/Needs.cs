@@ -26,6 +26,12 @@ internal static class Needs
         That(Environment.IsPrivilegedProcess, "root");
     }
 
+    public static void FilePermissions()
+    {
+        Unix();
+        That(!Environment.IsPrivilegedProcess, "a user other than root, who may read any file");
+    }
+
     public static void Avx2() => That(System.Runtime.Intrinsics.X86.Avx2.IsSupported, "a CPU with AVX2");
 
     /// <summary>Returns the path of the ordinary build that is compiled with the tests.</summary>

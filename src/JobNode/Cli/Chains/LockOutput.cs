@@ -13,11 +13,17 @@ namespace JobNode.Cli.Chains;
 internal static class LockOutput
 {
     public static async Task DeliverAsync(
-        ParseResult parsed, TimeLock created, OutputFile? output, ProgressFile? progressFile, CancellationToken cancellation)
+        ParseResult parsed,
+        TimeLock created,
+        OutputFile? output,
+        ProgressFile? progressFile,
+        PrintedLockMarker? marker,
+        CancellationToken cancellation)
     {
         byte[] json = Encoding.ASCII.GetBytes(created.ToJson() + "\n");
         string? writeError = null;
         bool isPrinted = false;
+        bool isMarked = false;
 
         // Under nohup, standard error is often a file on the same full disk. Only files are worth waiting for.
         bool canRetry = progressFile is not null || FileSystem.Current.Stat(StandardStream.Error).Type == FileType.Regular;
@@ -29,10 +35,11 @@ internal static class LockOutput
 
         if (writeError is not null)
         {
-            throw new CliException(DescribeFailure(writeError, isPrinted, progressFile));
+            throw new CliException(DescribeFailure(writeError, isPrinted, isMarked, progressFile));
         }
 
         progressFile?.DeleteDurably();
+        marker?.Delete();
 
         bool TryWrite()
         {
@@ -51,6 +58,8 @@ internal static class LockOutput
 
         bool TryFallBack()
         {
+            // The lock is printed even without a marker. The error then warns against reusing the progress.
+            isMarked = marker?.TryCreate() == true;
             isPrinted = parsed.TryWriteError(json);
             return isPrinted || progressFile?.TrySaveAgain() == true;
         }
@@ -60,7 +69,7 @@ internal static class LockOutput
     public static string ResumeAdvice(ProgressFile progressFile) =>
         $"To resume from the saved progress, repeat the command with {Shell.Flag("--progress-file", progressFile.FilePath)}";
 
-    private static string DescribeFailure(string reason, bool isPrinted, ProgressFile? progressFile)
+    private static string DescribeFailure(string reason, bool isPrinted, bool isMarked, ProgressFile? progressFile)
     {
         string failure = $"the lock could not be written{(isPrinted ? ", so it is printed here" : "")}: {reason}.";
         if (progressFile is null)
@@ -68,7 +77,8 @@ internal static class LockOutput
             return failure;
         }
 
-        return $"{failure} Once you have the lock, delete {progressFile.FilePath}: it opens the lock, and must never be used for "
-            + $"another secret. {ResumeAdvice(progressFile)}";
+        string warning = isMarked ? "" : ", and must never be used for another secret";
+        return $"{failure} Once you have the lock, delete {progressFile.FilePath}: it opens the lock{warning}. "
+            + ResumeAdvice(progressFile);
     }
 }

@@ -74,6 +74,8 @@ internal static class LockVerb
                 return;
             }
 
+            PrintedLockMarker? marker = progress is null ? null : new(progress, secret);
+            marker?.RequireSameSecret();
             if (output is not null)
             {
                 CheckOutput(output, progress!);
@@ -82,7 +84,7 @@ internal static class LockVerb
             TimeLock created = parsed.GetValue(cluster)
                 ? await CreateOnClusterAsync(parsed, secret, time, progress!, cancellation)
                 : await CreateLocallyAsync(parsed, secret, time, progress, copies: parsed.GetValue(twice) ? 2 : 1, cancellation);
-            await LockOutput.DeliverAsync(parsed, created, output, progress, cancellation);
+            await LockOutput.DeliverAsync(parsed, created, output, progress, marker, cancellation);
         });
     }
 
