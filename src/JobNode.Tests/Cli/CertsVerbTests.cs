@@ -33,6 +33,19 @@ public sealed class CertsVerbTests : IDisposable
             File.GetUnixFileMode(Path.Combine(_directory.FullName, "a-key.pem")));
     }
 
+    [Fact]
+    public async Task The_directory_need_not_be_readable()
+    {
+        Needs.FilePermissions();
+        UnixFileMode mode = File.GetUnixFileMode(_directory.FullName);
+        File.SetUnixFileMode(_directory.FullName, mode & ~UnixFileMode.UserRead);
+
+        await RunAsync("init", 0);
+
+        File.SetUnixFileMode(_directory.FullName, mode);
+        Assert.Equal(2, Directory.GetFiles(_directory).Length);
+    }
+
     [Theory]
     [InlineData("", true)]
     [InlineData("--days 825", true)]

@@ -1,3 +1,4 @@
+using JobNode.Client.Platform;
 using JobNode.Platform;
 
 namespace JobNode.Storage;
@@ -34,7 +35,15 @@ internal sealed class PendingFile(string path, string tempPath, FileVisibility v
         beforeRename?.Invoke();
         FileSystem.Current.Replace(tempPath, path);
         _isRenamed = true;
-        DurableFile.SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
+        string directory = Path.GetDirectoryName(Path.GetFullPath(path))!;
+        try
+        {
+            DurableFile.SyncDirectory(directory);
+        }
+        catch (SyncFailedException) when (Directory.Exists(directory) && !UserFiles.MayRead(directory))
+        {
+            // Syncing a directory needs permission to read it, which the users of a drop box lack.
+        }
     }
 
     public void Dispose()
