@@ -235,9 +235,9 @@ internal sealed class Connection : IDisposable
         if (await Task.WhenAny(sending, probe).ConfigureAwait(false) == probe
             && await probe.ConfigureAwait(false) is { Leader: null } status)
         {
-            // If the request fails, its error has the remedy.
-            string headline = status.Verdict?.Headline ?? "unknown";
-            Warn($"waiting for {NodeAddress.NameOf(node)}, which has no leader. Its status: {headline}. See 'jobnode status'.");
+            // If the request fails, its error has the full advice.
+            string advice = Failures.AdviseWithoutLeader(status.Nodes, status.Verdict?.Headline ?? "unknown");
+            Warn($"waiting for {NodeAddress.NameOf(node)}, which has no leader. {advice}");
         }
     }
 }

@@ -39,6 +39,19 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
     public static JobNodeException Unreachable(Uri node, string message, Exception? cause = null) =>
         new(JobNodeException.Unreachable, message, cause) { Node = NodeAddress.NameOf(node) };
 
+    /// <summary>Returns the failure that a request would meet at a node whose status names no leader.</summary>
+    public static JobNodeException NoLeader(Uri node, string advice) =>
+        OfProblem(node, new($"{ProblemPrefix}no-quorum", $"{NodeAddress.NameOf(node)} has no leader", 503, advice, ""), 503);
+
+    /// <summary>Names the voters that a node without a leader cannot reach, or else gives its headline.</summary>
+    public static string AdviseWithoutLeader(IEnumerable<MemberStatus> nodes, string headline)
+    {
+        string[] down = [.. nodes.Where(node => node.IsVoter && !node.Alive).Select(node => node.Name ?? node.Address)];
+        return down.Length > 0
+            ? $"It cannot reach {string.Join(" or ", down)}. Restart jobnode there, or see 'jobnode status'."
+            : $"Its status: {headline}. See 'jobnode status'.";
+    }
+
     public static JobNodeException OfUnexpectedJson(string reason) => new(
         JobNodeException.UnexpectedResponse, $"the response is not what this version of jobnode expects: {reason}");
 

@@ -57,8 +57,10 @@ public sealed class ClientVerbTests
         Assert.Contains("AirPlay Receiver of macOS. Start a node with 'jobnode serve --listen", run.Errors);
     }
 
-    [Fact]
-    public async Task A_request_that_waits_for_a_leader_prints_a_warning()
+    [Theory]
+    [InlineData(true, "Its status: Electing a leader. See")]
+    [InlineData(false, "It cannot reach c. Restart jobnode there, or see")]
+    public async Task A_request_that_waits_for_a_leader_prints_a_warning(bool areAllAlive, string cause)
     {
         using var mayRespond = new ManualResetEventSlim();
         await using FakeNode node = await FakeNode.StartAsync(http =>
@@ -66,7 +68,11 @@ public sealed class ClientVerbTests
             mayRespond.Wait(http.RequestAborted);
             return null;
         });
-        node.Status = node.Status with { Leader = null };
+        node.Status = node.Status with
+        {
+            Leader = null,
+            Nodes = [TestStatus.Node("a"), TestStatus.Node("b"), TestStatus.Node("c") with { Alive = areAllAlive, Name = "c" }],
+        };
         var time = new ManualClock();
         using var errors = new StringWriter();
         using TextWriter locked = TextWriter.Synchronized(errors);
@@ -79,7 +85,7 @@ public sealed class ClientVerbTests
         mayRespond.Set();
         Assert.Equal(4, await run);
         Assert.Equal(
-            $"jobnode: waiting for {node.Address}, which has no leader. Its status: Electing a leader. See 'jobnode status'.",
+            $"jobnode: waiting for {node.Address}, which has no leader. {cause} 'jobnode status'.",
             errors.ToString().Split('\n')[0]);
         Assert.Equal(0, (await node.RunAsync("top")).Output.IndexOf("Electing a leader.", StringComparison.Ordinal));
     }
@@ -334,6 +340,21 @@ public sealed class ClientVerbTests
         Assert.Contains("No result is lost", run.Errors, StringComparison.Ordinal);
         Assert.Contains(breaksOff ? "no answer from" : "Title: Detail.", run.Errors, StringComparison.Ordinal);
         Assert.Equal(Assert.Single(first.Changes), Assert.Single(second.Changes));
+    }
+
+    [Fact]
+    public async Task Following_says_that_a_node_has_no_leader()
+    {
+        await using FakeNode second = await FakeNode.StartAsync(_ => $"[{{\"id\":\"{Id}\",\"result\":\"ab\"}}]");
+        await using FakeNode first = await FakeNode.StartAsync(_ => null);
+        ClusterStatus status = TestStatus.StatusOf(TestStatus.Node(second.Address, "leader"), TestStatus.Node(first.Address));
+        second.Status = status with { Queue = new(0, 0, 1, 0, 0) };
+        first.Status = status with { Leader = null };
+
+        CliRun run = await CliRun.OfAsync($"pull --follow --count 1 --node {first.Address},{second.Address}");
+
+        Assert.Equal($"ab  {Id}\n", run.Output);
+        Assert.StartsWith($"jobnode: {first.Address} has no leader", run.Errors);
     }
 
     [Theory]

@@ -219,7 +219,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
             {
                 Uri node = api.Connection.Nodes.Current;
                 api.FailOver();
-                throw Failures.Unreachable(node, "There is no leader.");
+                throw Failures.NoLeader(node, Failures.AdviseWithoutLeader(status.Nodes, status.Verdict.Headline));
             }
 
             int count = 0;
