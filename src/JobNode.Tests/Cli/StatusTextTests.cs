@@ -150,10 +150,24 @@ public sealed class StatusTextTests
     }
 
     [Fact]
+    public void Members_drops_a_column_without_values_first()
+    {
+        MemberStatus node = Unreachable("10.0.0.123:5000") with { Id = "12c4edaab82b4bf7", Zone = "", Version = "0.32.0" };
+        Assert.Matches("^ID +NODE +ROLE +STATE +VERSION +THREADS +BEHIND\n", Print(MemberVerbs.BuildTable(StatusOf(node))));
+    }
+
+    [Fact]
+    public void The_full_form_has_short_IDs_and_marks_paused_jobs_on_a_terminal()
+    {
+        JobView job = new(FakeNode.NewId, JobStates.Pending, 9, 0, 0, null, 0, "", null, null) { Paused = true, Name = "a.jpg" };
+        Assert.Matches($"\n{FakeNode.NewId[^12..]} +paused .* a.jpg", Print(StatusText.Render(Busy, [job], isTerminal: true)));
+    }
+
+    [Fact]
     public void A_long_event_keeps_what_happened_and_loses_the_advice()
     {
-        const string Happened = "Status: One more failure stops the cluster. The cluster needs 2 of its 3 voters, and has none "
-            + "to spare. 10.0.0.3:5000 is unreachable.";
+        const string Happened = "Status: Stopped. Only 1 of 3 voters are reachable, and 2 are needed. Accepted jobs are safe, "
+            + "but no job can be accepted or completed now. 10.0.0.2:5000 and 10.0.0.3:5000 are unreachable.";
         Assert.Equal($"{Happened} …", EventsVerb.Summarize($"{Happened} Restart jobnode there."));
         Assert.Equal(Happened, EventsVerb.Summarize(Happened));
         Assert.Equal("Refused. No leader.", EventsVerb.Summarize("Refused. No leader."));

@@ -12,7 +12,7 @@ namespace JobNode.Cli.Operations;
 internal static class EventsVerb
 {
     /// <summary>This many characters say what happened. The rest of a long event is advice, which is soon out of date.</summary>
-    private const int SummaryLength = 110;
+    private const int SummaryLength = 140;
 
     public static Verb Create()
     {

@@ -56,8 +56,9 @@ internal static class StatusText
     }
 
     /// <summary>Renders the full form. Scripts parse it, so its lines and columns must stay, and new lines go last.</summary>
+    /// <remarks>A terminal gets the summary's tables of clients and jobs, because whole job IDs would not fit.</remarks>
     public static IRenderable Render(
-        ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null)
+        ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null, bool isTerminal = false)
     {
         Verdict verdict = status.Verdict;
         string leader = status.Leader is null
@@ -79,7 +80,7 @@ internal static class StatusText
 
         parts.Add(new Text(""));
         parts.Add(NodeTable(status));
-        parts.AddRange(WorkTables(jobs, clients ?? [], isSummary: false));
+        parts.AddRange(WorkTables(jobs, clients ?? [], isSummary: isTerminal));
         if (status.Queue is { MemoryBytes: > 0, LastKnown: false })
         {
             parts.AddRange([new Text(""), new Message($"memory  {DescribeRoom(status.Queue)}")]);

@@ -34,7 +34,7 @@ internal static class StatusVerbs
 
         public IRenderable Render(ParseResult parsed, bool isVerbose) => Terminal.IsTerminal(parsed.Out) && !isVerbose
             ? StatusText.RenderSummary(Status, Jobs, Clients)
-            : StatusText.Render(Status, Jobs, Clients);
+            : StatusText.Render(Status, Jobs, Clients, Terminal.IsTerminal(parsed.Out));
     }
 
     public static Verb CreateStatus()

@@ -8,8 +8,8 @@ namespace JobNode.Cli.Output;
 /// <summary>A borderless table that adapts to the terminal's width. One column of text may wrap, at word boundaries.</summary>
 /// <param name="headers">
 /// Column headers with optional prefixes: &gt; right-aligns, ~ allows wrapping, / keeps the end of a path that is too long, ?
-/// drops the column when space is short (rightmost first), * drops it if all its cells are empty, and + shows it only on a
-/// terminal, because scripts rely on the piped columns.
+/// drops the column when space is short (those without values first, then from the right), * drops it if all its cells are empty,
+/// and + shows it only on a terminal, because scripts rely on the piped columns.
 /// </param>
 internal sealed class ResponsiveTable(params string[] headers) : Renderable
 {
@@ -78,15 +78,11 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
             maxWidth + ColumnGap - visible.Sum(i => ColumnGap + (Wraps(i) ? wrapped(i) : full[i]));
 
         int claimedWidth = Math.Max(WrappedWidth, maxWidth / 2);
-        while (SpareWith(i => Math.Min(full[i], claimedWidth)) < 0)
+        var optional = new Stack<int>(visible.Where(i => headers[i].Contains('?'))
+            .OrderBy(i => _rows.TrueForAll(row => row.Cells[i] is "" or "-")));
+        while (SpareWith(i => Math.Min(full[i], claimedWidth)) < 0 && optional.TryPop(out int column))
         {
-            int optional = visible.FindLastIndex(i => headers[i].Contains('?'));
-            if (optional < 0)
-            {
-                break;
-            }
-
-            visible.RemoveAt(optional);
+            visible.Remove(column);
         }
 
         // If even the headers do not fit, drop required columns too, but never the first.
