@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using JobNode.Cli.Http;
 using JobNode.Cli.Queues;
 using JobNode.Platform;
@@ -52,12 +53,14 @@ internal static class Suggestions
         ];
         string[] similar = [.. FindSimilar(typed.TrimStart('-'), names).Select(name => $"--{name}").Except([typed])];
 
-        // By itself, --all-clients selects nothing. It only widens a filter.
+        // By itself, --all-clients selects nothing. It only widens a filter, and job IDs cannot be combined with one.
         bool hasStates = names.Contains("state");
         bool lacksFilter = CanAdd("--batch", parsed) && (!hasStates || CanAdd("--state", parsed));
         if (similar is ["--all-clients"] && typed == "--all" && lacksFilter)
         {
-            return Ask([hasStates ? "--state pending" : "--batch NAME"]);
+            bool hasIds = parsed.CommandResult.Children.OfType<ArgumentResult>()
+                .Any(argument => argument.Tokens.Any(token => !token.Value.StartsWith('-')));
+            return hasIds ? "" : Ask([hasStates ? "--state pending" : "--batch NAME"]);
         }
 
         return Ask(similar);

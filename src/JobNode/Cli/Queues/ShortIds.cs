@@ -21,9 +21,12 @@ internal static class ShortIds
 
     public static string Of(string id) => id[Math.Max(0, id.Length - Length)..];
 
-    /// <summary>Whether a word is a whole or short ID, and not a date such as 2027-01-31, which may name a batch.</summary>
-    public static bool IsLikelyId(string word) =>
-        JobId.TryParse(word, out _) || (JobId.ParseSuffix(word).Mask != 0 && (word.Length == Length || word.Any(char.IsLetter)));
+    /// <summary>Whether a word is a whole or short ID, and not a batch name such as 202701311200 or facade.</summary>
+    public static bool IsLikelyId(string word)
+    {
+        bool mayBeDate = !word.Any(char.IsLetter) && (word.Length != Length || word.StartsWith("20", StringComparison.Ordinal));
+        return JobId.TryParse(word, out _) || (JobId.ParseSuffix(word).Mask != 0 && word.Any(char.IsDigit) && !mayBeDate);
+    }
 
     /// <summary>Returns the whole ID for a short one, among the jobs that the caller may read. Other text is unchanged.</summary>
     /// <exception cref="CliException">No job matches, or several do.</exception>
