@@ -188,8 +188,6 @@ internal static class Problems
         "This Idempotency-Key was used before with a different body, iterations, priority or proof: send a new key for a new "
         + "job, or repeat the first request exactly to get its ID again.");
 
-    // The cluster cannot serve the request right now. Nothing was changed, unless the outcome is unknown.
-
     public static Problem MembershipRefused(string detail) =>
         new("membership-refused", 409, "Membership change rejected", detail);
 
@@ -200,6 +198,8 @@ internal static class Problems
     public static Problem ConfigRefused(string detail) => new("rule-refused", 409, "Change rejected", detail);
 
     public static Problem InvitationRefused(string detail) => new("invitation-refused", 403, "Not admitted", detail);
+
+    // The cluster cannot serve the request right now. Nothing was changed, unless the outcome is unknown.
 
     public static Problem TooManyGuesses() => new("too-many-guesses", 429, "Too many attempts",
         "This address has presented too many unknown invitations: wait a minute.",
