@@ -26,12 +26,14 @@ internal static class GrowthBenchmark
 
         Figures[] all = await Task.WhenAll(queues);
         ServerProcess.KillAll();
-        string[] slow =
-            [.. GrowthRequest.All.Where(request => all.Max(queue => queue.Costs[request].DelayMs) > MaxDelayMs).Select(NameOf)];
+        GrowthRequest[] slow =
+            [.. GrowthRequest.All.Where(request => all.Max(queue => queue.Costs[request].DelayMs) > MaxDelayMs)];
+        string slowNames = slow.Length == 0 ? "No request" : $"**{string.Join("; ", slow.Select(NameOf))}**";
         IEnumerable<GrowthRequest> shown = GrowthRequest.All.Skip(1)
             .OrderByDescending(request => all.Max(queue => queue.Costs[request].CpuMs))
             .Take(CostlyRows)
-            .Prepend(GrowthRequest.All[0]);
+            .Prepend(GrowthRequest.All[0])
+            .Union(slow);
         return $"""
             Each cell has three figures, for a small, a large and an old queue. The small one has {clients[0]:N0} clients and
             {clients[0] * GrowthState.JobsPerClient:N0} jobs, and the large one {clients[1]:N0} clients and
@@ -45,8 +47,8 @@ internal static class GrowthBenchmark
             hold of the state lock is the upper bound of its histogram bucket. It and the longest enqueue include the node's
             background work and one scrape, as the row of `/livez` shows.
 
-            {(slow.Length == 0 ? "No request" : $"**{string.Join("; ", slow)}**")} delayed an enqueue by over {MaxDelayMs} ms.
-            The table has `/livez` and the {CostlyRows} requests with the most CPU time. The command prints all of them.
+            {slowNames} delayed an enqueue by over {MaxDelayMs} ms.
+            The table has `/livez`, the {CostlyRows} requests with the most CPU time, and any named here. The command prints all.
 
             | request | CPU, ms | memory, MB | longest hold, ms | longest enqueue, ms |
             | --- | --- | --- | --- | --- |
