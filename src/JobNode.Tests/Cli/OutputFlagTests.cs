@@ -227,6 +227,8 @@ public sealed class OutputFlagTests : IDisposable
             cmp key opened
             "$jobnode" unlock key >error 2>&1 || grep -q 'not a lock' error
             "$jobnode" unlock lock -o error 2>error || grep -q 'messages are redirected' error
+            strace -f -o /dev/null -P "$PWD/error" -e inject=fsync:error=EIO "$jobnode" unlock lock >error 2>&1 || true
+            grep -q 'the work is kept' error
             cat calls
             """);
 

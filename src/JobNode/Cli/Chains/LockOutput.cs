@@ -23,7 +23,6 @@ internal static class LockOutput
         byte[] json = Encoding.ASCII.GetBytes(created.ToJson() + "\n");
         string? writeError = null;
         bool isPrinted = false;
-        bool isMarked = false;
 
         // Under nohup, standard error is often a file on the same full disk. Only files are worth waiting for.
         bool canRetry = progressFile is not null || FileSystem.Current.Stat(StandardStream.Error).Type == FileType.Regular;
@@ -35,7 +34,7 @@ internal static class LockOutput
 
         if (writeError is not null)
         {
-            throw new CliException(DescribeFailure(writeError, isPrinted, isMarked, progressFile));
+            throw new CliException(DescribeFailure(writeError, isPrinted, progressFile));
         }
 
         progressFile?.DeleteDurably();
@@ -58,8 +57,8 @@ internal static class LockOutput
 
         bool TryFallBack()
         {
-            // The lock is printed even without a marker. The error then warns against reusing the progress.
-            isMarked = marker?.TryCreate() == true;
+            // The lock is printed even without a marker, so the error also warns against reusing the progress.
+            marker?.TryCreate();
             isPrinted = parsed.TryWriteError(json);
             return isPrinted || progressFile?.TrySaveAgain() == true;
         }
@@ -69,7 +68,7 @@ internal static class LockOutput
     public static string ResumeAdvice(ProgressFile progressFile) =>
         $"To resume from the saved progress, repeat the command with {Shell.Flag("--progress-file", progressFile.FilePath)}";
 
-    private static string DescribeFailure(string reason, bool isPrinted, bool isMarked, ProgressFile? progressFile)
+    private static string DescribeFailure(string reason, bool isPrinted, ProgressFile? progressFile)
     {
         string failure = $"the lock could not be written{(isPrinted ? ", so it is printed here" : "")}: {reason}.";
         if (progressFile is null)
@@ -77,8 +76,7 @@ internal static class LockOutput
             return failure;
         }
 
-        string warning = isMarked ? "" : ", and must never be used for another secret";
-        return $"{failure} Once you have the lock, delete {progressFile.FilePath}: it opens the lock{warning}. "
-            + ResumeAdvice(progressFile);
+        return $"{failure} Once you have the lock, delete {progressFile.FilePath}: it opens the lock, and must never be used for "
+            + $"another secret. {ResumeAdvice(progressFile)}";
     }
 }

@@ -69,12 +69,13 @@ internal static class LockVerb
 
             // Two locks from the same progress would be encrypted with the same key, which reveals their secrets.
             using IDisposable? claim = progress?.Claim(ProgressAdvice);
+            PrintedLockMarker? marker = progress is null ? null : new(progress, secret);
             if (output is not null && await TryFinishKilledRunAsync(parsed, secret, time, output, progress!, cancellation))
             {
+                marker?.Delete();
                 return;
             }
 
-            PrintedLockMarker? marker = progress is null ? null : new(progress, secret);
             marker?.RequireSameSecret();
             if (output is not null)
             {

@@ -50,7 +50,9 @@ internal sealed class SecretOutput(ParseResult parsed, byte[] secret, OutputFile
 
         if (goesToFile || mustRetry)
         {
-            parsed.WriteNotice(DescribeProgress());
+            // Notices are kept out of a file that has the secret. If the write has failed, the user must get this one.
+            Action<string> report = _writeError is null ? parsed.WriteNotice : parsed.WriteWarning;
+            report(DescribeProgress());
         }
 
         if (_writeError is not null)

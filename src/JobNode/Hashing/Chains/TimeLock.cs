@@ -84,7 +84,8 @@ internal sealed record TimeLock(
         if (parsed is null && text.Contains("jobnode-lock", StringComparison.Ordinal))
         {
             throw new InvalidDataException("this is not a lock that can be read: a mail program may have quoted or wrapped its "
-                + "lines, or it is truncated. Remove any '>' and join the broken lines, or have it sent as an attachment.");
+                + "lines. Remove each '> ' with its space and join the broken lines, or have it sent as an attachment. Otherwise "
+                + "it is truncated, or needs a newer jobnode.");
         }
 
         if (parsed is not { Format: FormatName } || parsed.Function != ChainFunction.Name)
