@@ -25,7 +25,8 @@ internal static class ApiDescription
         ["files"] = (JsonSchemaType.Integer, "How many jobs the sender has for the batch."),
         ["top"] = (JsonSchemaType.Integer, "Maximum number of results, from 1 to 4096."),
         ["order"] = (JsonSchemaType.String, "oldest (the default) or newest. Job lists also accept last-sent and first-sent."),
-        ["state"] = (JsonSchemaType.String, "pending, running, paused, completed, pulled, cancelled or superseded; all by default."),
+        ["state"] =
+            (JsonSchemaType.String, "pending, running, paused, completed, pulled, cancelled or superseded; all by default."),
         ["client"] = (JsonSchemaType.String, "A client's token name or address."),
         ["dryRun"] = (JsonSchemaType.Boolean, "Count the matching jobs without changing them."),
         ["dryRunId"] = (JsonSchemaType.String, "From the response to a dry run: change only the jobs that it counted."),
