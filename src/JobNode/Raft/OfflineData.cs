@@ -47,7 +47,8 @@ internal static class OfflineData
     {
         if (Directory.Exists(directory) && !Directory.EnumerateFileSystemEntries(directory).All(HoldsNoData))
         {
-            throw new IOException($"{directory} is not empty. Choose a new directory, so that nothing is overwritten.");
+            throw new IOException($"{directory} is not empty. Choose a new directory, or stop its node and move its contents "
+                + "aside. If it has a folder 'credentials', restore beside that, because a backup has no keys.");
         }
 
         string choice = "";
