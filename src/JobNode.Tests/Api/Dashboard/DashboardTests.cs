@@ -219,9 +219,11 @@ public sealed class DashboardTests
 
         await open.Link("My work").ClickAsync();
         await Expect(open.Work("night/1")).ToBeVisibleAsync();
-        await Expect(open.Page.Locator("#outage")).ToContainTextAsync("One more failure stops the cluster. The cluster needs 2");
+        await Expect(open.Page.Locator("#banner")).ToContainTextAsync("One more failure stops the cluster. The cluster needs 2");
         node.Lose(quorum: true);
-        await Expect(open.Page.Locator("#outage")).ToContainTextAsync("Stopped. Only 1 of 3 voters");
+        await Expect(open.Page.Locator("#banner")).ToContainTextAsync("Stopped. Only 1 of 3 voters");
+        await Expect(open.Heading).ToHaveTextAsync("My work");
+        await Expect(open.Page.Locator("#my-work.stale")).ToBeVisibleAsync();
         await open.Link("Details").ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
         await Expect(open.Page.GetByText("10.0.0.2:5000 and 10.0.0.3:5000 are unreachable.")).ToBeVisibleAsync();

@@ -112,9 +112,9 @@ public sealed class DashboardWorkTests
         // This view needs more reads than there are connections left.
         await open.Link("My work").ClickAsync();
         node.Status = healthy;
-        await Expect(open.Page.Locator("#outage")).ToBeHiddenAsync();
+        await Expect(open.Page.Locator("#banner")).ToBeHiddenAsync();
         node.Lose(quorum: false);
-        await Expect(open.Page.Locator("#outage")).ToBeVisibleAsync();
+        await Expect(open.Page.Locator("#banner")).ToBeVisibleAsync();
         Assert.Distinct(held);
 
         elected.SetResult();

@@ -100,7 +100,7 @@ export const acceptBatch = (batch, senders, sources) => {
 const actions = {
   pause: { title: "Pause these jobs?", verb: "Pause", effect: "They will not run until they are resumed." },
   resume: { title: "Resume these jobs?", verb: "Resume", effect: "They will continue where they left off." },
-  priority: { title: "Change their priority?", verb: "Change", effect: "A client's higher-priority jobs run first." },
+  priority: { title: "Change the priority?", verb: "Change", effect: "A client's higher-priority jobs run first." },
   cancel: { title: "Cancel these jobs?", verb: "Cancel", effect: "Their progress will be lost. Existing results are kept." },
 };
 

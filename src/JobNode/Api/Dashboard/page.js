@@ -106,9 +106,9 @@ const showVerdict = ({ health, headline, headlineParts, detail, findings, urgent
   reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
   byId("findings").className = health === "down" ? "bad" : "wait";
   // The other sections have only a banner.
-  byId("outage").hidden = health === "well";
-  byId("outage").className = tones[health];
-  setText(byId("outage-text"), health === "well" ? "" : `${summary}. ${detail}`);
+  byId("banner").hidden = health === "well";
+  byId("banner").className = tones[health];
+  setText(byId("banner-text"), health === "well" ? "" : `${summary}. ${detail}`);
   if (sectionOf(route()) !== "cluster") return;
   if (health === "well") setTitle(ownName());
   else setTitle(summary, ownName());
@@ -133,7 +133,9 @@ const show = () => {
   const rate = isAvailable ? status.iterationsPerSecondNow : null;
   showVerdict(verdict);
   const isStale = !isAvailable || status.queue.lastKnown;
-  for (const part of ["figures", "jobs", "batches", "batch-card"]) byId(part).classList.toggle("stale", isStale);
+  for (const part of ["figures", "jobs", "batches", "batch-card", "my-work", "job"]) {
+    byId(part).classList.toggle("stale", isStale);
+  }
   byId("nodes").classList.toggle("stale", isUnreachable());
   setText(byId("node"), ownName());
   showFigures(rate);

@@ -106,6 +106,7 @@ const refresh = async () => {
     }
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
+    setText(byId("work-headline"), "My work"); // the last estimate may no longer hold
     setText(byId("work-message"), error.message);
   }
   const took = performance.now() - started;
