@@ -91,6 +91,7 @@ public sealed class CommandLineTests
     [InlineData("pause --client ana --all", "--state pending")]
     [InlineData("cancel --batch b --all", "--all-clients")]
     [InlineData("resume --state paused --all", "--all-clients")]
+    [InlineData("cancel --search a --all", "--all-clients")]
     [InlineData("wait --all", "--batch NAME")]
     [InlineData("results 5f3a9c0e71b2", "'jobnode jobs 5f3a9c0e71b2'")]
     [InlineData("results 503090007102", "'jobnode jobs 503090007102'")]
@@ -132,6 +133,12 @@ public sealed class CommandLineTests
         CliRun run = await CliRun.OfAsync($"members --json --node {node.Address} remove nobody");
         Assert.Contains("no node has the ID or address 'nobody'", run.Errors, StringComparison.Ordinal);
     }
+
+    [Theory]
+    [InlineData("invite")]
+    [InlineData("tokens")]
+    public async Task A_connection_flag_may_precede_a_subcommand(string command) =>
+        Assert.Equal(ExitCode.Unreachable, (await CliRun.OfAsync($"{command} --node 127.0.0.1:1 list")).Code);
 
     [Theory]
     [InlineData("--node NODE members remove nobody")]

@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
+using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using Spectre.Console;
 using Spectre.Console.Rendering;
@@ -140,6 +141,15 @@ public sealed class StatusTextTests
     }
 
     [Fact]
+    [BinaryTest]
+    public async Task A_watch_names_the_node_that_has_answered()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => "[]");
+        string watch = $"'{Needs.Binary()}' status --watch 1 --node 127.0.0.1:1,{node.Address}";
+        Assert.Contains($"  {node.Address}  ", await Shell.RunAsync($"{watch} | head -n 1 || true"));
+    }
+
+    [Fact]
     public async Task Members_marks_a_dead_node_and_keeps_its_piped_columns()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "[]");
@@ -157,10 +167,11 @@ public sealed class StatusTextTests
     }
 
     [Fact]
-    public void The_full_form_has_short_IDs_and_marks_paused_jobs_on_a_terminal()
+    public void The_full_form_ends_with_short_IDs_and_marks_paused_jobs_on_a_terminal()
     {
         JobView job = new(FakeNode.NewId, JobStates.Pending, 9, 0, 0, null, 0, "", null, null) { Paused = true, Name = "a.jpg" };
-        Assert.Matches($"\n{FakeNode.NewId[^12..]} +paused .* a.jpg", Print(StatusText.Render(Busy, [job], isTerminal: true)));
+        string text = Print(StatusText.Render(Busy with { ClusterId = "c" }, [job], isTerminal: true));
+        Assert.Matches($"\n{FakeNode.NewId[^12..]} +paused .* a.jpg$", text);
     }
 
     [Fact]

@@ -54,13 +54,13 @@ internal static class Suggestions
         string[] similar = [.. FindSimilar(typed.TrimStart('-'), names).Select(name => $"--{name}").Except([typed])];
 
         // By itself, --all-clients selects nothing. It only widens a filter, and job IDs cannot be combined with one.
-        bool hasStates = names.Contains("state");
-        bool lacksFilter = CanAdd("--batch", parsed) && (!hasStates || CanAdd("--state", parsed));
+        bool lacksFilter = names.Contains("batch")
+            && names.Intersect(["batch", "search", "state"]).All(filter => CanAdd($"--{filter}", parsed));
         if (similar is ["--all-clients"] && typed == "--all" && lacksFilter)
         {
             bool hasIds = parsed.CommandResult.Children.OfType<ArgumentResult>()
                 .Any(argument => argument.Tokens.Any(token => !token.Value.StartsWith('-')));
-            return hasIds ? "" : Ask([hasStates ? "--state pending" : "--batch NAME"]);
+            return hasIds ? "" : Ask([names.Contains("state") ? "--state pending" : "--batch NAME"]);
         }
 
         return Ask(similar);

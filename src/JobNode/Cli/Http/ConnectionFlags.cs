@@ -41,7 +41,7 @@ internal sealed class ConnectionFlags(Verb verb)
     /// <summary>Accepts 'jobnode --node X status' by moving leading connection flags to the end of the flags.</summary>
     public static string[] MoveAfterCommand(string[] words)
     {
-        if (words is [("members" or "config" or "tokens") and var parent, .. var rest])
+        if (words is [("members" or "config" or "tokens" or "invite") and var parent, .. var rest])
         {
             return [parent, .. MoveAfterCommand(rest)];
         }

@@ -56,7 +56,10 @@ internal static class StatusText
     }
 
     /// <summary>Renders the full form. Scripts parse it, so its lines and columns must stay, and new lines go last.</summary>
-    /// <remarks>A terminal gets the summary's tables of clients and jobs, because whole job IDs would not fit.</remarks>
+    /// <remarks>
+    /// A terminal gets the summary's tables of clients and jobs, because whole job IDs would not fit. There they come last, since
+    /// a live view crops its bottom.
+    /// </remarks>
     public static IRenderable Render(
         ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null, bool isTerminal = false)
     {
@@ -80,7 +83,7 @@ internal static class StatusText
 
         parts.Add(new Text(""));
         parts.Add(NodeTable(status));
-        parts.AddRange(WorkTables(jobs, clients ?? [], isSummary: isTerminal));
+        int afterNodes = parts.Count;
         if (status.Queue is { MemoryBytes: > 0, LastKnown: false })
         {
             parts.AddRange([new Text(""), new Message($"memory  {DescribeRoom(status.Queue)}")]);
@@ -92,6 +95,7 @@ internal static class StatusText
         }
 
         parts.AddRange(ListSetAside(status).Select(folder => new Message($"set aside {folder}")));
+        parts.InsertRange(isTerminal ? parts.Count : afterNodes, WorkTables(jobs, clients ?? [], isSummary: isTerminal));
         return new Rows(parts);
     }
 

@@ -224,7 +224,9 @@ internal static class StatusVerbs
                 try
                 {
                     last = await fetch();
-                    show($"{now}  {node}", last);
+
+                    // The fetch may have failed over to another node.
+                    show($"{now}  {api.Node}", last);
                     if (last.Status.Leader is null)
                     {
                         // This node may be partitioned from a healthy majority.

@@ -87,7 +87,7 @@ internal static class BulkVerbs
             throw new CliException(
                 ExitCode.Usage,
                 "specify either job IDs or a filter: --batch, --client, --search or --state. For all unfinished jobs, add "
-                + "--state pending.");
+                + "--state pending, and --all-clients to include those of others.");
         }
 
         await api.ConnectAsync(cancellation);
