@@ -139,6 +139,9 @@ public sealed partial class DurabilityTests
         // Nothing is lost without this one, which only keeps a later sync short.
         Assert.True(found.Remove("SnapshotFile.SyncInSteps File"));
 
+        // No workload covers this one. The marker is best effort: if it fails, the lock is still printed, with a warning.
+        Assert.True(found.Remove("PrintedLockMarker.TryCreate Directory"));
+
         // These only find out early whether later ones can work.
         Assert.True(found.Remove("OutputFile.Check File"));
         Assert.True(found.Remove("OutputFile.Check Directory"));
