@@ -26,6 +26,11 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
     public static Task<CliRun> OnAsync(StateFolders machine, string line, params (string Name, string Value)[] variables) =>
         RunAsync(machine, new LenientClock(), answers: null, Split(line), variables);
 
+    /// <summary>Runs a command whose streams may fail, and returns its exit code.</summary>
+    public static Task<int> WithStreamsAsync(TimeProvider time, string[] words, TextWriter output, TextWriter errors) =>
+        new CommandLine((_, _) => Task.FromResult(0)) { Output = output, Error = errors, Variables = new([]), Time = time }
+            .RunAsync(words);
+
     /// <summary>Splits a line at its spaces, except for those in the path of the checkout.</summary>
     private static string[] Split(string line)
     {

@@ -1,5 +1,4 @@
 using System.Text;
-using JobNode.Cli;
 using JobNode.Cli.Chains;
 using JobNode.Hashing.Chains;
 using JobNode.Storage;
@@ -84,7 +83,7 @@ public sealed class FinishedWorkTests : IDisposable
     {
         using SimulatedDisk disk = FillDiskDuringWork();
         await using var output = new FullWriter();
-        Task<int> running = RunAsync(["unlock", Locked], output, TextWriter.Null);
+        Task<int> running = CliRun.WithStreamsAsync(_clock, ["unlock", Locked], output, TextWriter.Null);
 
         await MakeRoomAsync();
 
@@ -161,7 +160,7 @@ public sealed class FinishedWorkTests : IDisposable
     {
         using SimulatedDisk disk = FillDiskDuringWork();
         await using var errors = new FullWriter();
-        Task<int> running = RunAsync(LockCommand, TextWriter.Null, errors);
+        Task<int> running = CliRun.WithStreamsAsync(_clock, LockCommand, TextWriter.Null, errors);
 
         await MakeRoomAsync(staysUnwritable: "out");
 
@@ -174,7 +173,7 @@ public sealed class FinishedWorkTests : IDisposable
     {
         using SimulatedDisk disk = FillDiskDuringWork();
         await using var errors = new FullWriter();
-        Task<int> running = RunAsync(LockCommand, TextWriter.Null, errors);
+        Task<int> running = CliRun.WithStreamsAsync(_clock, LockCommand, TextWriter.Null, errors);
 
         await MakeRoomAsync();
 
@@ -197,10 +196,6 @@ public sealed class FinishedWorkTests : IDisposable
         using SimulatedDisk disk = FillDiskDuringWork();
         return TimeLock.Parse((await CliRun.OfAsync(_clock, LockCommand)).Errors);
     }
-
-    private Task<int> RunAsync(string[] words, TextWriter output, TextWriter errors) =>
-        new CommandLine((_, _) => Task.FromResult(0)) { Output = output, Error = errors, Variables = new([]), Time = _clock }
-            .RunAsync(words);
 
     /// <summary>Mounts a disk that is full once a command has saved its initial progress.</summary>
     private SimulatedDisk FillDiskDuringWork()

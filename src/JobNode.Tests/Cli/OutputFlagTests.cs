@@ -89,6 +89,7 @@ public sealed class OutputFlagTests : IDisposable
         await CliRun.OfAsync(LockCommand);
         string written = await File.ReadAllTextAsync(Output);
         await File.WriteAllTextAsync(Progress, TestLocks.NearlyFinishedProgress());
+        await File.WriteAllTextAsync($"{Progress}.jobnode-printed-1-2", "");
         await File.WriteAllTextAsync($"{_directory}/key", secret);
 
         CliRun run = await CliRun.OfAsync(LockCommand.Replace("--for 1s", $"--for {time}"));

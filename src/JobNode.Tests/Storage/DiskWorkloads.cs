@@ -1,3 +1,4 @@
+using System.Text;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
@@ -32,7 +33,10 @@ internal static class DiskWorkloads
         ["restore"] = () => new Restore(),
         ["backup"] = () => new Backup(),
         ["certificates"] = () => new Certificates(),
-        ["time lock"] = () => new LockOutput(),
+        ["lock"] = () => new Locking(cannotWrite: false),
+        ["printed lock"] = () => new Locking(cannotWrite: true),
+        ["unlock"] = () => new Unlocking(prints: false),
+        ["printed secret"] = () => new Unlocking(prints: true),
         ["redirection"] = () => new Redirection(),
         ["log of 0.2"] = () => new LegacyLogConversion(),
     };
@@ -394,33 +398,102 @@ internal static class DiskWorkloads
             Assert.True(!_isSaved || (await CliRun.OfAsync($"certs node a --dir {root}/certs")).Code == 0);
     }
 
-    private sealed class LockOutput : DiskWorkload
+    /// <summary>
+    /// The disk always holds the lock or its progress. Once the lock is out, that progress must not lock another secret.
+    /// </summary>
+    /// <param name="cannotWrite">Whether standard output fails, so that the lock is printed on standard error.</param>
+    private sealed class Locking(bool cannotWrite) : DiskWorkload
     {
         private bool _isSaved;
+        private bool _isPrinted;
 
-        public override string Acknowledged => _isSaved ? "saved" : "nothing";
+        public override string Acknowledged => $"saved: {_isSaved}, printed: {_isPrinted}";
 
         public override async Task PrepareAsync(string root)
         {
             Directory.CreateDirectory($"{root}/state");
             await File.WriteAllTextAsync($"{root}/key", "the secret");
+            await File.WriteAllTextAsync($"{root}/other-key", "another secret");
             await File.WriteAllTextAsync($"{root}/state/progress", TestLocks.NearlyFinishedProgress());
         }
 
         public override async Task RunAsync(string root, SimulatedDisk disk)
         {
-            CliRun run = await CliRun.OfAsync($"lock {root}/key --for 1s --progress-file {root}/state/progress -o {root}/lock");
-            _isSaved = run.Code == 0;
-            Assert.Equal(disk.HasPower, _isSaved);
+            await using var output = new Screen(_ => throw new IOException("No space left on device"));
+            await using Screen errors = Screen.Of(disk, text => _isPrinted |= text.Contains("\"sealed\""));
+            string[] words = [.. Command(root, "key"), "-o", cannotWrite ? "-" : $"{root}/lock"];
+            _isSaved = await CliRun.WithStreamsAsync(TimeProvider.System, words, output, errors) == 0;
+            Assert.Equal((!cannotWrite, cannotWrite), (_isSaved, _isPrinted));
         }
 
         public override async Task CheckAsync(string root)
         {
+            bool hasLock = File.Exists($"{root}/lock");
             bool hasProgress = File.Exists($"{root}/state/progress");
-            Assert.False(_isSaved && hasProgress);
-            if (!hasProgress || File.Exists($"{root}/lock"))
+            Assert.True(hasLock || hasProgress, "the work is lost");
+            Assert.False(_isSaved && hasProgress, "the progress is back");
+            if (hasLock)
             {
                 Assert.Equal(1, TimeLock.Parse(await File.ReadAllTextAsync($"{root}/lock")).Chains);
+            }
+
+            if (hasProgress)
+            {
+                CliRun other = await CliRun.OfAsync(Command(root, "other-key"));
+                Assert.False((hasLock || _isPrinted) && other.Code == 0, "two locks share a key stream");
+                Assert.True(other.Code == 0 || (await CliRun.OfAsync(Command(root, "key"))).Code == 0, "no secret resumes");
+            }
+        }
+
+        private static string[] Command(string root, string key) =>
+            ["lock", $"{root}/{key}", "--for", "1s", "--progress-file", $"{root}/state/progress"];
+    }
+
+    /// <summary>
+    /// The disk always holds the secret or the progress. Once the secret has been printed, that progress is the finished one.
+    /// </summary>
+    /// <param name="prints">Whether the secret goes to standard output, which is not a file.</param>
+    private sealed class Unlocking(bool prints) : DiskWorkload
+    {
+        private const string Secret = "the secret";
+
+        private static readonly TimeLock s_lock = TestLocks.CreateShortLock(Encoding.ASCII.GetBytes(Secret));
+
+        private bool _isDone;
+
+        public override string Acknowledged => _isDone ? "done" : "nothing";
+
+        public override async Task PrepareAsync(string root)
+        {
+            Directory.CreateDirectory($"{root}/state");
+            await File.WriteAllTextAsync($"{root}/state/lock", s_lock.ToJson());
+            await File.WriteAllTextAsync($"{root}/state/lock.place", $"{new UnlockState(s_lock)}");
+        }
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            await using Screen screen = Screen.Of(disk, _ => { });
+            string[] words = ["unlock", $"{root}/state/lock", "-o", prints ? "-" : $"{root}/secret"];
+            Assert.Equal(0, await CliRun.WithStreamsAsync(TimeProvider.System, words, screen, screen));
+            _isDone = true;
+        }
+
+        public override async Task CheckAsync(string root)
+        {
+            bool hasSecret = File.Exists($"{root}/secret");
+            string? progress = Directory.GetFiles($"{root}/state", "*.place").SingleOrDefault();
+            Assert.True(hasSecret || progress is not null, "the work is lost");
+            Assert.False(_isDone && !prints && progress is not null, "the progress is back");
+            if (hasSecret)
+            {
+                Assert.Equal(Secret, await File.ReadAllTextAsync($"{root}/secret"));
+            }
+
+            if (progress is not null)
+            {
+                UnlockState? state = UnlockState.Parse(await File.ReadAllTextAsync(progress), s_lock);
+                Assert.NotNull(state);
+                Assert.False(_isDone && state.FindSecret() is null, "the finished work is lost");
             }
         }
     }
@@ -479,5 +552,19 @@ internal static class DiskWorkloads
             await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root));
             Assert.Equal(2, log.Log.LastIndex);
         }
+    }
+
+    /// <summary>A command's standard output or standard error.</summary>
+    private sealed class Screen(Action<string> show) : TextWriter
+    {
+        public override Encoding Encoding => Encoding.UTF8;
+
+        /// <summary>A power failure ends a real command. This one runs on, so it is ended when it next prints.</summary>
+        public static Screen Of(SimulatedDisk disk, Action<string> show) =>
+            new(text => show(disk.HasPower ? text : throw new IOException("The power has failed.")));
+
+        public override void Write(char value) => show($"{value}");
+
+        public override void Write(string? value) => show(value ?? "");
     }
 }

@@ -45,9 +45,17 @@ public sealed partial class DurabilityTests
         { "PendingFile.Commit File", "/ca.pem", "certificates" },
         { "PendingFile.Commit Directory", "/certs$", "certificates" },
         { "DurableFile.CreateDirectory Directory", "/disk$", "certificates" },
-        { "PendingFile.Commit File", "/disk/lock", "time lock" },
-        { "PendingFile.Commit Directory", "/disk$", "time lock" },
-        { "ProgressFile.DeleteDurably Directory", "", "time lock" },
+        { "PendingFile.Commit File", "/progress", "lock" },
+        { "PendingFile.Commit File", "/disk/lock", "lock" },
+        { "PendingFile.Commit Directory", "/disk$", "lock" },
+        { "ProgressFile.DeleteDurably Directory", "", "lock" },
+        { "LockProgress.MarkAsUsed Directory", "", "lock" },
+        { "LockProgress.MarkAsUsed Directory", "", "printed lock" },
+        { "PendingFile.Commit File", "/lock.place", "unlock" },
+        { "PendingFile.Commit File", "/disk/secret", "unlock" },
+        { "PendingFile.Commit Directory", "/disk$", "unlock" },
+        { "ProgressFile.DeleteDurably Directory", "", "unlock" },
+        { "PendingFile.Commit Directory", "/state$", "printed secret" },
         { "DurableFile.Persist File", "", "redirection" },
         { "DurableFile.Persist Directory", "", "redirection" },
         { "LegacyLog.ConvertAsync Directory", "", "log of 0.2" },
@@ -56,7 +64,7 @@ public sealed partial class DurabilityTests
     };
 
     public static IEnumerable<TheoryDataRow<string>> Workloads => DiskWorkloads.All.Keys.Select(name =>
-        name is "votes and entries" or "log of 0.2" or "time lock"
+        name is "votes and entries" or "log of 0.2" or "lock" or "printed lock"
             ? new TheoryDataRow<string>(name).InSystemSuite()
             : new TheoryDataRow<string>(name));
 
@@ -138,9 +146,6 @@ public sealed partial class DurabilityTests
 
         // Nothing is lost without this one, which only keeps a later sync short.
         Assert.True(found.Remove("SnapshotFile.SyncInSteps File"));
-
-        // No workload covers this one. The marker is best effort: if it fails, the lock is still printed, with a warning.
-        Assert.True(found.Remove("PrintedLockMarker.TryCreate Directory"));
 
         // These only find out early whether later ones can work.
         Assert.True(found.Remove("OutputFile.Check File"));

@@ -13,32 +13,39 @@ namespace JobNode.Cli.Chains;
 internal static class LockOutput
 {
     public static async Task DeliverAsync(
-        ParseResult parsed,
-        TimeLock created,
-        OutputFile? output,
-        ProgressFile? progressFile,
-        PrintedLockMarker? marker,
-        CancellationToken cancellation)
+        ParseResult parsed, TimeLock created, OutputFile? output, LockProgress? progress, CancellationToken cancellation)
     {
         byte[] json = Encoding.ASCII.GetBytes(created.ToJson() + "\n");
         string? writeError = null;
         bool isPrinted = false;
 
         // Under nohup, standard error is often a file on the same full disk. Only files are worth waiting for.
-        bool canRetry = progressFile is not null || FileSystem.Current.Stat(StandardStream.Error).Type == FileType.Regular;
-        if (!TryWrite() && !TryFallBack() && canRetry)
+        bool canRetry = progress is not null || FileSystem.Current.Stat(StandardStream.Error).Type == FileType.Regular;
+        if (!TryDeliver(mayWrite: true) && canRetry)
         {
+            // Standard output is never retried, since a part of the lock may already be in it.
             await UnsavedResult.RetryAsync(
-                parsed, "cannot write the lock.", () => (output is not null && TryWrite()) || TryFallBack(), cancellation);
+                parsed, "cannot write the lock.", () => TryDeliver(mayWrite: output is not null), cancellation);
         }
 
         if (writeError is not null)
         {
-            throw new CliException(DescribeFailure(writeError, isPrinted, progressFile));
+            throw new CliException(DescribeFailure(writeError, isPrinted, progress?.ProgressFile));
         }
 
-        progressFile?.DeleteDurably();
-        marker?.Delete();
+        progress?.Delete();
+
+        bool TryDeliver(bool mayWrite)
+        {
+            progress?.MarkAsUsed();
+            if (mayWrite && TryWrite())
+            {
+                return true;
+            }
+
+            isPrinted = parsed.TryWriteError(json);
+            return isPrinted || progress?.ProgressFile.TrySaveAgain() == true;
+        }
 
         bool TryWrite()
         {
@@ -53,14 +60,6 @@ internal static class LockOutput
             }
 
             return writeError is null;
-        }
-
-        bool TryFallBack()
-        {
-            // The lock is printed even without a marker, so the error also warns against reusing the progress.
-            marker?.TryCreate();
-            isPrinted = parsed.TryWriteError(json);
-            return isPrinted || progressFile?.TrySaveAgain() == true;
         }
     }
 

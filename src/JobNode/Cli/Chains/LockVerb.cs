@@ -48,7 +48,7 @@ internal static class LockVerb
             Flags.Duration("--for", "The time to open the lock at 20 million iterations per second.", needsUnit: true)
             .Required());
         verb.DefineOutput("Write the lock to this new or empty file, and resume if repeated (default: standard output).");
-        Option<string?> progressFile = verb.Define(Flags.Path(
+        Option<string?> progressPath = verb.Define(Flags.Path(
             "--progress-file",
             "FILE",
             "Save progress here, and resume from it. Anyone who can read it can open the lock. With --output, it is otherwise "
@@ -63,29 +63,29 @@ internal static class LockVerb
         {
             TimeSpan time = parsed.GetRequiredValue(duration)!.Value;
             var output = OutputFile.Of(parsed);
-            ProgressFile? progress = ChooseProgressFile(parsed, parsed.GetValue(progressFile), output);
-            Validate(parsed, verb, time, hasProgressFile: progress is not null);
+            ProgressFile? progressFile = ChooseProgressFile(parsed, parsed.GetValue(progressPath), output);
+            Validate(parsed, verb, time, hasProgressFile: progressFile is not null);
             byte[] secret = await ReadSecretAsync(parsed, parsed.GetPath(file), cancellation);
 
             // Two locks from the same progress would be encrypted with the same key, which reveals their secrets.
-            using IDisposable? claim = progress?.Claim(ProgressAdvice);
-            PrintedLockMarker? marker = progress is null ? null : new(progress, secret);
+            using IDisposable? claim = progressFile?.Claim(ProgressAdvice);
+            LockProgress? progress = progressFile is null ? null : new(progressFile, secret);
             if (output is not null && await TryFinishKilledRunAsync(parsed, secret, time, output, progress!, cancellation))
             {
-                marker?.Delete();
                 return;
             }
 
-            marker?.RequireSameSecret();
+            progress?.RequireSameSecret();
             if (output is not null)
             {
-                CheckOutput(output, progress!);
+                CheckOutput(output, progressFile!);
             }
 
+            int copies = parsed.GetValue(twice) ? 2 : 1;
             TimeLock created = parsed.GetValue(cluster)
-                ? await CreateOnClusterAsync(parsed, secret, time, progress!, cancellation)
-                : await CreateLocallyAsync(parsed, secret, time, progress, copies: parsed.GetValue(twice) ? 2 : 1, cancellation);
-            await LockOutput.DeliverAsync(parsed, created, output, progress, marker, cancellation);
+                ? await CreateOnClusterAsync(parsed, secret, time, progressFile!, cancellation)
+                : await CreateLocallyAsync(parsed, secret, time, progressFile, copies, cancellation);
+            await LockOutput.DeliverAsync(parsed, created, output, progress, cancellation);
         });
     }
 
@@ -147,18 +147,18 @@ internal static class LockVerb
         byte[] secret,
         TimeSpan duration,
         OutputFile output,
-        ProgressFile progressFile,
+        LockProgress progress,
         CancellationToken cancellation)
     {
-        if (WrittenLock.Find(output, progressFile) is not { } written)
+        if (WrittenLock.Find(output, progress.ProgressFile) is not { } written)
         {
             return false;
         }
 
         byte[] locked = await written.ReadSecretAsync(parsed, cancellation);
         output.Persist();
-        progressFile.DeleteDurably();
-        parsed.WriteNotice($"{output.Name} was already written. Deleted its progress, {progressFile.FilePath}.");
+        progress.Delete();
+        parsed.WriteNotice($"{output.Name} was already written. Deleted its progress, {progress.ProgressFile.FilePath}.");
         if (!locked.SequenceEqual(secret))
         {
             throw output.Refuse("is the lock of another secret");

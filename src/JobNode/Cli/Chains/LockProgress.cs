@@ -1,0 +1,80 @@
+using JobNode.Client.Platform;
+using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Platform;
+using JobNode.Storage;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>
+/// The progress of <c>lock</c>, which may serve only one secret. After a failed write or a crash, it outlives its lock. Another
+/// secret would then get the same key stream, and the two locks would reveal each other. So a marker ties the progress to the
+/// secret before the lock is written.
+/// </summary>
+/// <remarks>
+/// The marker is an empty file beside the progress, because the disk may be full. Its name identifies the chains, and ends in a
+/// hash of the secret. That hash is salted with the last chain's start, so that the name does not help to guess a password.
+/// </remarks>
+internal sealed class LockProgress(ProgressFile progressFile, byte[] secret)
+{
+    private const int NameDigits = 16;
+
+    /// <summary>Version 0.32.1 uses this name too.</summary>
+    private readonly string _markerPrefix = $"{Path.GetFullPath(progressFile.FilePath)}.jobnode-printed-";
+
+    public ProgressFile ProgressFile => progressFile;
+
+    private string Folder => Path.GetDirectoryName(_markerPrefix)!;
+
+    /// <exception cref="CliException">The lock of another secret was made from this progress.</exception>
+    public void RequireSameSecret()
+    {
+        if (ReadMarkerName() is var (chains, path) && ListMarkers(chains).Any(marker => marker != path))
+        {
+            throw new CliException("the lock of another secret was made from this progress, and two locks with the same "
+                + "chains would reveal each other. If you have not saved that lock, repeat the command with its secret. "
+                + $"Otherwise run 'rm {Shell.Quote(progressFile.FilePath)}', and repeat this command.");
+        }
+    }
+
+    /// <summary>Creates the marker, unless the progress has been moved away or its folder takes no new file.</summary>
+    public void MarkAsUsed()
+    {
+        try
+        {
+            if (ReadMarkerName() is var (_, path))
+            {
+                DurableFile.Create(path).Dispose();
+                DurableFile.SyncDirectory(Folder);
+            }
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The lock must still be delivered. If the progress then stays, the command fails, and says to delete it.
+        }
+    }
+
+    /// <summary>Deletes the progress, and only then its marker and those of earlier progress at this path.</summary>
+    public void Delete()
+    {
+        progressFile.DeleteDurably();
+        Array.ForEach(ListMarkers(_markerPrefix), File.Delete);
+    }
+
+    /// <summary>Returns this secret's marker, and its prefix for any secret; null without intact progress.</summary>
+    private (string Chains, string Path)? ReadMarkerName()
+    {
+        string saved = progressFile.Read() ?? "";
+        if ((LockBuilder.Parse(saved)?.Starts ?? ClusterLockState.Parse(saved)?.Starts) is not { } starts)
+        {
+            return null;
+        }
+
+        string chains = $"{_markerPrefix}{starts[0].ToString()[..NameDigits]}-";
+        return (chains, chains + HashFunction.Sha512.Hash([.. starts[^1].Bytes, .. secret]).ToString()[..NameDigits]);
+    }
+
+    private string[] ListMarkers(string prefix) => UserFiles.MayRead(Folder)
+        ? [.. Directory.EnumerateFiles(Folder).Where(file => file.StartsWith(prefix, StringComparison.Ordinal))]
+        : [];
+}
