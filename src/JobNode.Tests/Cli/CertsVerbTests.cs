@@ -33,17 +33,19 @@ public sealed class CertsVerbTests : IDisposable
             File.GetUnixFileMode(Path.Combine(_directory.FullName, "a-key.pem")));
     }
 
-    [Fact]
-    public async Task The_directory_need_not_be_readable()
+    [Theory]
+    [InlineData("")]
+    [InlineData("/new")]
+    public async Task The_directory_and_its_parent_need_not_be_readable(string below)
     {
         Needs.FilePermissions();
         UnixFileMode mode = File.GetUnixFileMode(_directory.FullName);
         File.SetUnixFileMode(_directory.FullName, mode & ~UnixFileMode.UserRead);
 
-        await RunAsync("init", 0);
+        CliRun run = await CliRun.OfAsync($"certs init --dir {_directory}{below}");
 
         File.SetUnixFileMode(_directory.FullName, mode);
-        Assert.Equal(2, Directory.GetFiles(_directory).Length);
+        Assert.Equal((0, 2), (run.Code, Directory.GetFiles($"{_directory}{below}").Length));
     }
 
     [Theory]

@@ -186,5 +186,7 @@ internal readonly record struct SyncRequest(SyncKind Kind, SafeFileHandle File, 
 internal sealed class SyncFailedException(string path, int error) : IOException(
     $"{path} could not be written to disk: {Marshal.GetPInvokeErrorMessage(error)}.")
 {
+    public string Path { get; } = path;
+
     public bool IsUnsupported => FileSystem.Current.IsSyncUnsupported(error);
 }

@@ -1,4 +1,3 @@
-using JobNode.Client.Platform;
 using JobNode.Platform;
 
 namespace JobNode.Storage;
@@ -35,15 +34,7 @@ internal sealed class PendingFile(string path, string tempPath, FileVisibility v
         beforeRename?.Invoke();
         FileSystem.Current.Replace(tempPath, path);
         _isRenamed = true;
-        string directory = Path.GetDirectoryName(Path.GetFullPath(path))!;
-        try
-        {
-            DurableFile.SyncDirectory(directory);
-        }
-        catch (SyncFailedException) when (Directory.Exists(directory) && !UserFiles.MayRead(directory))
-        {
-            // Syncing a directory needs permission to read it, which the users of a drop box lack.
-        }
+        DurableFile.SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
     }
 
     public void Dispose()

@@ -79,7 +79,7 @@ internal static class CertsVerb
     private static async Task InitAsync(ParseResult parsed, string dir, int days)
     {
         OpenSsl.Require();
-        DurableFile.CreateDirectory(dir, isShared: true);
+        AllowDropBox(() => DurableFile.CreateDirectory(dir, isShared: true));
         using ECDsa key = Authority.CreateKey();
         using X509Certificate2 ca = Authority.Create(key, DateTimeOffset.UtcNow, days);
         Write(dir, "ca", ca, key, overwrite: false);
@@ -185,6 +185,19 @@ internal static class CertsVerb
         }
 
         file.Stream.Write(Encoding.ASCII.GetBytes($"{pem}\n"));
-        file.Commit();
+        AllowDropBox(() => file.Commit());
+    }
+
+    /// <summary>Runs a write that ends with the sync of a directory. That needs permission to read it.</summary>
+    private static void AllowDropBox(Action write)
+    {
+        try
+        {
+            write();
+        }
+        catch (SyncFailedException error) when (Directory.Exists(error.Path) && !UserFiles.MayRead(error.Path))
+        {
+            // The user may only add files to this directory. The write is complete, and the kernel will sync it later.
+        }
     }
 }
