@@ -72,7 +72,7 @@ public sealed class FinishedWorkTests : IDisposable
         await MakeRoomAsync(staysUnwritable);
 
         CliRun run = await running;
-        Assert.Contains("keep trying", run.Errors);
+        Assert.Matches("(?s)keep trying.*is saved now", run.Errors);
         Assert.DoesNotContain(Secret, run.Errors);
         Assert.Equal((code, code == 0), (run.Code, File.Exists(Output)));
         Assert.Equal(code == 0 ? [] : [Finished], Directory.GetFiles(_directory, "*.place*"));
@@ -188,7 +188,7 @@ public sealed class FinishedWorkTests : IDisposable
         Directory.CreateDirectory($"{Locked}.place{ProgressFile.TempSuffix}");
 
         Assert.Contains($"--progress-file {Progress}", (await CliRun.OfAsync(LockCommand)).Errors);
-        Assert.Contains($"Move {Locked}.place there", (await CliRun.OfAsync($"unlock {Locked}")).Errors);
+        Assert.Contains($"Copy {Locked}.place there", (await CliRun.OfAsync($"unlock {Locked}")).Errors);
     }
 
     private async Task<TimeLock> PrintLockAsync()

@@ -73,6 +73,27 @@ public sealed class OutputFlagTests : IDisposable
             ("key link lock progress", TestLocks.NearlyFinishedProgress()), (Files, await File.ReadAllTextAsync(Progress)));
     }
 
+    /// <summary>Such a directory cannot be synced, so a power failure could undo whatever is written there.</summary>
+    [Fact]
+    public async Task A_directory_that_cannot_be_read_is_refused_before_any_work()
+    {
+        Needs.FilePermissions();
+        string box = Directory.CreateDirectory($"{_directory}/box").FullName;
+        File.Copy($"{_directory}/lock", $"{box}/lock");
+        await File.WriteAllTextAsync($"{box}/empty", "");
+        File.SetUnixFileMode(box, UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+
+        CliRun[] runs =
+        [
+            await CliRun.OfAsync(UnlockCommand.Replace(Output, $"{box}/empty")),
+            await CliRun.OfAsync($"unlock {box}/lock -o {Output}"),
+            await CliRun.OfAsync(LockCommand.Replace(Progress, $"{box}/progress")),
+        ];
+
+        File.SetUnixFileMode(box, Private | UnixFileMode.UserExecute);
+        Assert.All(runs, run => Assert.Equal((1, false), (run.Code, run.Errors.Contains("about"))));
+    }
+
     [Fact]
     public async Task The_output_cannot_be_the_progress_file()
     {
@@ -198,6 +219,60 @@ public sealed class OutputFlagTests : IDisposable
             """);
 
         Assert.Single(screen.Split("the secret")[1..]);
+    }
+
+    [Fact]
+    [SystemTest("script")]
+    [BinaryTest]
+    public async Task A_lock_that_is_printed_on_a_terminal_is_also_saved_beside_its_progress()
+    {
+        string screen = await RunBinaryAsync("""script -qec '"$jobnode" lock key --for 1s --progress-file progress' /dev/null""");
+
+        string copy = Assert.Single(Directory.GetFiles(_directory, "*.json"));
+        Assert.Equal(TimeLock.Parse(screen).Sum, TimeLock.Parse(await File.ReadAllTextAsync(copy)).Sum);
+        Assert.Contains(Path.GetFileName(copy), screen);
+        Assert.Empty(Directory.GetFiles(_directory, "progress*"));
+    }
+
+    /// <summary>The finished progress has one more digit than the initial one, so the size limit fails only the end.</summary>
+    [Theory]
+    [SystemTest("script", "prlimit")]
+    [BinaryTest]
+    [InlineData("")]
+    [InlineData("-o out.json")]
+    public async Task After_printing_on_a_terminal_lock_waits_until_it_can_write_a_file(string output)
+    {
+        Needs.NativeBinary();
+        await File.WriteAllTextAsync(Progress, TestLocks.NearlyFinishedProgress(seconds: 5));
+
+        string screen = await RunBinaryAsync($"""
+            set -o pipefail
+            trap '' XFSZ
+            lock='"$jobnode" lock key --for 5s --progress-file progress {output}'
+            script -qec "echo \$\$ >pid; exec prlimit --fsize=$(wc -c <progress): $lock" /dev/null | while read -r line; do
+                echo "$line"
+                [[ $line != *leave* ]] || prlimit --pid "$(cat pid)" --fsize=unlimited:
+            done
+            """);
+
+        string saved = await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(_directory, "*.json")));
+        Assert.Single(screen.Split("\"sealed\"")[1..]);
+        Assert.Equal(TimeLock.Parse(screen).Sum, TimeLock.Parse(saved).Sum);
+    }
+
+    [Fact]
+    [BinaryTest]
+    public async Task A_relative_progress_file_is_marked_even_if_the_working_directory_is_renamed()
+    {
+        string files = await RunBinaryAsync("""
+            mkdir old && cd old
+            "$jobnode" lock ../key --for 1s --progress-file p >/dev/full 2>/dev/null & command=$!
+            until [ -s p ]; do kill -0 $command || test -s p; done
+            mv ../old ../new
+            wait $command || ls
+            """);
+
+        Assert.Contains("p.jobnode-printed-", files);
     }
 
     [Theory]

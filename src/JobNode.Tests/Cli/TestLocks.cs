@@ -7,10 +7,10 @@ namespace JobNode.Tests.Cli;
 /// <summary>Time locks that take almost no work to finish or to open.</summary>
 internal static class TestLocks
 {
-    /// <summary>The progress of a lock for 1 s, with one iteration left.</summary>
-    public static string NearlyFinishedProgress()
+    /// <summary>The progress of a lock for so many seconds, with one iteration left.</summary>
+    public static string NearlyFinishedProgress(ulong seconds = 1)
     {
-        var builder = new LockBuilder([BurnIn.SeedOf(1, TimeLock.ChainFunction)], 20_000_000, copies: 1);
+        var builder = new LockBuilder([BurnIn.SeedOf(1, TimeLock.ChainFunction)], seconds * 20_000_000, copies: 1);
         builder.Pieces[0] = builder.Pieces[0] with { Done = builder.Iterations - 1 };
         return $"{builder}";
     }

@@ -1,4 +1,3 @@
-using JobNode.Client.Platform;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Platform;
@@ -19,17 +18,18 @@ internal sealed class LockProgress(ProgressFile progressFile, byte[] secret)
 {
     private const int NameDigits = 16;
 
-    /// <summary>Version 0.32.1 uses this name too.</summary>
-    private readonly string _markerPrefix = $"{Path.GetFullPath(progressFile.FilePath)}.jobnode-printed-";
+    /// <summary>It says "printed" so that the markers of version 0.32.1 still count.</summary>
+    private readonly string _markerPrefix = $"{Path.GetFileName(progressFile.FilePath)}.jobnode-printed-";
 
     public ProgressFile ProgressFile => progressFile;
 
-    private string Folder => Path.GetDirectoryName(_markerPrefix)!;
+    /// <summary>Resolved at each use, because the working directory may be renamed during the work.</summary>
+    private string Folder => Path.GetDirectoryName(Path.GetFullPath(progressFile.FilePath))!;
 
     /// <exception cref="CliException">The lock of another secret was made from this progress.</exception>
     public void RequireSameSecret()
     {
-        if (ReadMarkerName() is var (chains, path) && ListMarkers(chains).Any(marker => marker != path))
+        if (ReadMarkerName() is var (prefix, name) && ListMarkers(prefix).Any(marker => Path.GetFileName(marker) != name))
         {
             throw new CliException("the lock of another secret was made from this progress, and two locks with the same "
                 + "chains would reveal each other. If you have not saved that lock, repeat the command with its secret. "
@@ -42,9 +42,9 @@ internal sealed class LockProgress(ProgressFile progressFile, byte[] secret)
     {
         try
         {
-            if (ReadMarkerName() is var (_, path))
+            if (ReadMarkerName() is var (_, name))
             {
-                DurableFile.Create(path).Dispose();
+                DurableFile.Create(Path.Join(Folder, name)).Dispose();
                 DurableFile.SyncDirectory(Folder);
             }
         }
@@ -61,8 +61,8 @@ internal sealed class LockProgress(ProgressFile progressFile, byte[] secret)
         Array.ForEach(ListMarkers(_markerPrefix), File.Delete);
     }
 
-    /// <summary>Returns this secret's marker, and its prefix for any secret; null without intact progress.</summary>
-    private (string Chains, string Path)? ReadMarkerName()
+    /// <summary>Returns the prefix of these chains' markers, and the name of this secret's; null without progress.</summary>
+    private (string Prefix, string Name)? ReadMarkerName()
     {
         string saved = progressFile.Read() ?? "";
         if ((LockBuilder.Parse(saved)?.Starts ?? ClusterLockState.Parse(saved)?.Starts) is not { } starts)
@@ -70,11 +70,10 @@ internal sealed class LockProgress(ProgressFile progressFile, byte[] secret)
             return null;
         }
 
-        string chains = $"{_markerPrefix}{starts[0].ToString()[..NameDigits]}-";
-        return (chains, chains + HashFunction.Sha512.Hash([.. starts[^1].Bytes, .. secret]).ToString()[..NameDigits]);
+        string prefix = $"{_markerPrefix}{starts[0].ToString()[..NameDigits]}-";
+        return (prefix, prefix + HashFunction.Sha512.Hash([.. starts[^1].Bytes, .. secret]).ToString()[..NameDigits]);
     }
 
-    private string[] ListMarkers(string prefix) => UserFiles.MayRead(Folder)
-        ? [.. Directory.EnumerateFiles(Folder).Where(file => file.StartsWith(prefix, StringComparison.Ordinal))]
-        : [];
+    private string[] ListMarkers(string prefix) =>
+        Array.FindAll(Directory.GetFiles(Folder), file => Path.GetFileName(file).StartsWith(prefix, StringComparison.Ordinal));
 }

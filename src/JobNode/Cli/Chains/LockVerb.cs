@@ -85,7 +85,7 @@ internal static class LockVerb
             TimeLock created = parsed.GetValue(cluster)
                 ? await CreateOnClusterAsync(parsed, secret, time, progressFile!, cancellation)
                 : await CreateLocallyAsync(parsed, secret, time, progressFile, copies, cancellation);
-            await LockOutput.DeliverAsync(parsed, created, output, progress, cancellation);
+            await new LockOutput(parsed, created, output, progress).DeliverAsync(cancellation);
         });
     }
 

@@ -145,7 +145,7 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         }
     }
 
-    /// <summary>Deletes a lock's progress once the output is written. It is secret, and must not return after a crash.</summary>
+    /// <summary>Deletes the progress once the output is written. It is secret, and must not return after a crash.</summary>
     public void DeleteDurably()
     {
         try
@@ -155,7 +155,7 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            throw new CliException($"the output is complete, but you must delete {FilePath} yourself: {error.Message}");
+            throw new CliException($"the output is complete, but delete {FilePath} yourself if it remains: {error.Message}");
         }
     }
 
@@ -167,12 +167,12 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         }
     }
 
-    /// <summary>
-    /// Builds the error for an unwritable place. The advice names another, so any saved work must move there too.
-    /// </summary>
+    /// <summary>Builds the error for an unwritable place. The advice names another, which needs any saved work too.</summary>
     private CliException CannotSave(string reason, string advice)
     {
-        string keepWork = File.Exists(FilePath) ? $" Move {FilePath} there first, or the work starts from the beginning." : "";
+        string keepWork = File.Exists(FilePath)
+            ? $" Copy {FilePath} there first, or the work starts from the beginning. Delete the original when you can."
+            : "";
         return new CliException($"cannot save progress to {FilePath}: {reason}. {advice}{keepWork}");
     }
 }
