@@ -104,6 +104,7 @@ public sealed class FinishedWorkTests : IDisposable
     [Fact]
     public async Task A_lock_that_cannot_be_written_is_printed_on_standard_error()
     {
+        _unwritable = "out";
         using SimulatedDisk disk = FillDiskDuringWork();
 
         CliRun run = await CliRun.OfAsync(_clock, LockCommand);
@@ -168,16 +169,18 @@ public sealed class FinishedWorkTests : IDisposable
         Assert.Equal(0UL, LockBuilder.Parse(await File.ReadAllTextAsync(Progress))!.Pieces[0].Left);
     }
 
+    /// <summary>The reader of standard error may be <c>tee</c>, with its log on the same full disk.</summary>
     [Fact]
-    public async Task A_waiting_lock_writes_its_output_once_there_is_room()
+    public async Task After_printing_to_a_pipe_lock_says_why_it_waits_and_writes_its_output_once_there_is_room()
     {
         using SimulatedDisk disk = FillDiskDuringWork();
-        await using var errors = new FullWriter();
-        Task<int> running = CliRun.WithStreamsAsync(_clock, LockCommand, TextWriter.Null, errors);
+        Task<CliRun> running = CliRun.OfAsync(_clock, LockCommand);
 
         await MakeRoomAsync();
 
-        Assert.Equal((0, true, false), (await running, File.Exists(Output), File.Exists(Progress)));
+        CliRun run = await running;
+        Assert.Matches("printed above.*No space left.*another secret.*keep trying", run.Errors);
+        Assert.Equal((0, true, false), (run.Code, File.Exists(Output), File.Exists(Progress)));
     }
 
     [Fact]
@@ -188,11 +191,12 @@ public sealed class FinishedWorkTests : IDisposable
         Directory.CreateDirectory($"{Locked}.place{ProgressFile.TempSuffix}");
 
         Assert.Contains($"--progress-file {Progress}", (await CliRun.OfAsync(LockCommand)).Errors);
-        Assert.Contains($"Copy {Locked}.place there", (await CliRun.OfAsync($"unlock {Locked}")).Errors);
+        Assert.Contains($"Move {Locked}.place there", (await CliRun.OfAsync($"unlock {Locked}")).Errors);
     }
 
     private async Task<TimeLock> PrintLockAsync()
     {
+        _unwritable = "out";
         using SimulatedDisk disk = FillDiskDuringWork();
         return TimeLock.Parse((await CliRun.OfAsync(_clock, LockCommand)).Errors);
     }

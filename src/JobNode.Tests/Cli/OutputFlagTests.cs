@@ -262,6 +262,22 @@ public sealed class OutputFlagTests : IDisposable
 
     [Fact]
     [BinaryTest]
+    public async Task Lock_does_not_wait_once_a_file_behind_standard_error_has_the_lock()
+    {
+        string code = await RunBinaryAsync("""
+            mkdir old
+            "$jobnode" lock key --for 1s --progress-file old/p -o old/lock 2>out & command=$!
+            until grep -qs 'saving progress' out; do kill -0 $command; done
+            mv old new
+            wait $command || echo $?
+            """);
+
+        Assert.Equal("1", code.Trim());
+        Assert.Contains("\"sealed\"", await File.ReadAllTextAsync(Output));
+    }
+
+    [Fact]
+    [BinaryTest]
     public async Task A_relative_progress_file_is_marked_even_if_the_working_directory_is_renamed()
     {
         string files = await RunBinaryAsync("""

@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Text;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
-using JobNode.Platform;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Chains;
@@ -11,7 +10,10 @@ namespace JobNode.Cli.Chains;
 /// Writes a finished lock to <c>--output</c> or standard output, and then deletes its progress. If the write fails, the lock is
 /// printed on standard error instead: it may have taken weeks to compute, and it is not secret.
 /// </summary>
-/// <remarks>A lock on a terminal does not count as saved: a cluster's has up to 40,000 lines, and tmux keeps 2,000.</remarks>
+/// <remarks>
+/// That counts as saved only in a file. A cluster's lock has up to 40,000 lines, tmux keeps 2,000, and the reader of a pipe may
+/// write to the same full disk.
+/// </remarks>
 /// <param name="parsed">The command.</param>
 /// <param name="created">The lock.</param>
 /// <param name="output">Null for standard output.</param>
@@ -22,24 +24,19 @@ internal sealed class LockOutput(ParseResult parsed, TimeLock created, OutputFil
     private string? _writeError;
     private bool _isPrinted;
 
-    /// <summary>Names the saved work, since a command with another output would not find it by default.</summary>
-    public static string ResumeAdvice(ProgressFile progressFile) =>
-        $"To resume from the saved progress, repeat the command with {Shell.Flag("--progress-file", progressFile.FilePath)}";
-
     public async Task DeliverAsync(CancellationToken cancellation)
     {
-        // Under nohup, standard error is often a file on the same full disk. Only files are worth waiting for.
-        bool canRetry = progress is not null || FileSystem.Current.Stat(StandardStream.Error).Type == FileType.Regular;
-        if (!TrySaveWork(mayWrite: true) && canRetry)
+        bool hasFileToRetry = progress is not null || parsed.PrintsErrorsToFile();
+        if (!TrySaveWork(mayWrite: true) && hasFileToRetry)
         {
             // Standard output is never retried, since a part of the lock may already be in it.
             await UnsavedResult.RetryAsync(
-                parsed, "cannot write the lock.", () => TrySaveWork(mayWrite: output is not null), cancellation);
+                parsed, DescribeFailure(), () => TrySaveWork(mayWrite: output is not null), cancellation);
         }
 
         if (_writeError is not null)
         {
-            throw new CliException(DescribeFailure());
+            throw new CliException(progress is null ? DescribeFailure() : $"{DescribeFailure()} {progress.ResumeAdvice}");
         }
 
         if (output is null && progress is not null && Terminal.IsTerminal(parsed.Out))
@@ -50,7 +47,7 @@ internal sealed class LockOutput(ParseResult parsed, TimeLock created, OutputFil
         progress?.Delete();
     }
 
-    /// <summary>Returns whether the work is now in the output, in a redirected standard error, or in the progress.</summary>
+    /// <summary>Returns whether the work is now in the output, in the file behind standard error, or in the progress.</summary>
     private bool TrySaveWork(bool mayWrite)
     {
         progress?.MarkAsUsed();
@@ -64,7 +61,7 @@ internal sealed class LockOutput(ParseResult parsed, TimeLock created, OutputFil
             _isPrinted = parsed.TryWriteError(_json);
         }
 
-        return (_isPrinted && !Terminal.IsTerminal(parsed.Error)) || progress?.ProgressFile.TrySaveAgain() == true;
+        return (_isPrinted && parsed.PrintsErrorsToFile()) || progress?.ProgressFile.TrySaveAgain() == true;
     }
 
     private bool TryWrite()
@@ -108,13 +105,10 @@ internal sealed class LockOutput(ParseResult parsed, TimeLock created, OutputFil
 
     private string DescribeFailure()
     {
-        string failure = $"the lock could not be written{(_isPrinted ? ", so it is printed here" : "")}: {_writeError}.";
-        if (progress?.ProgressFile is not { } file)
-        {
-            return failure;
-        }
-
-        return $"{failure} Once you have the lock, delete {file.FilePath}: it opens the lock, and must never be used for "
-            + $"another secret. {ResumeAdvice(file)}";
+        string failure = $"the lock could not be written{(_isPrinted ? ", so it is printed above" : "")}: {_writeError}.";
+        return progress is null
+            ? failure
+            : $"{failure} Once you have the lock, delete {progress.ProgressFile.FilePath}: it opens the lock, and must never be "
+                + "used for another secret.";
     }
 }

@@ -23,6 +23,10 @@ internal sealed class LockProgress(ProgressFile progressFile, byte[] secret)
 
     public ProgressFile ProgressFile => progressFile;
 
+    /// <summary>Names the saved work, since a command with another output would not find it by default.</summary>
+    public string ResumeAdvice =>
+        $"To resume from the saved progress, repeat the command with {Shell.Flag("--progress-file", progressFile.FilePath)}";
+
     /// <summary>Resolved at each use, because the working directory may be renamed during the work.</summary>
     private string Folder => Path.GetDirectoryName(Path.GetFullPath(progressFile.FilePath))!;
 

@@ -78,7 +78,7 @@ internal static class LockVerb
             progress?.RequireSameSecret();
             if (output is not null)
             {
-                CheckOutput(output, progressFile!);
+                CheckOutput(output, progress!);
             }
 
             int copies = parsed.GetValue(twice) ? 2 : 1;
@@ -104,15 +104,15 @@ internal static class LockVerb
         return output is null ? null : ProgressFile.OfUser($"{ProgressPrefix}{(ulong)TextKey.Of(output.FullPath):x16}", parsed);
     }
 
-    private static void CheckOutput(OutputFile output, ProgressFile progressFile)
+    private static void CheckOutput(OutputFile output, LockProgress progress)
     {
         try
         {
             output.Check();
         }
-        catch (CliException error) when (File.Exists(progressFile.FilePath))
+        catch (CliException error) when (File.Exists(progress.ProgressFile.FilePath))
         {
-            throw new CliException($"{error.Message} {LockOutput.ResumeAdvice(progressFile)}");
+            throw new CliException($"{error.Message} {progress.ResumeAdvice}");
         }
     }
 

@@ -171,7 +171,7 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
     private CliException CannotSave(string reason, string advice)
     {
         string keepWork = File.Exists(FilePath)
-            ? $" Copy {FilePath} there first, or the work starts from the beginning. Delete the original when you can."
+            ? $" Move {FilePath} there first, or the work starts from the beginning. Copy it only if it cannot be moved."
             : "";
         return new CliException($"cannot save progress to {FilePath}: {reason}. {advice}{keepWork}");
     }

@@ -26,6 +26,6 @@ internal static class UnsavedResult
         while (!cancellation.IsCancellationRequested);
 
         throw new CliException(
-            ExitCode.Interrupted, "stopped before the result was saved. Any work since the last saved progress is lost.");
+            ExitCode.Interrupted, "stopped. Unless you have copied the result, the work since the last saved progress is lost.");
     }
 }

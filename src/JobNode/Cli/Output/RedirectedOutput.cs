@@ -16,6 +16,10 @@ internal static class RedirectedOutput
     public static bool PrintsToFile(this ParseResult parsed) =>
         parsed.Out == Console.Out && FileSystem.Current.Stat(StandardStream.Output).Type == FileType.Regular;
 
+    /// <summary>Whether standard error is a regular file.</summary>
+    public static bool PrintsErrorsToFile(this ParseResult parsed) =>
+        parsed.Error == Console.Error && FileSystem.Current.Stat(StandardStream.Error).Type == FileType.Regular;
+
     /// <summary>Writes to the file of <c>--output</c>, or to standard output if that is null.</summary>
     /// <returns>Whether the bytes are now synced in a regular file. A file that has been deleted does not count.</returns>
     public static bool WriteResult(this ParseResult parsed, OutputFile? destination, byte[] bytes)
@@ -47,7 +51,6 @@ internal static class RedirectedOutput
     }
 
     /// <summary>Writes to standard error, whose usual writer hides failures.</summary>
-    /// <returns>False if the write has failed, or has gone to /dev/null.</returns>
     public static bool TryWriteError(this ParseResult parsed, byte[] bytes)
     {
         try
@@ -55,11 +58,13 @@ internal static class RedirectedOutput
             if (parsed.Error != Console.Error)
             {
                 parsed.Error.Write(Encoding.UTF8.GetString(bytes));
-                return true;
+            }
+            else
+            {
+                StandardOutput.Open(StandardStream.Error).Write(bytes);
             }
 
-            StandardOutput.Open(StandardStream.Error).Write(bytes);
-            return !"/dev/null"u8.SequenceEqual(FileSystem.Current.Resolve(StandardStream.Error));
+            return true;
         }
         catch (IOException)
         {
