@@ -264,27 +264,29 @@ public sealed class OutputFlagTests : IDisposable
     [BinaryTest]
     public async Task Lock_does_not_wait_once_a_file_behind_standard_error_has_the_lock()
     {
-        string code = await RunBinaryAsync("""
-            mkdir old
-            "$jobnode" lock key --for 1s --progress-file old/p -o old/lock 2>out & command=$!
-            until grep -qs 'saving progress' out; do kill -0 $command; done
-            mv old new
-            wait $command || echo $?
-            """);
+        Needs.Linux();
+
+        string code = await RunBinaryAsync("\"$jobnode\" lock key --for 1s >/dev/full 2>out || echo $?");
 
         Assert.Equal("1", code.Trim());
         Assert.Contains("\"sealed\"", await File.ReadAllTextAsync(Output));
     }
 
+    /// <summary>A full pipe behind standard error blocks the command at its first notice, until the rename is done.</summary>
     [Fact]
     [BinaryTest]
     public async Task A_relative_progress_file_is_marked_even_if_the_working_directory_is_renamed()
     {
+        Needs.Linux();
+
         string files = await RunBinaryAsync("""
+            mkfifo errors && exec 3<>errors
+            dd if=/dev/zero of=errors oflag=nonblock bs=4096 2>/dev/null || true
             mkdir old && cd old
-            "$jobnode" lock ../key --for 1s --progress-file p >/dev/full 2>/dev/null & command=$!
-            until [ -s p ]; do kill -0 $command || test -s p; done
+            "$jobnode" lock ../key --for 1s --progress-file p >/dev/full 2>&3 & command=$!
+            until [ -s p ]; do kill -0 $command; sleep 0.01; done
             mv ../old ../new
+            dd bs=1M count=1 of=/dev/null <&3 2>/dev/null
             wait $command || ls
             """);
 
