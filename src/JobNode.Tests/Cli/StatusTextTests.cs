@@ -105,6 +105,13 @@ public sealed class StatusTextTests
     }
 
     [Fact]
+    public void A_queue_without_room_has_no_percentage()
+    {
+        var queue = new QueueStatus(0, 0, 0, 1, 0, HistorySeconds: 9, MemoryBytes: 3 << 20, RoomBytes: 0, RoomLimit: "disk");
+        Assert.Contains("Disk: the queue takes 3 MiB, more than its room on the", Summarize(Busy with { Queue = queue }));
+    }
+
+    [Fact]
     public async Task Top_lists_the_running_jobs_before_an_older_backlog_and_its_JSON_has_the_oldest()
     {
         string running = PageOf(JobStates.Running, 39, 50);

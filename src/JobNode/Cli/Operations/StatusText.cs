@@ -267,10 +267,11 @@ internal static class StatusText
 
     private static string DescribeRoom(QueueStatus queue)
     {
-        string used = HumanFormat.Percent(queue.MemoryBytes / (double)Math.Max(1, queue.RoomBytes ?? long.MaxValue));
+        double share = queue.MemoryBytes / (double)Math.Max(1, queue.RoomBytes ?? long.MaxValue);
+        string used = share > 1 ? "more than" : $"{HumanFormat.Percent(share)} of";
         string history = queue.HistorySeconds > 0 ? $"; history reaches back {HumanFormat.Duration(queue.HistorySeconds)}" : "";
         string place = queue.RoomLimit == QueueRoom.OnDisk ? " on the voters' disks" : "";
-        return $"the queue takes {queue.MemoryBytes >> 20} MiB, {used} of its room{place}{history}";
+        return $"the queue takes {queue.MemoryBytes >> 20} MiB, {used} its room{place}{history}";
     }
 
     private static ResponsiveTable NodeTable(ClusterStatus status)
