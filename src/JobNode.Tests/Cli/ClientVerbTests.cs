@@ -252,7 +252,7 @@ public sealed class ClientVerbTests
     {
         Needs.Unix();
         using var directory = TempPath.CreateDirectory();
-        await using FakeNode node = await FakeNode.StartAsync(_ => "results");
+        await using FakeNode node = await FakeNode.StartAsync(_ => FakeNode.BackupOf("results"));
         Assert.Equal(0, (await node.RunAsync($"backup {directory}/jobs.backup")).Code);
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode($"{directory}/jobs.backup"));
     }
@@ -263,12 +263,12 @@ public sealed class ClientVerbTests
         using var directory = TempPath.CreateDirectory();
         int count = 0;
         await using FakeNode node = await FakeNode.StartAsync(
-            _ => new string((char)('a' + Interlocked.Increment(ref count)), 5_000_000));
+            _ => FakeNode.BackupOf(new string((char)('a' + Interlocked.Increment(ref count)), 99), copies: 50_000));
         CliRun[] runs = await Task.WhenAll(
             Enumerable.Range(0, 8).Select(_ => node.RunAsync($"backup {directory}/jobs.backup")));
         Assert.All(runs, run => Assert.Equal((0, ""), (run.Code, run.Errors)));
         string saved = await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(directory)));
-        Assert.Equal(new string(saved[0], 5_000_000), saved);
+        Assert.Equal(FakeNode.BackupOf(new string(saved[^1], 99), copies: 50_000), saved);
     }
 
     [Fact]
@@ -287,7 +287,7 @@ public sealed class ClientVerbTests
     {
         Needs.Unix();
         using var directory = TempPath.CreateDirectory();
-        await using FakeNode node = await FakeNode.StartAsync(_ => "results");
+        await using FakeNode node = await FakeNode.StartAsync(_ => FakeNode.BackupOf("results"));
         using (var make = System.Diagnostics.Process.Start("mkfifo", $"{directory}/pipe"))
         {
             await make.WaitForExitAsync();
@@ -296,12 +296,12 @@ public sealed class ClientVerbTests
         Task<string> read = Task.Run(() => File.ReadAllText($"{directory}/pipe"));
         CliRun run = await node.RunAsync($"backup {directory}/pipe");
         Assert.Equal((0, "", ""), (run.Code, run.Output, run.Errors));
-        Assert.Equal("results", await read);
+        Assert.Equal(FakeNode.BackupOf("results"), await read);
 
         await File.WriteAllTextAsync($"{directory}/tuesday.backup", "old");
         File.CreateSymbolicLink($"{directory}/latest", "tuesday.backup");
         Assert.Equal(0, (await node.RunAsync($"backup {directory}/latest")).Code);
-        Assert.Equal("results", await File.ReadAllTextAsync($"{directory}/tuesday.backup"));
+        Assert.Equal(FakeNode.BackupOf("results"), await File.ReadAllTextAsync($"{directory}/tuesday.backup"));
         Assert.Equal("tuesday.backup", new FileInfo($"{directory}/latest").LinkTarget);
     }
 

@@ -1,7 +1,10 @@
+using System.Text;
 using System.Text.Json;
+using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
+using JobNode.Protocol;
 using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
@@ -89,6 +92,14 @@ internal sealed class FakeNode : IAsyncDisposable
     /// <summary>Ends with a newline, like a node's. Without one, a bulk response counts as cut off.</summary>
     public static string ProblemOf(string type, int status) => JsonSerializer.Serialize(
         new ProblemView($"/problems/{type}", "Title", status, "Detail.", "a"), ApiJson.Default.ProblemView) + "\n";
+
+    /// <summary>Returns a backup that looks whole, and is all ASCII. Its records are copies of a short text.</summary>
+    public static string BackupOf(string text, int copies = 1)
+    {
+        byte[] header = new SnapshotHeader { Jobs = 1, Digest = ByteString.CopyFromUtf8("sixteen letters.") }.ToByteArray();
+        return string.Concat(Enumerable.Repeat(text, copies).Prepend(Encoding.ASCII.GetString(header))
+            .Select(record => (char)record.Length + record));
+    }
 
     public Task<CliRun> RunAsync(string line) => CliRun.OfAsync(line, ("JOBNODE_NODE", Address));
 

@@ -17,6 +17,8 @@ public sealed class BackupDirectoryTests : IDisposable
     private const string Newer = "jobnode-20020101T000000Z.backup";
     private const string Future = "jobnode-29990101T000000Z.backup";
 
+    private static readonly string s_new = FakeNode.BackupOf("new");
+
     private readonly TempPath _directory = TempPath.CreateDirectory();
 
     [Theory]
@@ -26,12 +28,12 @@ public sealed class BackupDirectoryTests : IDisposable
     {
         string[] others = ["jobs.backup", $"{Old}.gz"];
         Array.ForEach([Old, Newer, Future, .. others], name => File.WriteAllText(PathOf(name), "old"));
-        await using FakeNode node = await FakeNode.StartAsync(_ => "new");
+        await using FakeNode node = await FakeNode.StartAsync(_ => s_new);
 
         Assert.Equal(0, (await node.RunAsync($"backup {_directory} --keep {keep}")).Code);
 
         string saved = Assert.Single(BackupDirectory.List(_directory).Except(kept));
-        Assert.Equal("new", await File.ReadAllTextAsync(PathOf(saved)));
+        Assert.Equal(s_new, await File.ReadAllTextAsync(PathOf(saved)));
         Assert.All(kept.Concat(others), name => Assert.True(File.Exists(PathOf(name)), name));
     }
 
@@ -41,7 +43,7 @@ public sealed class BackupDirectoryTests : IDisposable
         string killed = BackupDirectory.PartialPathOf(PathOf(Old));
         await File.WriteAllTextAsync(killed, "half");
         await using FileStream running = DurableFile.Create(BackupDirectory.PartialPathOf(PathOf(Newer)));
-        await using FakeNode node = await FakeNode.StartAsync(_ => "new");
+        await using FakeNode node = await FakeNode.StartAsync(_ => s_new);
 
         Assert.Equal(0, (await node.RunAsync($"backup {_directory} --keep 1")).Code);
 
@@ -60,12 +62,12 @@ public sealed class BackupDirectoryTests : IDisposable
                 http.Abort();
             }
 
-            http.Response.ContentLength = "whole".Length;
-            return attempts == 1 ? "half" : "whole";
+            http.Response.ContentLength = s_new.Length;
+            return attempts == 1 ? s_new[..^1] : s_new;
         });
 
         Assert.Equal(0, (await node.RunAsync($"backup {PathOf("jobs")}")).Code);
-        Assert.Equal("whole", await File.ReadAllTextAsync(PathOf("jobs")));
+        Assert.Equal(s_new, await File.ReadAllTextAsync(PathOf("jobs")));
     }
 
     [Fact]
@@ -73,14 +75,121 @@ public sealed class BackupDirectoryTests : IDisposable
     {
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
-            http.Response.ContentLength = "whole".Length;
-            return "half";
+            http.Response.ContentLength = s_new.Length;
+            return s_new[..^1];
         });
 
         CliRun run = await node.RunAsync($"backup {PathOf("jobs")}");
         Assert.Equal(3, run.Code);
         Assert.Contains("broke off, so it is incomplete", run.Errors, StringComparison.Ordinal);
     }
+
+    [Fact]
+    public async Task A_backup_that_a_proxy_ends_early_starts_over()
+    {
+        int attempts = 0;
+        await using FakeNode node = await FakeNode.StartAsync(_ => Interlocked.Increment(ref attempts) < 3 ? s_new[..^1] : s_new);
+
+        Assert.Equal(0, (await node.RunAsync($"backup {PathOf("jobs")}")).Code);
+        Assert.Equal(s_new, await File.ReadAllTextAsync(PathOf("jobs")));
+    }
+
+    [Theory]
+    [InlineData(null, 3, "broke off, so it is incomplete")]
+    [InlineData("<html>We are back soon.</html>", 1, "is not a backup")]
+    [InlineData("", 1, "is not a backup")]
+    public async Task A_response_that_is_no_whole_backup_replaces_and_prunes_nothing(string? page, int code, string reason)
+    {
+        Array.ForEach([Old, Newer], name => File.WriteAllText(PathOf(name), "old"));
+        await using FakeNode node = await FakeNode.StartAsync(_ => page ?? s_new[..^1]);
+
+        foreach (string target in new[] { PathOf(Old), $"{_directory} --keep 1" })
+        {
+            CliRun run = await node.RunAsync($"backup {target}");
+            Assert.Equal((code, ""), (run.Code, run.Output));
+            Assert.Contains(reason, run.Errors, StringComparison.Ordinal);
+            Assert.Equal(["old", "old"], Directory.GetFiles(_directory).Select(File.ReadAllText));
+        }
+    }
+
+    [Fact]
+    public async Task A_missing_directory_is_named_as_the_cause_and_is_not_created()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => s_new);
+
+        CliRun run = await node.RunAsync($"backup {PathOf("nas/jobs")}");
+
+        Assert.Equal(1, run.Code);
+        Assert.EndsWith("its directory does not exist. Mount its disk, or create it.\n", run.Errors, StringComparison.Ordinal);
+        Assert.Empty(Directory.GetFileSystemEntries(_directory));
+    }
+
+    [Fact]
+    public async Task Files_that_this_user_may_not_read_are_named_and_fail_no_backup()
+    {
+        Needs.FilePermissions();
+        string[] foreign = [BackupDirectory.PartialPathOf(PathOf(Old)), PathOf(Old)];
+        foreach (string path in foreign)
+        {
+            await File.WriteAllTextAsync(path, "of root");
+            File.SetUnixFileMode(path, UnixFileMode.None);
+        }
+
+        await using FakeNode node = await FakeNode.StartAsync(_ => s_new);
+        CliRun run = await node.RunAsync($"backup {_directory} --keep 1");
+
+        Assert.Equal((0, 3), (run.Code, Directory.GetFiles(_directory).Length));
+        Assert.Equal(2, run.Errors.Split('\n').Count(line => line.Contains(Old) && line.Contains("may not read")));
+    }
+
+    [Fact]
+    public void A_backup_that_cannot_be_deleted_is_named_and_skipped()
+    {
+        Needs.FilePermissions();
+        Write(Old, "a", index: 1, jobs: 1);
+        Write(Newer, "a", index: 2, jobs: 1);
+        var notices = new List<string>();
+        UnixFileMode mode = File.GetUnixFileMode(_directory);
+        File.SetUnixFileMode(_directory, mode & ~UnixFileMode.UserWrite);
+
+        int deleted = BackupDirectory.Prune(_directory, Newer, keep: 1, notices.Add);
+
+        File.SetUnixFileMode(_directory, mode);
+        Assert.Equal(0, deleted);
+        Assert.Equal([$"kept {PathOf(Old)}, because it cannot be deleted: Permission denied."], notices);
+    }
+
+    [Theory]
+    [InlineData(0, "54321")]
+    [InlineData(1, "5431")]
+    [InlineData(1_000, "51")]
+    public void Space_is_freed_from_the_oldest_on_but_each_clusters_last_backup_stays(long bytes, string left)
+    {
+        for (int year = 1; year <= 5; year++)
+        {
+            Write($"jobnode-200{year}0101T000000Z.backup", year == 1 ? "other" : "ours", index: year, jobs: 1);
+        }
+
+        BackupDirectory.Free(_directory, saved: null, bytes, notify: Assert.Fail);
+
+        Assert.Equal(left, string.Concat(BackupDirectory.List(_directory).Select(name => name["jobnode-200".Length])));
+    }
+
+    /// <summary>The queue takes 100, the node's files 50, and all backups 300. The next one takes 60, and 10 must stay free.
+    /// </summary>
+    [Theory]
+    [InlineData(360, 0)]
+    [InlineData(359, 1)]
+    [InlineData(60, 300)]
+    [InlineData(59, 161)]
+    public void Backups_go_until_twice_the_queue_fits_or_else_until_the_node_accepts_jobs(long free, long excess) =>
+        Assert.Equal(excess, new DiskSpace(free, MinFreeBytes: 10, 20, 30).FindExcess(100, backupBytes: 300, 60));
+
+    [Theory]
+    [InlineData(220)]
+    [InlineData(99)]
+    public void No_backup_goes_for_a_shortage_that_has_another_cause(long free) =>
+        Assert.Equal(0, new DiskSpace(free, MinFreeBytes: 10, 20, 30).FindExcess(100, backupBytes: 60, 60));
 
     [Fact]
     public async Task A_failed_backup_deletes_nothing()
@@ -159,7 +268,7 @@ public sealed class BackupDirectoryTests : IDisposable
             Assert.Equal(restored, BackupDirectory.ChooseLatest(_directory));
         }
 
-        BackupDirectory.Prune(_directory, saved: Newer, keep: 1);
+        BackupDirectory.Prune(_directory, saved: Newer, keep: 1, notify: _ => { });
         Assert.Equal(isOldSpared, File.Exists(PathOf(Old)));
     }
 

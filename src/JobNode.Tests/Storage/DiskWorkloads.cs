@@ -364,6 +364,8 @@ internal static class DiskWorkloads
     /// <summary>The file holds either the old backup or the new one.</summary>
     private sealed class Backup : DiskWorkload
     {
+        private static readonly string s_new = FakeNode.BackupOf("the new one");
+
         private bool _isSaved;
 
         public override string Acknowledged => _isSaved ? "saved" : "nothing";
@@ -372,13 +374,13 @@ internal static class DiskWorkloads
 
         public override async Task RunAsync(string root, SimulatedDisk disk)
         {
-            await using FakeNode node = await FakeNode.StartAsync(_ => "the new one");
+            await using FakeNode node = await FakeNode.StartAsync(_ => s_new);
             _isSaved = (await node.RunAsync($"backup {root}/jobs.backup")).Code == 0;
             Assert.Equal(disk.HasPower, _isSaved);
         }
 
         public override async Task CheckAsync(string root) => Assert.Contains(
-            await File.ReadAllTextAsync($"{root}/jobs.backup"), (string[])["the new one", _isSaved ? "the new one" : "old"]);
+            await File.ReadAllTextAsync($"{root}/jobs.backup"), (string[])[s_new, _isSaved ? s_new : "old"]);
     }
 
     /// <summary>A CA that 'certs init' has reported must be able to issue certificates.</summary>

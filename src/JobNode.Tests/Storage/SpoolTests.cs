@@ -38,7 +38,7 @@ public sealed class SpoolTests : IDisposable
             using FileStream spool = Spool.TryCreate(data.Snapshots)!;
             spool.Write(new byte[5_000]);
             spool.Flush(flushToDisk: true);
-            Assert.Equal(5_000, DiskSpace.Measure(data, minFreeBytes: 0).SnapshotBytes);
+            Assert.Equal(5_000, DiskSpace.Measure(data.Root, minFreeBytes: 0).SnapshotBytes);
         }
 
         Directory.Delete(root, recursive: true);

@@ -53,7 +53,7 @@ internal static class CommandTree
             ("Monitor a cluster",
                 [StatusVerbs.CreateStatus(), StatusVerbs.CreateTop(), EventsVerb.Create(), HealthVerb.Create()]),
             ("Back up and repair data",
-                [DataVerbs.CreateBackup(), DataVerbs.CreateRestore(), DataVerbs.CreateRecover(), DataVerbs.CreateCheck()]),
+                [BackupVerb.Create(), DataVerbs.CreateRestore(), DataVerbs.CreateRecover(), DataVerbs.CreateCheck()]),
             ("Test this machine", [BenchVerb.Create(), BurnInVerb.Create()]),
             ("Other commands", [ShellVerbs.CreateCompletion(), ShellVerbs.CreateMan(), ShellVerbs.CreateVersion()]),
         ];

@@ -52,6 +52,9 @@ internal sealed partial class Variables
     /// <summary>Returns null if the variable is unset or empty.</summary>
     public string? Find(string name) => _values.GetValueOrDefault(name) is { Length: > 0 } value ? value : null;
 
+    /// <summary>Whether the variable is set, even if it is empty.</summary>
+    public bool IsSet(string name) => _values.ContainsKey(name);
+
     /// <summary>Returns a warning about variables that no command reads, or null if there are none.</summary>
     public string? FindUnknown(ParseResult parsed)
     {

@@ -50,11 +50,13 @@ internal sealed class Verb(string name, string description, params string[] exam
 
     public void DefineOutput(string description) => Output = Define(Flags.Path("--output", "FILE", description).Alias("-o"));
 
+    public void DefineConnection() => Connection = new ConnectionFlags(this);
+
     /// <summary>Adds the <see cref="OptIn"/> switch, and the connection flags.</summary>
     public Option<bool> DefineOptIn(Option<bool> flag)
     {
         OptIn = Define(flag);
-        Connection = new ConnectionFlags(this);
+        DefineConnection();
         return flag;
     }
 
@@ -70,7 +72,7 @@ internal sealed class Verb(string name, string description, params string[] exam
     /// <summary>Adds the connection flags and passes a client to the action.</summary>
     public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task<int>> action)
     {
-        Connection = new ConnectionFlags(this);
+        DefineConnection();
         return WithAction(async (parsed, cancellation) =>
         {
             using ApiClient api = await ConnectionFlags.ConnectAsync(parsed);

@@ -46,7 +46,7 @@ internal sealed class DiskBudget(
         DiskSpace space;
         try
         {
-            space = DiskSpace.Measure(directory, options.MinFreeDiskBytes);
+            space = DiskSpace.Measure(directory.Root, options.MinFreeDiskBytes);
         }
         catch (IOException) when (!Directory.Exists(directory.Journal) || !Directory.Exists(directory.Snapshots))
         {

@@ -128,6 +128,9 @@ internal abstract class FileSystem
     /// <summary>Whether opening a file failed because another process has opened it with <see cref="FileShare.None"/>.</summary>
     public abstract bool IsLocked(Exception error);
 
+    /// <summary>Whether a write or a sync failed because the disk is full, or the user's quota is used up.</summary>
+    public abstract bool IsFull(Exception error);
+
     /// <summary>Returns when a directory was created, in UTC; null if it is missing, or the system does not tell.</summary>
     public virtual DateTime? FindCreationTime(string directory) =>
         Directory.Exists(directory) ? Directory.GetCreationTimeUtc(directory) : null;

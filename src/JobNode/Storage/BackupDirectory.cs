@@ -17,17 +17,22 @@ internal static class BackupDirectory
     public static string PartialPathOf(string path) => $"{path}.{Guid.NewGuid():N}{PartialSuffix}";
 
     /// <summary>Deletes what killed backups have left behind. A backup that is still running has its file locked.</summary>
-    public static void DeletePartial(string directory)
+    public static void DeletePartial(string directory, Action<string> notify)
     {
         foreach (string path in Directory.GetFiles(directory, $"jobnode-*Z.backup.*{PartialSuffix}"))
         {
             try
             {
-                File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.None, FileOptions.DeleteOnClose).Dispose();
+                File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.None).Dispose();
+                TryDelete(path, notify);
             }
             catch (IOException error) when (error is FileNotFoundException || FileSystem.Current.IsLocked(error))
             {
                 // Its backup is running, or has just finished.
+            }
+            catch (UnauthorizedAccessException)
+            {
+                notify($"kept {path}, which this user may not read. Delete it unless another user's backup is running.");
             }
         }
     }
@@ -42,50 +47,69 @@ internal static class BackupDirectory
             .OrderDescending(StringComparer.Ordinal),
     ];
 
+    /// <summary>Returns the sizes of the backups, with the latest date first.</summary>
+    public static long[] Measure(string directory) => Array.ConvertAll(List(directory), name => SizeOf(directory, name));
+
     /// <summary>
     /// Deletes the backups with the oldest dates, but not the one just saved, nor the last one of any cluster. A node that has
     /// lost its disk starts a new cluster, whose backups must not push out those with the jobs.
     /// </summary>
-    /// <returns>The backups that were kept only because each is the last of its cluster.</returns>
-    public static List<BackupSummary> Prune(string directory, string saved, int keep)
+    /// <returns>How many it has deleted.</returns>
+    public static int Prune(string directory, string? saved, int keep, Action<string> notify)
     {
-        string[] names = List(directory);
-        BackupSummary[] last = FindLast(Summarize(directory, names), (later, earlier) => later.ClusterId == earlier.ClusterId);
-        var spared = new List<BackupSummary>();
-        foreach (string name in names.Where(name => name != saved).Skip(keep - 1))
+        int deleted = 0;
+        foreach ((string name, BackupSummary? spared) in Rank(directory, saved).Skip(keep))
         {
-            if (Array.Find(last, backup => backup.Name == name) is { } backup)
+            if (spared is not null)
             {
-                spared.Add(backup);
+                notify(DescribeSpared(spared));
             }
-            else
+            else if (TryDelete(Path.Combine(directory, name), notify))
             {
-                File.Delete(Path.Combine(directory, name));
+                deleted++;
             }
         }
 
-        return spared;
+        return deleted;
+    }
+
+    /// <summary>Deletes the oldest backups until so many bytes are free. It spares the same as pruning to one.</summary>
+    /// <returns>How many it has deleted.</returns>
+    public static int Free(string directory, string? saved, long bytes, Action<string> notify)
+    {
+        int deleted = 0;
+        foreach ((string name, BackupSummary? spared) in Rank(directory, saved).Skip(1).Reverse())
+        {
+            long size = SizeOf(directory, name);
+            if (bytes > 0 && spared is null && TryDelete(Path.Combine(directory, name), notify))
+            {
+                bytes -= size;
+                deleted++;
+            }
+        }
+
+        return deleted;
     }
 
     /// <summary>Renames a backup that is about to be replaced, if it holds jobs of another cluster than the new one.</summary>
     /// <param name="path">The file to be replaced, which need not exist.</param>
     /// <param name="replacement">The new backup.</param>
-    /// <returns>The old backup under its new name, or null if it may be replaced.</returns>
-    public static BackupSummary? SpareOtherCluster(string path, string replacement)
+    /// <param name="notify">Is told the old backup's new name.</param>
+    public static void SpareOtherCluster(string path, string replacement, Action<string> notify)
     {
         if (BackupSummary.Read(path) is not { Jobs: > 0 } old || BackupSummary.Read(replacement) is not { } next)
         {
-            return null;
+            return;
         }
 
         if (next.ClusterId == old.ClusterId || next.Follows(old))
         {
-            return null;
+            return;
         }
 
         string spared = $"{path}.spared-{Guid.NewGuid().ToString("N")[..8]}";
         FileSystem.Current.Replace(path, spared);
-        return old with { Name = spared };
+        notify(DescribeSpared(old with { Name = spared }));
     }
 
     /// <summary>Returns the name of the backup with the latest state. Dates do not decide, because clocks can be wrong.</summary>
@@ -115,6 +139,34 @@ internal static class BackupDirectory
         throw new IOException(
             $"{directory} holds backups of several clusters. Specify the file to restore. The last of each are "
             + $"{string.Join<BackupSummary>(", ", last)}.");
+    }
+
+    /// <summary>Lists the saved backup first, and then the newest. The last one of each cluster comes with its summary.</summary>
+    private static IEnumerable<(string Name, BackupSummary? Spared)> Rank(string directory, string? saved)
+    {
+        string[] names = List(directory);
+        BackupSummary[] last = FindLast(Summarize(directory, names), (later, earlier) => later.ClusterId == earlier.ClusterId);
+        return names.OrderBy(name => name != saved).Select(name => (name, Array.Find(last, backup => backup.Name == name)));
+    }
+
+    private static string DescribeSpared(BackupSummary backup) =>
+        $"kept {backup}, because no newer backup is known to be of the same cluster. Delete it if you no longer need its jobs.";
+
+    /// <summary>A file that a concurrent backup has just pruned has the size 0.</summary>
+    private static long SizeOf(string directory, string name) => FileSystem.Current.Stat(Path.Combine(directory, name)).Size;
+
+    private static bool TryDelete(string path, Action<string> notify)
+    {
+        try
+        {
+            File.Delete(path);
+            return true;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            notify($"kept {path}, because it cannot be deleted: {(error.InnerException ?? error).Message.TrimEnd('.')}.");
+            return false;
+        }
     }
 
     /// <summary>Reads the headers, and skips the files that are corrupt, or that a concurrent backup has just pruned.</summary>

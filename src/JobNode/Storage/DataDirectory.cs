@@ -14,6 +14,9 @@ namespace JobNode.Storage;
 /// </summary>
 internal sealed partial class DataDirectory : IDisposable
 {
+    public const string JournalName = "journal";
+    public const string SnapshotsName = "snapshots";
+
     /// <summary>While this directory exists, the log is being moved into it.</summary>
     private const string PendingArchive = "set-aside.new";
 
@@ -90,7 +93,7 @@ internal sealed partial class DataDirectory : IDisposable
     /// <summary>The ID has 16 hex digits. It is generated with the directory, so a wiped node comes back as a new node.</summary>
     public string NodeId { get; private set; }
 
-    public string Journal => PathOf("journal");
+    public string Journal => PathOf(JournalName);
 
     /// <summary>A marker file that records that a journal was created.</summary>
     public string LogMarker => PathOf("log");
@@ -110,7 +113,7 @@ internal sealed partial class DataDirectory : IDisposable
         set => WriteLines("cluster-id", [value]);
     }
 
-    public string Snapshots => PathOf("snapshots");
+    public string Snapshots => PathOf(SnapshotsName);
 
     /// <summary>The file with the cluster's event history.</summary>
     public string EventHistory => PathOf("logbook");

@@ -28,12 +28,33 @@ internal sealed record DiskSpace(long FreeBytes, long MinFreeBytes, long Journal
     public long Capacity => Math.Max(Room, RoomIn(TotalBytes));
 
     /// <summary>This can block on a hung network file system, so it must not run on the thread pool.</summary>
-    public static DiskSpace Measure(DataDirectory directory, long minFreeBytes) => new(
-        FileSystem.Current.GetFreeBytes(directory.Root),
+    public static DiskSpace Measure(string dataDirectory, long minFreeBytes) => new(
+        FileSystem.Current.GetFreeBytes(dataDirectory),
         minFreeBytes,
-        SizeOf(directory.Journal),
-        SizeOf(directory.Snapshots),
-        FileSystem.Current.GetTotalBytes(directory.Root));
+        SizeOf(Path.Combine(dataDirectory, DataDirectory.JournalName)),
+        SizeOf(Path.Combine(dataDirectory, DataDirectory.SnapshotsName)),
+        FileSystem.Current.GetTotalBytes(dataDirectory));
+
+    /// <summary>How much more space must be free for a queue of this size. It is zero or negative if the queue fits.</summary>
+    public long ShortageFor(long queueBytes) =>
+        MinFreeBytes - FreeBytes + Math.Max(0, (2 * queueBytes) - JournalBytes - SnapshotBytes);
+
+    /// <summary>
+    /// How many bytes of the backups on this disk should go, so that it has room for twice the queue. If that would not fit even
+    /// without them, they go only where they alone would make the node refuse jobs.
+    /// </summary>
+    /// <param name="queueBytes">The size of the queue.</param>
+    /// <param name="backupBytes">The size of all backups.</param>
+    /// <param name="nextBackupBytes">What the next one takes before any is deleted.</param>
+    public long FindExcess(long queueBytes, long backupBytes, long nextBackupBytes)
+    {
+        if (ShortageFor(2 * queueBytes) <= backupBytes)
+        {
+            return Math.Max(0, ShortageFor(2 * queueBytes));
+        }
+
+        return ShortageFor(queueBytes) <= backupBytes ? Math.Max(0, ShortageFor(queueBytes) + nextBackupBytes) : 0;
+    }
 
     /// <summary>Whether the next snapshot of a queue could reach into <c>--min-free-disk</c>.</summary>
     public bool IsTightFor(long queueBytes) => FreeBytes - MinFreeBytes < queueBytes;

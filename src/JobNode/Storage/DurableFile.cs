@@ -30,13 +30,14 @@ internal static class DurableFile
         }
         catch (ArgumentOutOfRangeException error)
         {
-            // This is how .NET reports EFBIG.
-            throw new IOException(
-                $"{path} would exceed the maximum file size of its file system or of this process ('ulimit -f', or LimitFSIZE= "
-                + "in systemd).",
-                error);
+            throw new IOException(DescribeTooLarge(path), error);
         }
     }
+
+    /// <summary>Explains EFBIG, which .NET reports as an <see cref="ArgumentOutOfRangeException"/>.</summary>
+    public static string DescribeTooLarge(string file) =>
+        $"{file} would exceed the maximum file size of its file system or of this process ('ulimit -f', or LimitFSIZE= in "
+        + "systemd).";
 
     /// <summary>Creates or truncates a file. A new file is private.</summary>
     public static FileStream Create(string path) => FileSystem.Current.CreatePrivate(path, FileMode.Create);
@@ -184,9 +185,9 @@ internal readonly record struct SyncRequest(SyncKind Kind, SafeFileHandle File, 
 
 /// <summary>A sync failed: data may not be durable even though the write succeeded.</summary>
 internal sealed class SyncFailedException(string path, int error) : IOException(
-    $"{path} could not be written to disk: {Marshal.GetPInvokeErrorMessage(error)}.")
+    $"{path} could not be written to disk: {Marshal.GetPInvokeErrorMessage(error)}.", hresult: error)
 {
     public string Path { get; } = path;
 
-    public bool IsUnsupported => FileSystem.Current.IsSyncUnsupported(error);
+    public bool IsUnsupported => FileSystem.Current.IsSyncUnsupported(HResult);
 }

@@ -31,12 +31,12 @@ public sealed class SnapshotScheduleTests : IDisposable
             }
 
             Assert.Null(log.Jobs.Snapshot);
-            log.Snapshots.Disk = DiskSpace.Measure(log.Folder, minFreeBytes: long.MaxValue);
+            log.Snapshots.Disk = DiskSpace.Measure(log.Folder.Root, minFreeBytes: long.MaxValue);
             await ClusterUnderTest.UntilAsync(
                 async () =>
                 {
                     await ApplyAsync(log, size: 1);
-                    return DiskSpace.Measure(log.Folder, minFreeBytes: 0).JournalBytes < 5 * EntryBytes;
+                    return DiskSpace.Measure(log.Folder.Root, minFreeBytes: 0).JournalBytes < 5 * EntryBytes;
                 },
                 () => "the journal is compacted");
 

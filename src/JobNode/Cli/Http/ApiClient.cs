@@ -23,6 +23,9 @@ internal sealed class ApiClient(Connection connection) : IDisposable
 
     public static string NewKey() => $"cli-{Guid.NewGuid():N}";
 
+    public static string DescribeBreak(string? node) =>
+        $"the download from {node} broke off, so it is incomplete. Try again; 'jobnode events' may say why.";
+
     /// <summary>Fetches the status and refreshes the list of failover nodes.</summary>
     public async Task<(ClusterStatus Status, string Json)> GetStatusAsync(CancellationToken cancellation)
     {
@@ -74,7 +77,8 @@ internal sealed class ApiClient(Connection connection) : IDisposable
     }
 
     /// <exception cref="IOException">The destination cannot be written.</exception>
-    public async Task<HttpResponseHeaders> DownloadAsync(string path, Stream destination, CancellationToken cancellation)
+    public async Task<HttpResponseHeaders> DownloadAsync(
+        string path, Stream destination, CancellationToken cancellation, Action<ReadOnlySpan<byte>>? onData = null)
     {
         Request request = Request.Get(path) with { IsTransfer = true, Timeout = Timeout.InfiniteTimeSpan };
         bool hasBegun = false;
@@ -84,8 +88,7 @@ internal sealed class ApiClient(Connection connection) : IDisposable
         }
         catch (JobNodeException failure) when (hasBegun)
         {
-            throw failure.Copy($"the download from {failure.Node} broke off, so it is incomplete. Try again; 'jobnode events' "
-                + "may say why.");
+            throw failure.Copy(DescribeBreak(failure.Node));
         }
 
         async Task<HttpResponseHeaders> CopyAsync(HttpResponseMessage response, CancellationToken token)
@@ -96,6 +99,7 @@ internal sealed class ApiClient(Connection connection) : IDisposable
             int count = await HttpTransport.ReadAsync(source, buffer, token);
             while (count > 0)
             {
+                onData?.Invoke(buffer.AsSpan(0, count));
                 await destination.WriteAsync(buffer.AsMemory(0, count), token);
                 count = await HttpTransport.ReadAsync(source, buffer, token);
             }

@@ -10,6 +10,9 @@ using JobNode.Settings;
 
 namespace JobNode.Cli.Http;
 
+/// <summary>Stands in for connection flags that are not given. The functions read files, so they run only if needed.</summary>
+internal sealed record ConnectionDefaults(Func<string> FindNode, string? Ca, Func<string?> FindToken);
+
 /// <summary>The flags of every command that connects to a node.</summary>
 internal sealed class ConnectionFlags(Verb verb)
 {
@@ -88,10 +91,10 @@ internal sealed class ConnectionFlags(Verb verb)
         NamesNode(parsed) && !parsed.IsFromVariable(((Verb)parsed.CommandResult.Command).Connection!._node);
 
     /// <summary>Connects as the flags say. A saved login supplies what they omit, if it is for the same cluster.</summary>
-    public static async Task<ApiClient> ConnectAsync(ParseResult parsed)
+    public static async Task<ApiClient> ConnectAsync(ParseResult parsed, ConnectionDefaults? defaults = null)
     {
-        string? given = ValueOf(parsed, flags => flags._node);
-        string? ca = ValueOf(parsed, flags => flags._ca);
+        string? given = ValueOf(parsed, flags => flags._node) ?? defaults?.FindNode();
+        string? ca = ValueOf(parsed, flags => flags._ca) ?? defaults?.Ca;
         string list = given ?? parsed.StateFolders.DefaultNode ?? NodeAddress.Default;
         Uri[] nodes = NodeAddress.ParseList(list, ca is null ? "http" : "https")!;
         if (NodeAddress.Split(list).Any(node => NodeAddress.WithoutUser(node) != node))
@@ -111,7 +114,7 @@ internal sealed class ConnectionFlags(Verb verb)
         string? token = tokenFile is null ? ParseTokenVariable(ValueOf(parsed, flags => flags._token)) : ReadToken(tokenFile);
         ConnectionSettings settings = SettingsOf(parsed, nodes, ca) with
         {
-            Token = token,
+            Token = token ?? defaults?.FindToken(),
             ReadToken = canReread ? () => ReadToken(tokenFile!) : null,
         };
         settings = await LookupOf(parsed, given).ApplyAsync(settings);

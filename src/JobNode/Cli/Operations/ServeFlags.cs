@@ -139,6 +139,37 @@ internal sealed class ServeFlags(Verb verb)
         ("Other flags", [_allowHost, _logFormat]),
     ];
 
+    /// <summary>Reads the variables that say where the node is and how to call it. A mistake in others is ignored.</summary>
+    /// <exception cref="CliException">One of them is invalid, or the data directory is not set.</exception>
+    public static LocalNode ReadLocalNode(Variables variables)
+    {
+        var serve = new Verb("serve", "");
+        var flags = new ServeFlags(serve);
+        Option[] needed =
+        [
+            flags._dataDir, flags._listen, flags._advertise, flags._apiCert, flags._clusterCa, flags._apiTokenFile,
+            flags._minFreeDisk,
+        ];
+        Array.ForEach([.. serve.Options.Except(needed)], flag => serve.Options.Remove(flag));
+        ParseResult parsed = ParsedArguments.Parse(new RootCommand { serve }, [serve.Name], variables).Result;
+        if (parsed.Errors is [var error, ..])
+        {
+            throw new CliException(ExitCode.Usage, $"a variable of this machine's node is invalid. {error.Message}");
+        }
+
+        string directory = parsed.GetValue(flags._dataDir) ?? throw new CliException(
+            ExitCode.Usage, $"--local-node needs the node's variables, and {Variables.NameOf(flags._dataDir)} is not set.");
+        var defaults = new NodeOptions { DataDirectory = directory };
+        return new LocalNode(
+            directory,
+            parsed.GetValue(flags._listen) ?? defaults.Listen,
+            parsed.GetValue(flags._advertise),
+            parsed.GetValue(flags._apiCert),
+            parsed.GetValue(flags._clusterCa),
+            parsed.GetValue(flags._apiTokenFile),
+            parsed.GetValue(flags._minFreeDisk) ?? defaults.MinFreeDiskBytes);
+    }
+
     /// <exception cref="CliException">Only some of the flags for a TLS certificate are given.</exception>
     public NodeOptions Read(ParseResult parsed) => ReadPeers(parsed).ApplyDefaults();
 

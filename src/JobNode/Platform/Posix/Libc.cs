@@ -18,6 +18,7 @@ internal static unsafe partial class Libc
     public const int AccessDenied = 13;
     public const int NotADirectory = 20;
     public const int InvalidArgument = 22;
+    public const int NoSpace = 28;
 
     public const short PollIn = 1;
     public const short PollOut = 4;
@@ -25,6 +26,8 @@ internal static unsafe partial class Libc
     public const short PollHangUp = 16;
 
     public static int WouldBlock => OperatingSystem.IsMacOS() ? 35 : 11;
+
+    public static int QuotaExceeded => OperatingSystem.IsMacOS() ? 69 : 122;
 
     /// <summary>The flags of <c>open</c> for reading.</summary>
     public static int ReadOnlyCloseOnExec => OperatingSystem.IsMacOS() ? 0x100_0000 : 0x8_0000;

@@ -88,6 +88,8 @@ internal abstract unsafe class PosixFileSystem : FileSystem
 
     public override bool IsLocked(Exception error) => error.HResult == Libc.WouldBlock;
 
+    public override bool IsFull(Exception error) => error.HResult == Libc.NoSpace || error.HResult == Libc.QuotaExceeded;
+
     /// <returns>Whether the sync succeeded. If not, errno has the reason.</returns>
     protected abstract bool TrySync(SafeFileHandle file, bool isDataOnly);
 

@@ -11,8 +11,10 @@ internal static unsafe partial class Win32
     public const int InvalidFunction = 1;
     public const int AccessDenied = 5;
     public const int SharingViolation = 32;
+    public const int HandleDiskFull = 39;
     public const int NotSupported = 50;
     public const int BrokenPipe = 109;
+    public const int DiskFull = 112;
 
     /// <summary>What a write gets once a pipe's reader has closed it.</summary>
     public const int NoData = 232;

@@ -187,6 +187,8 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
 
     public override bool IsLocked(Exception error) => Win32.CodeOf(error) == Win32.SharingViolation;
 
+    public override bool IsFull(Exception error) => Win32.CodeOf(error) is Win32.DiskFull or Win32.HandleDiskFull;
+
     public override long GetFreeBytes(string directory) => MeasureVolume(directory).Free;
 
     public override long GetTotalBytes(string directory) => MeasureVolume(directory).Total;

@@ -15,10 +15,12 @@ namespace JobNode.Storage.Legacy;
 /// </summary>
 internal sealed class LegacyBackup
 {
+    /// <summary>The trailer has this in place of a block's length.</summary>
+    public const uint Trailer = uint.MaxValue;
+
     private const int MaxBlockBytes = 1 << 20;
     private const int MaxHeaderBytes = 1 << 19;
     private const int MaxItemBytes = 1 << 10;
-    private const uint Trailer = uint.MaxValue;
     private const byte HasKey = 0x80;
 
     private readonly Stream _source;
