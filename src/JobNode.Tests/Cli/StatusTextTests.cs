@@ -160,10 +160,10 @@ public sealed class StatusTextTests
     public async Task Members_marks_a_dead_node_and_keeps_its_piped_columns()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "[]");
-        node.Status = StatusOf(Node("a", "leader") with { EntriesBehind = 0 }, Unreachable("b") with { EntriesBehind = 0 });
+        node.Status = StatusOf(Node("a", "leader") with { EntriesBehind = 0 }, Unreachable("b") with { EntriesBehind = 30 });
 
-        Assert.Matches("leader +alive .* 0\n.* voter +unreachable .* -$", Print(MemberVerbs.BuildTable(node.Status)));
-        Assert.Matches("^ID +NODE +ROLE +ZONE +VERSION +THREADS +BEHIND\n", (await node.RunAsync("members")).Output);
+        Assert.Matches("leader +alive .* 0\n.* voter +unreachable .* 30$", Print(MemberVerbs.BuildTable(node.Status)));
+        Assert.Matches("^ID +NODE +ROLE +ZONE +VERSION +THREADS +BEHIND\n.* 0\n.* 30\n", (await node.RunAsync("members")).Output);
     }
 
     [Fact]

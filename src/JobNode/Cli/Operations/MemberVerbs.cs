@@ -367,7 +367,7 @@ internal static class MemberVerbs
                 node.Zone.Length > 0 ? node.Zone : "-",
                 node.Version,
                 $"{node.HashThreads}",
-                node is { Alive: true, EntriesBehind: { } behind } ? $"{behind}" : "-");
+                node.EntriesBehind is { } behind ? $"{behind}" : "-");
         }
 
         return table;
