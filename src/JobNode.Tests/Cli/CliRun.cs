@@ -8,6 +8,9 @@ namespace JobNode.Tests.Cli;
 /// <summary>One in-process run of the CLI, with an isolated environment.</summary>
 internal sealed record CliRun(int Code, string Output, string Errors, NodeOptions? Served)
 {
+    /// <summary>Without this variable, each run has a data directory of its own.</summary>
+    public const string UserDataVariable = "XDG_DATA_HOME";
+
     public static Task<CliRun> OfAsync(string line, params (string Name, string Value)[] variables) =>
         OfAsync(Split(line), variables);
 
@@ -27,9 +30,20 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
         RunAsync(machine, new LenientClock(), answers: null, Split(line), variables);
 
     /// <summary>Runs a command whose streams may fail, and returns its exit code.</summary>
-    public static Task<int> WithStreamsAsync(TimeProvider time, string[] words, TextWriter output, TextWriter errors) =>
-        new CommandLine((_, _) => Task.FromResult(0)) { Output = output, Error = errors, Variables = new([]), Time = time }
-            .RunAsync(words);
+    public static async Task<int> WithStreamsAsync(
+        TimeProvider time, string[] words, TextWriter output, TextWriter errors, string? userData = null)
+    {
+        using var ownData = TempPath.CreateDirectory();
+        var cli = new CommandLine((_, _) => Task.FromResult(0))
+        {
+            Output = output,
+            Error = errors,
+            Variables = new([]),
+            UserData = userData ?? ownData,
+            Time = time,
+        };
+        return await cli.RunAsync(words);
+    }
 
     /// <summary>Splits a line at its spaces, except for those in the path of the checkout.</summary>
     private static string[] Split(string line)
@@ -45,6 +59,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
     {
         using var output = new StringWriter();
         using var errors = new StringWriter();
+        using var ownData = TempPath.CreateDirectory();
         NodeOptions? served = null;
         var cli = new CommandLine((options, _) =>
         {
@@ -57,6 +72,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             Error = TextWriter.Synchronized(errors),
             Variables = new Variables(variables),
             StateFolders = machine,
+            UserData = Array.Find(variables, variable => variable.Name == UserDataVariable).Value ?? ownData,
             Time = time,
             Answers = answers,
         };

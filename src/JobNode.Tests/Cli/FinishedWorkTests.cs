@@ -33,7 +33,11 @@ public sealed class FinishedWorkTests : IDisposable
 
     private string Progress => $"{_directory}/progress";
 
-    private string Finished => Path.Join(_directory, $"unlocked-{_lock.Sum[..16]}.place");
+    private string UserData => $"{_directory}/data";
+
+    private string Finished => Path.Join(UserData, "jobnode", Path.GetFileName(BesideLock));
+
+    private string BesideLock => Path.Join(_directory, $"unlocked-{_lock.Sum[..16]}.place");
 
     private string[] LockCommand => ["lock", $"{_directory}/key", "--for", "1s", "--progress-file", Progress, "-o", Output];
 
@@ -43,20 +47,48 @@ public sealed class FinishedWorkTests : IDisposable
     public async Task A_printed_secret_leaves_private_progress_that_blocks_no_other_lock_and_goes_once_a_file_has_the_secret()
     {
         Needs.Unix();
-        CliRun printed = await CliRun.OfAsync($"unlock {Locked}");
+        CliRun printed = await UnlockAsync(Locked);
         Assert.Equal((0, Secret), (printed.Code, printed.Output));
         Assert.Contains($"rm {Finished}", printed.Errors);
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Finished));
+        Assert.Equal([Finished], ListProgress());
 
         File.Move(Locked, $"{_directory}/renamed");
         await File.WriteAllTextAsync(Locked, TestLocks.CreateShortLock("other"u8).ToJson());
-        Assert.Equal("other", (await CliRun.OfAsync($"unlock {Locked}")).Output);
+        Assert.Equal("other", (await UnlockAsync(Locked)).Output);
 
         await File.WriteAllTextAsync($"{_directory}/renamed.place", "the work on another lock");
-        CliRun saved = await CliRun.OfAsync($"unlock {_directory}/renamed -o {Output}");
+        CliRun saved = await UnlockAsync($"{_directory}/renamed", "-o", Output);
         Assert.Contains("resuming at 100", saved.Errors);
         Assert.Equal((0, Secret, false), (saved.Code, await File.ReadAllTextAsync(Output), File.Exists(Finished)));
         Assert.Equal("the work on another lock", await File.ReadAllTextAsync($"{_directory}/renamed.place"));
+    }
+
+    [Fact]
+    public async Task Finished_work_stays_beside_the_lock_only_while_the_data_directory_cannot_be_written()
+    {
+        await File.WriteAllTextAsync(UserData, "in the way");
+        CliRun first = await UnlockAsync(Locked);
+        Assert.Equal((0, Secret), (first.Code, first.Output));
+        Assert.Contains("Do not share its folder", first.Errors);
+        Assert.Equal([BesideLock], ListProgress());
+
+        File.Delete(UserData);
+        CliRun second = await UnlockAsync(Locked);
+        Assert.Contains($"resuming at 100.0%, from {BesideLock}", second.Errors);
+        Assert.DoesNotContain("Do not share", second.Errors);
+        Assert.Equal([Finished], ListProgress());
+    }
+
+    [Fact]
+    public async Task Unfinished_work_that_a_kill_has_left_goes_with_the_finished_work()
+    {
+        await UnlockAsync(Locked);
+        await File.WriteAllTextAsync($"{Locked}.place", $"{new UnlockState(_lock)}");
+
+        Assert.Equal(0, (await UnlockAsync(Locked, "-o", Output)).Code);
+
+        Assert.Empty(ListProgress());
     }
 
     [Theory]
@@ -66,7 +98,7 @@ public sealed class FinishedWorkTests : IDisposable
     public async Task Unlock_waits_until_it_can_write_the_secret_or_the_progress(string? staysUnwritable, int code)
     {
         using SimulatedDisk disk = FillDiskDuringWork();
-        Task<CliRun> running = CliRun.OfAsync(_clock, ["unlock", Locked, "-o", Output]);
+        Task<CliRun> running = UnlockAsync(Locked, "-o", Output);
 
         await _clock.FireAsync(UnsavedResult.RetryInterval);
         await MakeRoomAsync(staysUnwritable);
@@ -75,7 +107,7 @@ public sealed class FinishedWorkTests : IDisposable
         Assert.Matches("(?s)keep trying.*is saved now", run.Errors);
         Assert.DoesNotContain(Secret, run.Errors);
         Assert.Equal((code, code == 0), (run.Code, File.Exists(Output)));
-        Assert.Equal(code == 0 ? [] : [Finished], Directory.GetFiles(_directory, "*.place*"));
+        Assert.Equal(code == 0 ? [] : [Finished], ListProgress());
     }
 
     [Fact]
@@ -83,7 +115,7 @@ public sealed class FinishedWorkTests : IDisposable
     {
         using SimulatedDisk disk = FillDiskDuringWork();
         await using var output = new FullWriter();
-        Task<int> running = CliRun.WithStreamsAsync(_clock, ["unlock", Locked], output, TextWriter.Null);
+        Task<int> running = CliRun.WithStreamsAsync(_clock, ["unlock", Locked], output, TextWriter.Null, UserData);
 
         await MakeRoomAsync();
 
@@ -95,7 +127,7 @@ public sealed class FinishedWorkTests : IDisposable
     {
         using SimulatedDisk disk = FillDiskDuringWork();
 
-        CliRun run = await CliRun.OfAsync(_clock, ["unlock", Locked]);
+        CliRun run = await UnlockAsync(Locked);
 
         Assert.Contains("could not be saved", run.Errors);
         Assert.Equal((0, Secret, true), (run.Code, run.Output, File.Exists($"{Locked}.place")));
@@ -147,13 +179,14 @@ public sealed class FinishedWorkTests : IDisposable
     public async Task Finished_progress_that_only_another_user_can_read_is_left_alone()
     {
         Needs.FilePermissions();
-        await File.WriteAllTextAsync(Finished, "theirs");
-        File.SetUnixFileMode(Finished, UnixFileMode.None);
+        await File.WriteAllTextAsync(UserData, "in the way");
+        await File.WriteAllTextAsync(BesideLock, "theirs");
+        File.SetUnixFileMode(BesideLock, UnixFileMode.None);
 
-        CliRun run = await CliRun.OfAsync($"unlock {Locked}");
+        CliRun run = await UnlockAsync(Locked);
 
         Assert.Contains($"rm {Locked}.place", run.Errors);
-        Assert.Equal((0, Secret, UnixFileMode.None), (run.Code, run.Output, File.GetUnixFileMode(Finished)));
+        Assert.Equal((0, Secret, UnixFileMode.None), (run.Code, run.Output, File.GetUnixFileMode(BesideLock)));
     }
 
     [Fact]
@@ -191,8 +224,13 @@ public sealed class FinishedWorkTests : IDisposable
         Directory.CreateDirectory($"{Locked}.place{ProgressFile.TempSuffix}");
 
         Assert.Contains($"--progress-file {Progress}", (await CliRun.OfAsync(LockCommand)).Errors);
-        Assert.Contains($"Move {Locked}.place there", (await CliRun.OfAsync($"unlock {Locked}")).Errors);
+        Assert.Contains($"Move {Locked}.place there", (await UnlockAsync(Locked)).Errors);
     }
+
+    private Task<CliRun> UnlockAsync(params string[] words) =>
+        CliRun.OfAsync(_clock, ["unlock", .. words], (CliRun.UserDataVariable, UserData));
+
+    private string[] ListProgress() => Directory.GetFiles(_directory, "*.place*", SearchOption.AllDirectories);
 
     private async Task<TimeLock> PrintLockAsync()
     {

@@ -147,7 +147,7 @@ public sealed class LockVerbTests : IDisposable
     {
         string program = Needs.Binary();
         string secret = await Shell.RunAsync(
-            $"cd {_directory}; '{program}' unlock - <'{Vectors.PathOf("locks/good.json")}' 2>/dev/null");
+            $"cd {_directory}; XDG_DATA_HOME=$PWD '{program}' unlock - <'{Vectors.PathOf("locks/good.json")}' 2>/dev/null");
         Assert.Equal(Vectors.ReadJson("locks.json").Get<string>("secret"), secret);
         Shell run = await Shell.TryAsync($"echo short | '{program}' status --token-file -");
         Assert.Contains("line 1: a token must have", run.Output, StringComparison.Ordinal);

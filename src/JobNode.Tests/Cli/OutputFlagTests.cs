@@ -189,19 +189,20 @@ public sealed class OutputFlagTests : IDisposable
         string screen = await RunBinaryAsync("""
             script -qec '"$jobnode" unlock lock 2>/dev/null' /dev/null
             exec 2>/dev/null
-            test -s unlocked-*.place
+            test -s jobnode/unlocked-*.place
             "$jobnode" unlock lock | cmp - key
-            test -s unlocked-*.place
+            test -s jobnode/unlocked-*.place
             (rm deleted; "$jobnode" unlock lock) >deleted
-            test -s unlocked-*.place
+            test -s jobnode/unlocked-*.place
             "$jobnode" unlock lock >out
+            rmdir jobnode
             """);
 
         Assert.EndsWith("the secret\r\n", screen);
         Assert.Equal(("the secret", "key lock out progress"), (await File.ReadAllTextAsync(Output), Files));
     }
 
-    /// <summary>A directory with the name of the finished progress makes only the last save fail.</summary>
+    /// <summary>Directories with the names of the finished progress make only the last save fail.</summary>
     [Fact]
     [SystemTest("script")]
     [BinaryTest]
@@ -209,9 +210,9 @@ public sealed class OutputFlagTests : IDisposable
     {
         string screen = await RunBinaryAsync("""
             "$jobnode" unlock lock >/dev/null 2>&1
-            finished=$(echo unlocked-*.place)
+            finished=$(echo jobnode/unlocked-*.place)
             rm "$finished"
-            mkdir "$finished"
+            mkdir "$finished" "${finished#*/}"
             mkfifo errors
             (sed -n '/keep trying/q'; rmdir "$finished"; cat >/dev/null) <errors &
             script -qec '"$jobnode" unlock lock 2>errors' /dev/null
@@ -331,5 +332,5 @@ public sealed class OutputFlagTests : IDisposable
     }
 
     private Task<string> RunBinaryAsync(string script) =>
-        Shell.RunAsync($"cd '{_directory}'; export jobnode='{Needs.Binary()}'\n{script}");
+        Shell.RunAsync($"cd '{_directory}'; export XDG_DATA_HOME=$PWD jobnode='{Needs.Binary()}'\n{script}");
 }

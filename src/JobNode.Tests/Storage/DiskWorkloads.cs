@@ -476,24 +476,24 @@ internal static class DiskWorkloads
         {
             await using Screen screen = Screen.Of(disk, _ => { });
             string[] words = ["unlock", $"{root}/state/lock", "-o", prints ? "-" : $"{root}/secret"];
-            Assert.Equal(0, await CliRun.WithStreamsAsync(TimeProvider.System, words, screen, screen));
+            Assert.Equal(0, await CliRun.WithStreamsAsync(TimeProvider.System, words, screen, screen, $"{root}/data"));
             _isDone = true;
         }
 
         public override async Task CheckAsync(string root)
         {
             bool hasSecret = File.Exists($"{root}/secret");
-            string? progress = Directory.GetFiles($"{root}/state", "*.place").SingleOrDefault();
-            Assert.True(hasSecret || progress is not null, "the work is lost");
-            Assert.False(_isDone && !prints && progress is not null, "the progress is back");
+            string[] progress = Directory.GetFiles(root, "*.place", SearchOption.AllDirectories);
+            Assert.True(hasSecret || progress.Length > 0, "the work is lost");
+            Assert.False(_isDone && progress.Length > (prints ? 1 : 0), "the progress is back");
             if (hasSecret)
             {
                 Assert.Equal(Secret, await File.ReadAllTextAsync($"{root}/secret"));
             }
 
-            if (progress is not null)
+            foreach (string file in progress)
             {
-                UnlockState? state = UnlockState.Parse(await File.ReadAllTextAsync(progress), s_lock);
+                UnlockState? state = UnlockState.Parse(await File.ReadAllTextAsync(file), s_lock);
                 Assert.NotNull(state);
                 Assert.False(_isDone && state.FindSecret() is null, "the finished work is lost");
             }

@@ -55,7 +55,7 @@ public sealed partial class DurabilityTests
         { "PendingFile.Commit File", "/disk/secret", "unlock" },
         { "PendingFile.Commit Directory", "/disk$", "unlock" },
         { "ProgressFile.DeleteDurably Directory", "", "unlock" },
-        { "PendingFile.Commit Directory", "/state$", "printed secret" },
+        { "PendingFile.Commit Directory", "/jobnode$", "printed secret" },
         { "DurableFile.Persist File", "", "redirection" },
         { "DurableFile.Persist Directory", "", "redirection" },
         { "LegacyLog.ConvertAsync Directory", "", "log of 0.2" },

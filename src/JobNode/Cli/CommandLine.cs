@@ -26,6 +26,10 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
 
     public StateFolders StateFolders { get; init; } = StateFolders.None;
 
+    /// <summary>The user's data directory, such as ~/.local/share. It may not exist yet.</summary>
+    public string UserData { get; init; } = Environment.GetFolderPath(
+        Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.DoNotVerify);
+
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
     public async Task<int> RunAsync(IReadOnlyList<string> arguments)
@@ -102,6 +106,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             Error = Error,
             Answers = Answers,
             StateFolders = StateFolders,
+            UserData = UserData,
             UsedVariables = [.. arguments.UsedVariables.Select(used => used.Name)],
             HidesNotices = hidesNotices,
             EnableDefaultExceptionHandler = false,

@@ -110,6 +110,9 @@ internal sealed class VerbInvocation(TimeProvider time, Variables variables) : I
 
     public required StateFolders StateFolders { get; init; }
 
+    /// <inheritdoc cref="CommandLine.UserData"/>
+    public required string UserData { get; init; }
+
     /// <inheritdoc cref="CommandLine.Answers"/>
     public TextReader? Answers { get; init; }
 

@@ -19,11 +19,10 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
     /// <summary>The user's data directory, which is created on demand. Null if the file's path was given instead.</summary>
     private string? _userDirectory;
 
-    /// <summary>The arguments of the latest save, for <see cref="TrySaveAgain"/>.</summary>
+    /// <summary>The state of the latest save, for <see cref="TrySaveAgain"/>.</summary>
     private string _state = "";
-    private string? _newPath;
 
-    public string FilePath { get; private set; } = path;
+    public string FilePath => path;
 
     /// <summary>Why the latest save has failed; null if it has not.</summary>
     public string? SaveError { get; private set; }
@@ -31,9 +30,7 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
     /// <summary>Returns a file in the user's own data directory, such as ~/.local/share/jobnode.</summary>
     public static ProgressFile OfUser(string name, ParseResult parsed)
     {
-        string data = Environment.GetFolderPath(
-            Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.DoNotVerify);
-        string directory = Path.Join(data, "jobnode");
+        string directory = Path.Join(parsed.UserData, "jobnode");
         return new ProgressFile(Path.Join(directory, name), parsed) { _userDirectory = directory };
     }
 
@@ -106,23 +103,14 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         return new CliException(ExitCode.Interrupted, $"stopped at {HumanFormat.Percent(progress)}. {advice}");
     }
 
-    /// <summary>Saves, and then renames the file if there is a <paramref name="newPath"/>.</summary>
-    public bool TrySave(string state, string? newPath = null)
+    public bool TrySave(string state)
     {
         _state = state;
-        _newPath = newPath;
         _savedAt = parsed.Time.GetTimestamp();
         try
         {
             CreateDirectory();
             DurableFile.WriteText(FilePath, state, TempSuffix);
-            if (newPath is not null && newPath != FilePath)
-            {
-                // This needs no sync: after a power failure, unlock looks for the old name and the new one.
-                FileSystem.Current.Replace(FilePath, newPath);
-                FilePath = newPath;
-            }
-
             SaveError = null;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
@@ -134,7 +122,7 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
     }
 
     /// <summary>Repeats the latest save if it has failed, and returns whether its state is now on disk.</summary>
-    public bool TrySaveAgain() => SaveError is null || TrySave(_state, _newPath);
+    public bool TrySaveAgain() => SaveError is null || TrySave(_state);
 
     public void Delete()
     {

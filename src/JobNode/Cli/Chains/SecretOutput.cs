@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Runtime.ExceptionServices;
 using JobNode.Cli.Output;
-using JobNode.Platform;
 
 namespace JobNode.Cli.Chains;
 
@@ -12,8 +11,8 @@ namespace JobNode.Cli.Chains;
 /// <param name="parsed">The command.</param>
 /// <param name="secret">The decrypted secret, which must never reach standard error.</param>
 /// <param name="output">Null for standard output.</param>
-/// <param name="progressFile">The finished progress, which the caller has tried to save.</param>
-internal sealed class SecretOutput(ParseResult parsed, byte[] secret, OutputFile? output, ProgressFile progressFile)
+/// <param name="progress">The finished progress, which the caller has tried to save.</param>
+internal sealed class SecretOutput(ParseResult parsed, byte[] secret, OutputFile? output, UnlockProgress progress)
 {
     private bool _isSynced;
     private Exception? _writeError;
@@ -26,25 +25,25 @@ internal sealed class SecretOutput(ParseResult parsed, byte[] secret, OutputFile
         bool goesToFile = output is not null || parsed.PrintsToFile();
         if (!goesToFile)
         {
-            parsed.WriteNotice(DescribeProgress());
+            parsed.WriteNotice(progress.Describe());
         }
 
         // A terminal may close unread. After a write to a pipe, the command must exit, because the reader waits for that.
         bool isDelivered = TryWrite() && !GoesToTerminal;
-        bool mustRetry = !isDelivered && progressFile.SaveError is not null;
+        bool mustRetry = !isDelivered && progress.SaveError is not null;
         if (mustRetry)
         {
             // Standard output is never retried, since a part of the secret may already be in it.
             await UnsavedResult.RetryAsync(
                 parsed,
-                $"neither the secret nor its progress could be saved: {progressFile.SaveError}.",
-                () => (output is not null && TryWrite()) || progressFile.TrySaveAgain(),
+                $"neither the secret nor its progress could be saved: {progress.SaveError}.",
+                () => (output is not null && TryWrite()) || progress.TrySaveFinished(),
                 cancellation);
         }
 
         if (_isSynced)
         {
-            progressFile.DeleteDurably();
+            progress.Delete();
             return;
         }
 
@@ -52,7 +51,7 @@ internal sealed class SecretOutput(ParseResult parsed, byte[] secret, OutputFile
         {
             // Notices are kept out of a file that has the secret. If the write has failed, the user must get this one.
             Action<string> report = _writeError is null ? parsed.WriteNotice : parsed.WriteWarning;
-            report(DescribeProgress());
+            report(progress.Describe());
         }
 
         if (_writeError is not null)
@@ -75,14 +74,5 @@ internal sealed class SecretOutput(ParseResult parsed, byte[] secret, OutputFile
             _writeError = error;
             return false;
         }
-    }
-
-    private string DescribeProgress()
-    {
-        string path = progressFile.FilePath;
-        string kept = progressFile.SaveError is null
-            ? $"the work is kept in {path}, which now opens the lock at once."
-            : $"the finished work could not be saved, so {path} holds only a part of it.";
-        return $"{kept} Once the secret is safe, delete that file with 'rm {Shell.Quote(path)}'.";
     }
 }

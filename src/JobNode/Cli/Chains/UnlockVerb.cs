@@ -1,6 +1,5 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
-using JobNode.Client.Platform;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Platform;
@@ -9,11 +8,7 @@ using Spectre.Console;
 
 namespace JobNode.Cli.Chains;
 
-/// <summary><c>jobnode unlock</c>: computes a lock's chains sequentially, saving its progress to FILE.place.</summary>
-/// <remarks>
-/// That file records the place in the chains that the work has reached. Once finished, it may stay for good, so it gets a name
-/// with the lock's checksum. It is then found even if the lock is renamed, and blocks no other lock with the same file name.
-/// </remarks>
+/// <summary><c>jobnode unlock</c>: computes a lock's chains sequentially, and saves its progress.</summary>
 internal static class UnlockVerb
 {
     /// <summary>About 3,000 years, which keeps the ETA below <see cref="DateTime.MaxValue"/>.</summary>
@@ -33,33 +28,18 @@ internal static class UnlockVerb
 
     private static async Task RunAsync(ParseResult parsed, string path, CancellationToken cancellation)
     {
-        string unfinishedPath = $"{path}.place";
         var output = OutputFile.Of(parsed, isSecret: true);
-        output?.RequireOtherThan(unfinishedPath);
+        output?.RequireOtherThan(UnlockProgress.UnfinishedPathOf(path));
         var timeLock = TimeLock.Parse(
             await Task.Run(() => TextFile.Read(path, FileLimit.Lock), cancellation).WaitAsync(cancellation));
-        string finishedPath = Path.Join(Path.GetDirectoryName(path), $"unlocked-{timeLock.Sum[..16]}.place");
-        output?.RequireOtherThan(finishedPath);
-        if (File.Exists(finishedPath) && !UserFiles.MayRead(finishedPath))
-        {
-            // Another user has opened this lock here, and that must not block this one.
-            finishedPath = unfinishedPath;
-        }
-
-        var progressFile = new ProgressFile(File.Exists(finishedPath) ? finishedPath : unfinishedPath, parsed);
-        var state = new UnlockState(timeLock);
-        if (progressFile.Read() is { } saved)
-        {
-            state = UnlockState.Parse(saved, timeLock) ?? throw new CliException($"{progressFile.FilePath} is corrupt, or "
-                + $"belongs to another lock. Move it away to open {path} from the beginning.");
-            progressFile.AnnounceResume(state.Progress);
-        }
+        var progress = new UnlockProgress(parsed, path, timeLock);
+        Array.ForEach(progress.FinishedPaths, finished => output?.RequireOtherThan(finished));
 
         // An earlier command may have been killed between writing the secret and deleting the progress.
-        byte[]? secret = state.FindSecret();
+        byte[]? secret = progress.State.FindSecret();
         if (output is not null && secret is not null && output.HoldsSecret(secret) && output.Persist())
         {
-            progressFile.DeleteDurably();
+            progress.Delete();
             return;
         }
 
@@ -69,15 +49,15 @@ internal static class UnlockVerb
             parsed.WarnIfShellCorrupts(StandardStream.Output);
         }
 
-        // Finished progress needs no further save, and so opens the lock even on a full or read-only disk.
-        if (secret is null || progressFile.FilePath != finishedPath)
+        // Finished work needs no further save, and so opens the lock even on a full or read-only disk.
+        if (secret is null)
         {
-            progressFile.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
-            secret ??= await ComputeAsync(parsed, path, timeLock, state, progressFile, cancellation);
-            progressFile.TrySave($"{state}", finishedPath);
+            progress.Current.SaveInitial($"{progress.State}", "Copy the lock to a writable directory, and open it there.");
+            secret = await ComputeAsync(parsed, path, timeLock, progress.State, progress.Current, cancellation);
         }
 
-        await new SecretOutput(parsed, secret, output, progressFile).DeliverAsync(cancellation);
+        progress.TrySaveFinished();
+        await new SecretOutput(parsed, secret, output, progress).DeliverAsync(cancellation);
     }
 
     private static async Task<byte[]> ComputeAsync(

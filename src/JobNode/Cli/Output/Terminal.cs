@@ -35,6 +35,8 @@ internal static class Terminal
 
         public StateFolders StateFolders => parsed.Invocation.StateFolders;
 
+        public string UserData => parsed.Invocation.UserData;
+
         public TimeProvider Time => parsed.Invocation.Time;
 
         /// <summary>Where to read the answer to a prompt; null if nobody is there to answer.</summary>
