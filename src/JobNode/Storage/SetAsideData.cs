@@ -1,13 +1,15 @@
+using System.Text.RegularExpressions;
 using DotNext.IO.Log;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Settings;
 
 namespace JobNode.Storage;
 
 /// <summary>A folder in the data directory with the log and snapshots of an earlier node.</summary>
 /// <param name="Path">The folder, which is a data directory itself.</param>
 /// <param name="Reason">Why it was set aside; null if a version up to 0.22 did that.</param>
-internal sealed record SetAsideData(string Path, string? Reason)
+internal sealed partial record SetAsideData(string Path, string? Reason)
 {
     public const string Prefix = "set-aside-";
     public const string ReasonFile = "reason";
@@ -43,8 +45,9 @@ internal sealed record SetAsideData(string Path, string? Reason)
             Directory.Delete(path, recursive: true);
         }
 
-        // A link leads to a folder that an operator has moved elsewhere, to keep it.
-        bool IsSuperseded(string path) => new DirectoryInfo(path).LinkTarget is null
+        // An operator who wants to keep a folder renames it, or moves it elsewhere and leaves a link.
+        bool IsSuperseded(string path) => GeneratedNameRegex().IsMatch(System.IO.Path.GetFileName(path))
+            && new DirectoryInfo(path).LinkTarget is null
             && DataDirectory.ReadClusterId(path) == clusterId
             && IsRemoval(Read(path).Reason)
             && !DataDirectory.IsInUse(path);
@@ -70,6 +73,10 @@ internal sealed record SetAsideData(string Path, string? Reason)
     /// then bootstrap an empty cluster.
     /// </summary>
     public bool MayBeOnlyCopy(string clusterId) => MayHoldJobs && clusterId.Length > 0 && clusterId != ClusterId;
+
+    /// <summary>Matches the names that <see cref="DataDirectory"/> gives: a time, and a number if that name was taken.</summary>
+    [GeneratedRegex($@"^{Prefix}[0-9]{{8}}T[0-9]{{6}}(-[2-9])?\z", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
+    private static partial Regex GeneratedNameRegex();
 
     private void ReadLog()
     {
