@@ -27,15 +27,15 @@ def restore(cluster: Cluster, first: Machine) -> None:
     """Takes the steps under 'Restoring a backup'."""
     first.run(f"sudo jobnode restore {OTHER_DISK} --data-dir restore-test")
     for node in cluster.nodes:
-        node.run("sudo systemctl stop jobnode")
+        node.run("sudo systemctl disable --now jobnode")
     for node in cluster.nodes:
         node.run("sudo sh -c 'mkdir -m 700 /var/lib/jobnode-old && mv /var/lib/jobnode/* /var/lib/jobnode-old'")
     first.run("sudo mv /var/lib/jobnode-old/credentials /var/lib/jobnode")
-    first.run(f"sudo jobnode restore {OTHER_DISK} --data-dir /var/lib/jobnode && sudo systemctl start jobnode")
+    first.run(f"sudo jobnode restore {OTHER_DISK} --data-dir /var/lib/jobnode && sudo systemctl enable --now jobnode")
     require_within(60, lambda: None if (status := Status.read(first)).is_ready else str(status))
     cluster.id = Status.read(first).fields["clusterId"]
     for node in cluster.nodes:
         if node is not first:
             invitation = cluster.invite("node" if node in cluster.servers else "compute-only")
-            node.run(f"sudo jobnode join {invitation} --data-dir /var/lib/jobnode && sudo systemctl start jobnode")
+            node.run(f"sudo jobnode join {invitation} --data-dir /var/lib/jobnode && sudo systemctl enable --now jobnode")
     step(f"that backup is restored on {first}, and the others have joined again")

@@ -153,6 +153,8 @@ public sealed class SoleVoterTests
         }
     }
 
+    private static PeerSetup WithFlag => new(HasFlag: true, Partner: null, Remedies.ForFlags);
+
     [Theory]
     [InlineData("Tokens", "Settings", "To join it, this node must leave its data behind")]
     [InlineData("Jobs", "Settings", "That one has no jobs, but holds settings, which would be lost. To let each")]
@@ -163,7 +165,7 @@ public sealed class SoleVoterTests
         var other = new GreetReply(Leader) { Holdings = (uint)Enum.Parse<Holdings>(theirs), HoldsNothing = theirs == "None" };
 
         Condition advice = JoinAdvice.DescribePeers(
-            Used.Decide([other], previous: null), outranked: [], Enum.Parse<Holdings>(own), isUnused: false, Remedies.ForFlags)!;
+            Used.Decide([other], previous: null), outranked: [], Enum.Parse<Holdings>(own), isUnused: false, WithFlag)!;
 
         Assert.Equal(ConditionKind.HoldsOwnJobs, advice.Kind);
         Assert.Contains($"ran alone and holds {own}", advice.Reason, StringComparison.OrdinalIgnoreCase);
@@ -171,14 +173,15 @@ public sealed class SoleVoterTests
     }
 
     [Fact]
-    public void An_old_report_is_no_reason_to_empty_the_other_cluster()
+    public void Without_a_leader_the_advice_gives_up_neither_cluster_and_names_the_node_that_answers()
     {
         JoinDecision first = Used.Decide([new(Leader) { Holdings = 0, HoldsNothing = true }], previous: null);
 
         Condition advice = JoinAdvice.DescribePeers(
-            Used.Decide([Leaderless], first), outranked: [], Holdings.Jobs, isUnused: false, Remedies.ForFlags)!;
+            Used.Decide([Leaderless], first), outranked: [], Holdings.Jobs, isUnused: false, WithFlag)!;
 
-        Assert.Contains("last led by z. To join it,", advice.Reason);
+        Assert.Contains($"last led by z, still answers at {Leaderless.Address}. It has no leader now, so keep", advice.Reason);
+        Assert.DoesNotContain("data directory", advice.Reason);
     }
 
     private sealed record Peer(string Name, GreetReply? Reply, bool IsJoined, Yields Yields)

@@ -171,7 +171,7 @@ public sealed class StoppedPartnerTests
     }
 
     [Fact]
-    public async Task Restarts_of_a_partner_leave_only_one_copy_of_its_log()
+    public async Task Restarts_of_a_partner_leave_only_one_copy_of_its_log_and_the_renamed_ones()
     {
         await using var cluster = new ClusterUnderTest(2);
         await StopPartnerAsync(cluster, "/drain");
@@ -179,12 +179,62 @@ public sealed class StoppedPartnerTests
         Directory.CreateDirectory(older);
         await File.WriteAllTextAsync(Path.Combine(older, SetAsideData.ReasonFile), SetAsideData.VoterRemoved);
         await File.WriteAllTextAsync(Path.Combine(older, "cluster-id"), cluster.Get<ClusterIdentity>(0).Id);
+        string[] renamed = [$"{older}-2027", $"{older}.keep"];
+        Array.ForEach(renamed, copy => ClusterUnderTest.CopyDirectory(older, copy));
         cluster.Incidents.Allow(Incidents.Removed, node: 1);
 
         await cluster.StartAsync(1);
 
         await cluster.UntilOneConfigurationAsync(0, 1);
-        Assert.Single(SetAsideData.List(cluster.OptionsOf(1).DataDirectory));
+        Assert.Equal(renamed, SetAsideData.List(cluster.OptionsOf(1).DataDirectory)[1..]);
+    }
+
+    [Fact]
+    public async Task A_last_voter_yields_to_its_recovered_partner_until_that_is_removed()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.EnqueueAsync(0);
+        await cluster.StopAsync(0);
+        await OfflineData.RecoverAsync(cluster.OptionsOf(1).DataDirectory, apply: true, CancellationToken.None);
+        cluster.Change(1, options => options with { Peers = [] });
+        await cluster.StartAsync(1);
+        await cluster.EnqueueAsync(1);
+        string removal = $"members remove {cluster.OptionsOf(1).ClusterListen}";
+
+        await cluster.StartAsync(0);
+
+        await cluster.UntilSaysAsync(0, $"To keep this node separate, run 'jobnode {removal}'.");
+        SecureCluster.Succeed(await CliRun.OfAsync($"{removal} --node {cluster.OptionsOf(0).Listen}"));
+        await cluster.EnqueueAsync(0);
+    }
+
+    [Fact]
+    public async Task A_used_last_voter_refuses_jobs_during_its_first_greeting_but_warns_of_nothing()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.EnqueueAsync(0);
+        await cluster.StopAsync(0);
+        cluster.Wipe(1);
+        await cluster.StartAsync(1);
+        var greeting = new TaskCompletionSource<IReadOnlyList<string>>();
+        cluster.Network.OnRequest = _ =>
+        {
+            NodeConditions? waiting = cluster.Inspect(cluster.Get<NodeConditions>)
+                .Find(node => node is { Current.Kind: ConditionKind.AwaitsPeers, Refusal: not null });
+            if (waiting is not null)
+            {
+                greeting.TrySetResult(waiting.Warnings);
+            }
+        };
+
+        await cluster.StartAsync(0);
+
+        await ClusterUnderTest.UntilAsync(() => greeting.Task.IsCompleted, "it refuses jobs during its first greeting");
+        cluster.Network.OnRequest = null;
+        Assert.Empty(await greeting.Task);
+        await cluster.EnqueueAsync(0);
     }
 
     [Fact]

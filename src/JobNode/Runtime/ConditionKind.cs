@@ -33,7 +33,7 @@ internal enum ConditionKind
     /// <summary>It ran alone, and so did nodes in <c>--peers</c>, which cannot join it with what they have stored.</summary>
     PeersHoldJobs,
 
-    /// <summary>It is the last voter of an unused cluster, and is greeting its peers for the first time.</summary>
+    /// <summary>It is a sole voter, and is greeting its peers for the first time.</summary>
     AwaitsPeers,
 
     /// <summary>So many voters have lost their data that only an operator can bring the cluster back.</summary>

@@ -173,9 +173,7 @@ internal static class StatusVerbs
             Terminal.Open(parsed.Out).Write(frame.Render(parsed, isVerbose));
         }
 
-        // A node that awaits its peers leads only the unused cluster that it may give up.
-        bool lacksLeader = frame.Status is { Leader: null } or { Node.State: NodeStates.Disconnected }
-            || ConditionTable.Find(frame.Status.Node.Condition) == ConditionKind.AwaitsPeers;
+        bool lacksLeader = frame.Status is { Leader: null } or { Node.State: NodeStates.Disconnected };
         return lacksLeader ? ExitCode.NoLeader : 0;
     }
 

@@ -35,9 +35,8 @@ internal sealed partial class ClusterJoiner(
 
     private static readonly ConditionKind[] BlockerKinds =
     [
-        ConditionKind.Loading, ConditionKind.HoldsOwnJobs, ConditionKind.PeersHoldJobs, ConditionKind.AwaitsPeers,
-        ConditionKind.QuorumLost, ConditionKind.EntriesMissing, ConditionKind.ClusterDown, ConditionKind.Joining,
-        ConditionKind.NoQuorum,
+        ConditionKind.Loading, ConditionKind.HoldsOwnJobs, ConditionKind.PeersHoldJobs, ConditionKind.QuorumLost,
+        ConditionKind.EntriesMissing, ConditionKind.ClusterDown, ConditionKind.Joining, ConditionKind.NoQuorum,
     ];
 
     private readonly TaskCompletionSource _begun = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -54,6 +53,10 @@ internal sealed partial class ClusterJoiner(
         {
             conditions.Measure(kind, () => Blocker is { } blocker && blocker.Kind == kind ? blocker.Reason : null);
         }
+
+        conditions.Measure(
+            ConditionKind.AwaitsPeers,
+            () => singleNode.AwaitsPeers ? "This node is asking its peers whether they have another cluster." : null);
     }
 
     /// <summary>Call this once the node listens, and has read its data.</summary>
@@ -66,6 +69,7 @@ internal sealed partial class ClusterJoiner(
         {
             // The data is corrupt, so the Rejoiner takes over.
             _blocker = null;
+            singleNode.Stay();
             return;
         }
 
@@ -90,15 +94,14 @@ internal sealed partial class ClusterJoiner(
     /// <returns>The restart with which this node gives up its own cluster; null if it stays.</returns>
     private async Task<Rejoin?> JoinAsync(CancellationToken token)
     {
-        if (voters.Count > 1 || (voters.IsVoter && !self.HasPeers))
+        if (voters.Count > 1 || (voters.IsVoter && singleNode.Peers.Length == 0))
         {
             return null;
         }
 
-        string[] others = [.. self.Peers.Where(peer => peer != self.Cluster)];
         if (voters.IsVoter)
         {
-            return await singleNode.JoinAsync(others, token);
+            return await singleNode.JoinAsync(token);
         }
 
         if (directory.BootstrapIds.Contains(directory.NodeId))
@@ -107,7 +110,7 @@ internal sealed partial class ClusterJoiner(
         }
         else
         {
-            await JoinOrBootstrapAsync([.. others.Union(addresses.LastVoterAddresses).Except([self.Cluster])], token);
+            await JoinOrBootstrapAsync([.. self.Peers.Union(addresses.LastVoterAddresses).Except([self.Cluster])], token);
         }
 
         return null;

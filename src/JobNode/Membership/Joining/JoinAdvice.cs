@@ -10,14 +10,14 @@ internal static class JoinAdvice
 {
     private const string Manual = "docs/recovery.md#two-clusters";
 
-    /// <summary>Returns the condition of a sole voter whose <c>--peers</c> have clusters of their own; otherwise null.</summary>
+    /// <summary>Returns the condition of a sole voter whose peers have clusters of their own; otherwise null.</summary>
     /// <param name="decision">Names the other cluster for whose sake this node refuses new jobs, if any.</param>
     /// <param name="outranked">The addresses of the sole voters that should join this node.</param>
     /// <param name="held">What this node has stored.</param>
     /// <param name="isUnused">Whether it holds nothing, and has never had a job.</param>
-    /// <param name="remedies">The remedies that fit the way in which it was set up.</param>
+    /// <param name="setup">Where its peers come from.</param>
     public static Condition? DescribePeers(
-        JoinDecision decision, string[] outranked, Holdings held, bool isUnused, Remedies remedies)
+        JoinDecision decision, string[] outranked, Holdings held, bool isUnused, PeerSetup setup)
     {
         GreetReply? other = decision.Other;
         if (isUnused && (other is not null || outranked.Length > 0))
@@ -29,26 +29,34 @@ internal static class JoinAdvice
 
         string has = held == Holdings.None ? "has had jobs" : $"holds {OwnHoldings.Describe(held)}";
         string past = $"This node ran alone and {has}";
-        string startAfresh = remedies.StartAfresh;
+        string startAfresh = setup.StartAfresh;
         string giveUp = held.HasFlag(Holdings.Jobs)
             ? $"first pull this node's results. This node must then leave its data behind: {startAfresh}"
             : $"this node must leave its data behind: {startAfresh}";
+        string separate = $"To keep this node separate, {setup.Separate}.";
+        if (other is not null && !decision.OtherHasLeader)
+        {
+            // Only a leader's current report shows what the other cluster holds, or that it is still wanted.
+            string answering = HumanFormat.List(decision.Answering, AbsentPeers.MaxNames);
+            return new(
+                ConditionKind.HoldsOwnJobs,
+                $"{past}, but another cluster, last led by {other.Leader}, still answers at {answering}. It has no leader now, "
+                + "so keep the data of both. If it should run, start its voters. If you have given it up, restart its workers, "
+                + $"and stop its voters. {separate}");
+        }
+
         if (other is not null)
         {
             var theirs = (Holdings)other.Holdings;
             bool hasMoreToLose = held.HasFlag(Holdings.Jobs) && theirs != Holdings.None && !theirs.HasFlag(Holdings.Jobs);
             string loss = hasMoreToLose ? $", but holds {OwnHoldings.Describe(theirs)}, which would be lost" : "";
-
-            // Only a leader's current report may condemn the other cluster's data: it may have accepted jobs since an older one.
-            string remedy = decision.OtherHasLeader && (other.HoldsNothing || hasMoreToLose)
+            string remedy = other.HoldsNothing || hasMoreToLose
                 ? $"That one has no jobs{loss}. To let each of its nodes join this one, {startAfresh}. Stop them all "
                     + "first, or they rejoin each other."
                 : $"To join it, {giveUp}.";
-            string led = decision.OtherHasLeader ? "led" : "last led";
             return new(
                 ConditionKind.HoldsOwnJobs,
-                $"{past}, but the nodes in --peers already have another cluster, {led} by {other.Leader}. {remedy} To keep this "
-                + "node separate, restart it without --peers.");
+                $"{past}, but {setup.PeersHave} another cluster, led by {other.Leader}. {remedy} {separate}");
         }
 
         if (outranked.Length > 0)
@@ -96,4 +104,23 @@ internal static class JoinAdvice
 
         return $"{problem} It holds {contents}, which that one lacks. Keep the data of both, and see {Manual}.";
     }
+}
+
+/// <summary>Where a sole voter's peers come from, which decides the words of its advice.</summary>
+/// <param name="HasFlag">Whether it has <c>--peers</c>.</param>
+/// <param name="Partner">The address of its stopped partner, or null.</param>
+/// <param name="Remedies">The remedies that fit the way in which it was set up.</param>
+internal sealed record PeerSetup(bool HasFlag, string? Partner, Remedies Remedies)
+{
+    public string PeersHave => HasFlag ? "the nodes in --peers already have" : $"its former partner {Partner} now has";
+
+    public string StartAfresh =>
+        HasFlag ? Remedies.StartAfresh : $"stop it, move the contents of its data directory away, and {Remedies.StartEmpty}";
+
+    public string Separate => (HasFlag, Partner) switch
+    {
+        (true, null) => "restart it without --peers",
+        (true, _) => $"run 'jobnode members remove {Partner}', and restart it without --peers",
+        _ => $"run 'jobnode members remove {Partner}'",
+    };
 }

@@ -1,37 +1,55 @@
 using JobNode.Forwarding;
 using JobNode.Jobs;
+using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Storage;
 using JobNode.Transport;
 
 namespace JobNode.Membership.Joining;
 
-/// <summary>Runs on a node that starts as the only voter of its cluster, but has <c>--peers</c>. It greets them every second,
-/// and does what <see cref="SoleVoter"/> decides.</summary>
+/// <summary>Runs on a node that starts as the only voter of its cluster, but has peers. It greets them every second, and does
+/// what <see cref="SoleVoter"/> decides.</summary>
 internal sealed class SingleNodeJoiner(
     VoterSet voters,
     OwnHoldings holdings,
     LeaderDiscovery discovery,
     RivalClusters rivals,
+    StoppedPartner partner,
     ClusterIdentity identity,
+    DataDirectory directory,
     OwnAddresses self,
     NodeOptions options,
     TimeProvider time)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>The decision after the last round of greetings. It is null until the first round ends, and this node announces no
-    /// leader meanwhile, because it may still abandon its cluster.</summary>
-    private volatile JoinDecision? _decision = self.HasPeers ? null : JoinDecision.Stay;
+    /// <summary>Whether this is the first start after a restore or a recovery. The node becomes a voter once it has read its
+    /// snapshot, but a job that arrives before that must not wait for it.</summary>
+    private readonly bool _isRestored =
+        voters.IsEmpty && Directory.Exists(directory.Snapshots) && SnapshotFile.FindNewest(directory.Snapshots) is not null;
 
+    private volatile JoinDecision? _decision;
     private volatile Condition? _blocker;
 
     /// <summary>Why this node and its peers cannot form one cluster, or null.</summary>
     public Condition? Blocker => _blocker;
 
-    private bool IsUnused => holdings.Current == Holdings.None && !holdings.HasEverHadJobs;
+    /// <summary>The addresses in <c>--peers</c>, and that of a stopped partner, which may have been restored meanwhile.</summary>
+    public string[] Peers => [.. self.Peers.Append(partner.Address).OfType<string>().Except([self.Cluster])];
+
+    /// <summary>Whether this sole voter has yet to hear from its peers, or is about to start over. It accepts no job meanwhile,
+    /// because its cluster may be the one to give up.</summary>
+    public bool AwaitsPeers => Decision is null or { StartsOver: true } && (voters.IsSoleVoter || _isRestored);
+
+    /// <summary>The decision after the last round of greetings. It is null until the first round ends, and this node announces no
+    /// leader meanwhile, because it may still abandon its cluster.</summary>
+    private JoinDecision? Decision => _decision ?? (Peers.Length == 0 ? JoinDecision.Stay : null);
+
+    /// <summary>Without <c>--peers</c>, a node that started over would have nobody to join, so it counts as used.</summary>
+    private bool IsUnused => self.HasPeers && holdings.Current == Holdings.None && !holdings.HasEverHadJobs;
 
     /// <summary>Call this once it is certain that this node stays in its cluster.</summary>
     public void Stay()
@@ -42,24 +60,18 @@ internal sealed class SingleNodeJoiner(
 
     /// <summary>Returns the leader that this node names in reply to a greeting while it is the sole voter, or null.</summary>
     public string? FindLeaderToAnnounce(string callerClusterId) =>
-        rivals.OwnConflict is null ? _decision?.ChooseLeaderToAnnounce(discovery.Current, callerClusterId) : null;
+        rivals.OwnConflict is null ? Decision?.ChooseLeaderToAnnounce(discovery.Current, callerClusterId) : null;
 
     /// <summary>Waits until other nodes have joined this one, unless it should join them.</summary>
     /// <returns>The restart with which this node gives up its cluster; null if it stays.</returns>
-    public async Task<Rejoin?> JoinAsync(string[] others, CancellationToken token)
+    public async Task<Rejoin?> JoinAsync(CancellationToken token)
     {
         bool hasGrown = voters.Configuration.Version > 0;
         bool isUnused = IsUnused;
-        if (isUnused && hasGrown)
-        {
-            // A silent peer delays the first round by seconds. A job in that time would keep this node from joining the others.
-            _blocker = new(ConditionKind.AwaitsPeers, "This node is looking for the nodes in --peers.");
-        }
-
         JoinDecision? decision = null;
         while (voters.Count == 1)
         {
-            GreetReply?[] replies = await discovery.GreetAllAsync(others, token);
+            GreetReply?[] replies = await discovery.GreetAllAsync(Peers, token);
 
             // Once this node has held something, it counts as used until its next start, even if it is emptied. An operator who
             // removes the last setting may be about to store another, and the node must not start over in between.
@@ -68,15 +80,18 @@ internal sealed class SingleNodeJoiner(
             bool isOldCopy = peers.Where(discovery.IsOwn).Any(rivals.KnowsNewerVoters);
             var voter = new SoleVoter(self.Cluster, identity.Id, hasGrown, isUnused, isOldCopy);
             decision = voter.Decide(replies, decision);
-            _decision = decision;
             if (decision.StartsOver)
             {
+                _decision = decision;
                 const string Reason = "this node has stored nothing, so it can join the nodes in --peers";
                 return new Rejoin(Reason, KnownVoters: [], KeepsLog: false) { IsStillSafe = MayStartOver };
             }
 
+            // The blocker comes first, because the first decision ends the refusal of jobs.
             string[] outranked = isUnused ? [] : [.. peers.Where(voter.Outranks).Select(peer => peer.Address)];
-            _blocker = JoinAdvice.DescribePeers(decision, outranked, holdings.Current, IsUnused, Remedies.Of(options));
+            var setup = new PeerSetup(self.HasPeers, partner.Address, Remedies.Of(options));
+            _blocker = JoinAdvice.DescribePeers(decision, outranked, holdings.Current, IsUnused, setup);
+            _decision = decision;
             await Task.Delay(PollInterval, time, token);
         }
 

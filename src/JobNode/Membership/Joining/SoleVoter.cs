@@ -5,8 +5,8 @@ using JobNode.Transport;
 namespace JobNode.Membership.Joining;
 
 /// <summary>
-/// The rules for a node that is the only voter of its cluster, but has <c>--peers</c>. If those have another cluster, only one of
-/// the two may accept jobs. So this node either deletes an unused cluster, or yields: it keeps its data, and refuses new jobs.
+/// The rules for a node that is the only voter of its cluster, but has peers. If those have another cluster, only one of the
+/// two may accept jobs. So this node either deletes an unused cluster, or yields: it keeps its data, and refuses new jobs.
 /// </summary>
 /// <param name="Address">This node's cluster address.</param>
 /// <param name="ClusterId">The ID of its cluster.</param>
@@ -38,7 +38,11 @@ internal sealed record SoleVoter(string Address, string ClusterId, bool HasGrown
         ];
         GreetReply? other = withLeader.FirstOrDefault()
             ?? Array.Find(yieldedTo, cluster => peers.Any(peer => ShowsClusterExists(peer, cluster)));
-        return new JoinDecision(other, OtherHasLeader: withLeader.Length > 0, yieldedTo);
+        IEnumerable<GreetReply> answering = peers.Where(peer => other is not null && ShowsClusterExists(peer, other));
+        return new JoinDecision(other, OtherHasLeader: withLeader.Length > 0, yieldedTo)
+        {
+            Answering = [.. answering.Select(peer => peer.Address)],
+        };
     }
 
     /// <summary>Whether a peer is a sole voter that lists this one, and loses the tie-break between the two.</summary>
@@ -85,6 +89,9 @@ internal sealed record JoinDecision(GreetReply? Other, bool OtherHasLeader, Gree
     public static JoinDecision Stay { get; } = new(Other: null, OtherHasLeader: false, YieldedTo: []);
 
     public static JoinDecision StartOver { get; } = Stay with { StartsOver = true };
+
+    /// <summary>The nodes that show that the other cluster still exists, even if it has no leader.</summary>
+    public string[] Answering { get; init; } = [];
 
     /// <summary>Returns the leader to name in reply to a greeting, or null. Empty callers join that leader, and sole voters yield
     /// to it. So this node names none while it abandons its cluster, nor to a cluster to which it has yielded itself.</summary>
