@@ -4,19 +4,24 @@
 command_seconds=900
 
 # run_command COMMAND TARGET-OPTION...: runs a command as root, with the settings of deploy/ec2.sh, and waits for it. The command
-# must not contain double quotes or backslashes. Waits up to $command_seconds, and sets $command_id.
+# must not contain double quotes or backslashes. Waits up to $command_seconds, and succeeds only if every invocation has. Sets
+# $command_id, and $missed to the instances whose invocation has not.
 run_command() {
     local status second
+    missed=''
     command_id=$(run aws ssm send-command --document-name AWS-RunShellScript --output text --query Command.CommandId "${@:2}" \
         --parameters "{\"commands\": [\"set -ae; . /etc/jobnode/ec2.env; $1\"]}") || return
     for ((second = 0; second < command_seconds; second += 5)); do
         status=$(run aws ssm list-commands --command-id "$command_id" --query 'Commands[0].Status' --output text) || return
         case $status in Pending | InProgress | None) sleep 5 ;; *) break ;; esac
     done
-    [ "$status" != Success ] || return 0
-    echo "The command's status is $status. Its output:" >&2
+    # A command is a Success even if some invocations were undeliverable (Systems Manager, "Understanding command statuses").
+    missed=$(run aws ssm list-command-invocations --command-id "$command_id" --output text \
+        --query "CommandInvocations[?Status!='Success'].[InstanceId]") || { missed='' && return 1; }
+    [ "$status" != Success ] || [ -n "$missed" ] || return 0
+    echo "The command did not succeed on every instance (its overall status is $status):" >&2
     run aws ssm list-command-invocations --command-id "$command_id" --details --output text \
-        --query "CommandInvocations[?Status!='Success'].[InstanceId, CommandPlugins[0].Output]" >&2
+        --query "CommandInvocations[?Status!='Success'].[InstanceId, StatusDetails, CommandPlugins[0].Output]" >&2
     return 1
 }
 
@@ -26,10 +31,25 @@ command_output() {
         --query 'CommandInvocations[].[InstanceId, CommandPlugins[0].Output]'
 }
 
-# on_nodes COMMAND: runs one that fetches the secrets on every node.
+# instances_of GROUP: unlike core_nodes, this includes the instances that wait in their lifecycle hook for a quorum.
+instances_of() {
+    run aws ec2 describe-instances --output text --query 'Reservations[].Instances[].[InstanceId]' \
+        --filters "Name=tag:aws:autoscaling:groupName,Values=$stack-$1" Name=instance-state-name,Values=pending,running
+}
+
+# missed_only_terminated: whether the last command failed only on instances that no longer run.
+missed_only_terminated() {
+    local running
+    [ -n "$missed" ] && running=$(instances_of core && instances_of workers) && ! grep -qxF "$missed" <<<"$running"
+}
+
+# on_nodes COMMAND: runs one that fetches the secrets on every node. The replacement of a terminated instance does so as it boots.
 on_nodes() {
-    run_command "$1" --targets "Key=tag:aws:autoscaling:groupName,Values=$stack-core,$stack-workers" ||
-        fail "not every node got its secrets, see above. Run this again."
+    ! run_command "$1" --targets "Key=tag:aws:autoscaling:groupName,Values=$stack-core,$stack-workers" || return 0
+    missed_only_terminated ||
+        fail "not every node got its secrets, see above. Wait for an instance that is booting, or terminate one that hangs." \
+            "Then run this again."
+    echo "Those instances have been terminated, so they need no secrets." >&2
 }
 
 # The nodes would otherwise fetch them within 15 minutes.

@@ -49,12 +49,6 @@ list_backups() {
     echo "To restore one: $(command_for restore.sh) BACKUP"
 }
 
-# instances_of GROUP: unlike core_nodes, this includes the instances that wait in their lifecycle hook for a quorum.
-instances_of() {
-    run aws ec2 describe-instances --output text --query 'Reservations[].Instances[].[InstanceId]' \
-        --filters "Name=tag:aws:autoscaling:groupName,Values=$stack-$1" Name=instance-state-name,Values=pending,running
-}
-
 # run_step STEP INSTANCES: runs a function of restore-node.sh. It names the instances, 50 at most per command, because a tag would
 # silently skip those that Systems Manager does not know.
 run_step() {
@@ -66,6 +60,16 @@ run_step() {
     done
 }
 
+# on_workers STEP: runs it on those of $workers that still exist. One that is reclaimed or scaled in meanwhile fails the command
+# for all.
+on_workers() {
+    local running
+    for _ in 1 2 3; do
+        running=$(instances_of workers) && run_step "$1" "$(grep -xF "$workers" <<<"$running")" && return
+    done
+    return 1
+}
+
 # Sets $core and $workers to the instances, and $ready to the core nodes that serve requests. Fails unless all take commands.
 survey_instances() {
     local states command_seconds=120
@@ -73,22 +77,13 @@ survey_instances() {
     workers=$(instances_of workers)
     [ -n "$core" ] || fail "the stack has no core node. To see why: aws autoscaling describe-scaling-activities $aws_options" \
         "--auto-scaling-group-name $stack-core"
-    { run_step report_state "$workers" && run_step report_state "$core"; } ||
+    { on_workers report_state && run_step report_state "$core"; } ||
         fail "not every instance takes commands, see above. Wait for one that is booting, or terminate one that hangs. Then run" \
             "this again."
     states=$(command_output)
     [ "$(grep -cE '[[:space:]](ready|down)$' <<<"$states")" = "$(grep -c . <<<"$core")" ] ||
         fail "not every core node has reported its state. Run this again."
     ready=$(awk '$2 == "ready" { print $1 }' <<<"$states")
-}
-
-# Starts those of $workers that still exist. One that is reclaimed or scaled in meanwhile fails the command for all.
-start_workers() {
-    local running command_seconds=120
-    for _ in 1 2 3; do
-        running=$(instances_of workers) && run_step start_node "$(grep -xF "$workers" <<<"$running")" && return
-    done
-    return 1
 }
 
 confirm() {
@@ -177,7 +172,7 @@ if [ -n "$was_ready$ready" ] && [ "${BACKUP:-}" != no ]; then
 fi
 
 phase=restoring
-run_step stop_node "$workers"
+on_workers stop_node
 run_step stop_node "$core"
 # The other nodes must find a leader. But a node that has restored no jobs may wait for them, as a new one does.
 health_check=/readyz
@@ -185,5 +180,6 @@ health_check=/readyz
 run_step "start_restored $run_id $health_check" "$first"
 run_step "start_node /readyz/voter" "$core"
 phase=restored
-start_workers || fail "some workers may still be stopped, see above. Do not restore again: terminate them, and their group" \
-    "replaces them. The workers were: ${workers//$'\n'/ }"
+command_seconds=120
+on_workers start_node || fail "some workers may still be stopped, see above. Do not restore again: terminate them, and" \
+    "their group replaces them. The workers were: ${workers//$'\n'/ }"

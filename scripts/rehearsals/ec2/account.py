@@ -11,6 +11,8 @@ Each setting is a file that the rehearsal may change at any time:
     hosts      none: instances and commands succeed without simulated hosts
     ID         the status of the SSM command with this ID, once the hosts have run it
     ID.HOST    its output on that host
+    ID-HOST    the detailed status of its invocation on that host
+    missed     a host and a text: commands that contain the text cannot be delivered to that host
 """
 
 import base64

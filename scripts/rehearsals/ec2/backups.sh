@@ -96,6 +96,20 @@ play_quorum() {
     aside=$(inside "$survivor" sh -c 'echo /var/lib/jobnode-before-restore-*')
     step "a restore was interrupted, and the emptied nodes cannot start"
 
+    account missed "$survivor start_node"
+    ! with_hosts deploy/restore.sh --yes "$work/my jobs.backup" || fail "restore.sh ignored a node that stays stopped"
+    says Undeliverable
+    says "The restore is incomplete"
+    step "a restore fails if its last step does not reach a core node"
+
+    account missed "$survivor fetch_secrets"
+    ! with_hosts deploy/renew.sh || fail "renew.sh ignored a running instance"
+    says "not every node got its secrets"
+    account missed ''
+    with_hosts deploy/renew.sh || fail "renew.sh failed"
+    says "have been terminated"
+    step "new secrets must reach every running instance, but not the terminated ones"
+
     restore "$work/my jobs.backup"
     [ "$(core_instances InService | wc -l)" = 3 ] || fail "a launch hook was not completed"
     [[ $(inside "$survivor" jobnode check "$aside") = *"21 jobs"*"$cluster"* ]] || fail "the survivor's old data is gone"

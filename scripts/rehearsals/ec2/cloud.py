@@ -49,12 +49,18 @@ def show_launch_hooks(xml: str) -> str:
                   lambda found: found[0] if found[2] in in_service else f"{found[1]}Pending:Wait", xml)
 
 
+def describe_invocation(command: str, host: str) -> dict[str, Any]:
+    details = account.setting(f"{command}-{host}") or "InProgress"
+    return {
+        "InstanceId": host, "Status": details.replace("Undeliverable", "Failed"), "StatusDetails": details,
+        "CommandPlugins": [{"Output": account.setting(f"{command}.{host}")}],
+    }
+
+
 def list_command_invocations(response: SimpleSystemManagerResponse) -> str:
     command = response._get_param("CommandId")
-    return json.dumps({"CommandInvocations": [
-        {"InstanceId": file.suffix[1:], "Status": account.setting(command), "CommandPlugins": [{"Output": file.read_text()}]}
-        for file in account.settings.glob(f"{command}.*")
-    ]})
+    hosts = [file.suffix[1:] for file in account.settings.glob(f"{command}.*")]
+    return json.dumps({"CommandInvocations": [describe_invocation(command, host) for host in hosts]})
 
 
 # Fill moto's gaps: these operations, and the DNS names and listeners of network load balancers.

@@ -183,19 +183,35 @@ route_balancer() {
     printf '%s\n%s %s\n' "$others" "$first" "$name" >/etc/hosts
 }
 
-# run_commands: acts as the SSM agents, and runs each new command on all of its hosts at once.
+# invoke COMMAND-ID HOST COMMAND: runs a command as the host's SSM agent, and prints the invocation's detailed status.
+invoke() {
+    local missed='' text=''
+    [ ! -e "$work/account/missed" ] || read -r missed text <"$work/account/missed"
+    account "$1.$2" ''
+    if [[ -n ${stopped[$2]:-} || ($2 = "$missed" && $3 = *"$text"*) ]]; then
+        echo Undeliverable
+    elif inside "$2" env "AWS_SSM_INSTANCE_ID=$2" sh -c "$3" </dev/null >"$work/account/$1.$2" 2>&1; then
+        echo Success
+    else
+        echo Failed
+    fi
+}
+
+# run_commands: runs each new command on all of its hosts at once. As in Systems Manager, a tag still selects terminated
+# instances, and undeliverable invocations fail a command only if none has succeeded.
 run_commands() {
-    local id targets command host runs status
+    local id targets command host runs statuses
     while IFS=$'\t' read -r id targets command; do
         [ ! -e "$work/account/$id" ] || continue
-        runs=() status=Success
+        runs=()
         for host in "${!launched[@]}"; do
-            [[ -z ${stopped[$host]:-} && ($targets = None || $targets = *"$host"*) ]] || continue
-            inside "$host" env "AWS_SSM_INSTANCE_ID=$host" sh -c "$command" </dev/null >"$work/account/$id.$host" 2>&1 &
+            [[ $targets = None || $targets = *"$host"* ]] || continue
+            invoke "$id" "$host" "$command" >"$work/account/$id-$host" &
             runs+=($!)
         done
-        for host in "${runs[@]}"; do wait "$host" || status=Failed; done
-        account "$id" $status
+        for host in "${runs[@]}"; do wait "$host"; done
+        statuses=$(cat "$work/account/$id"-*)
+        if [[ $statuses = *Success* && $statuses != *Failed* ]]; then account "$id" Success; else account "$id" Failed; fi
     done < <(aws ssm list-commands --output text \
         --query "Commands[].[CommandId, Targets && 'None' || join(',', InstanceIds), Parameters.commands[0]]")
 }

@@ -53,7 +53,9 @@ public sealed class Ec2Tests : IDisposable
     {
         Needs.Linux();
         CreateStub("aws", """
+            shopt -s extglob
             echo "aws $*" >>"$CALLS"
+            running() { printf '%s\n' "$@" | grep -vxF "$(cat ~/terminated 2>/dev/null)" || true; }
             [[ -z ${DENIED:-} || $* != *$DENIED* ]] || { echo AccessDenied >&2; exit 254; }
             # ~/objects has a line of BUCKET/KEY and version for each object. $4 is the bucket, and $6 a key or a prefix.
             case $* in
@@ -101,10 +103,16 @@ public sealed class Ec2Tests : IDisposable
                     echo "jobnode ${VERSION:-0.14.0}+abc" | eval "$(grep -o "grep -E.*'" <<<"$command")" >/dev/null &&
                         echo passed || echo failed ;;
                 *send-command*"${FAILING_STEP:-none}"*) echo failed ;;
+                # Systems Manager reports a Success although it cannot deliver $UNDELIVERED to the instance $MISSED.
+                *send-command*@(--targets|"${MISSED:-none} ")*"${UNDELIVERED:-none}"*)
+                    [ -z "${IS_TERMINATED:-}" ] || echo "$MISSED" >~/terminated
+                    echo undelivered ;;
+                *"--command-id undelivered"*"Status!="*StatusDetails*) printf '%s\tUndeliverable\n' "$MISSED" ;;
+                *"--command-id undelivered"*"Status!="*) echo "$MISSED" ;;
                 *"CommandInvocations[]"*)
                     printf '%s\t%s\n' i-1 down i-2 "${STATE-ready}" i-3 down i-1 'data now holds 7 jobs. Start it.' ;;
-                *".[InstanceId] "*-core*) printf '%s\n' i-3 i-2 i-1 ;;
-                *".[InstanceId] "*-workers*) echo i-4 ;;
+                *".[InstanceId] "*-core*) running i-3 i-2 i-1 ;;
+                *".[InstanceId] "*-workers*) running i-4 ;;
                 *"--command-id failed"*) echo Failed ;;
                 *list-commands*) echo "${COMMANDS:-Success}" ;;
                 *NodeRole*) echo the-role ;;
@@ -546,6 +554,52 @@ public sealed class Ec2Tests : IDisposable
             .Matches(File.ReadAllText(Calls), @"--instance-ids((?: i-\d)+) .*node (try|backup|stop|start|discard)")
             .Select(step => $"{step.Groups[2]} {step.Groups[1].Value.Replace(" i-", "")}");
         Assert.Equal(expected, string.Join(", ", steps));
+    }
+
+    [Theory]
+    [InlineData("MISSED=i-3 UNDELIVERED=stop_node", "The restore is incomplete")]
+    [InlineData("MISSED=i-4 UNDELIVERED=stop_node", "The restore is incomplete")]
+    [InlineData("MISSED=i-3 UNDELIVERED=start_node", "The restore is incomplete")]
+    [InlineData("MISSED=i-3 UNDELIVERED=start_node IS_TERMINATED=yes", "The restore is incomplete")]
+    [InlineData("MISSED=i-4 UNDELIVERED=start_node", "some workers may still be stopped")]
+    [InlineData("MISSED=i-2 UNDELIVERED='jobnode backup' IS_TERMINATED=yes", "present state could not be saved")]
+    public async Task A_restore_fails_if_a_step_does_not_reach_an_instance_that_it_needs(string fault, string verdict)
+    {
+        Shell run = await RunAsync($"{Deployed} {fault} deploy/restore.sh --yes README.md");
+
+        Assert.True(run.Code == 1, run.Output);
+        Assert.Matches(@"i-\d\tUndeliverable", run.Output);
+        Assert.Contains(verdict, run.Output);
+    }
+
+    [Theory]
+    [InlineData("report_state")]
+    [InlineData("stop_node")]
+    [InlineData("start_node")]
+    public async Task A_worker_that_is_reclaimed_does_not_fail_a_restore(string step)
+    {
+        Shell run = await RunAsync(
+            $"{Deployed} MISSED=i-4 UNDELIVERED={step} IS_TERMINATED=yes deploy/restore.sh --yes README.md");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Contains("i-4\tUndeliverable", run.Output);
+    }
+
+    [Theory]
+    [InlineData("MISSED=i-3", 1)]
+    [InlineData("MISSED=i-4", 1)]
+    [InlineData("MISSED=i-3 IS_TERMINATED=yes", 0)]
+    [InlineData("MISSED=i-4 IS_TERMINATED=yes", 0)]
+    [InlineData("MISSED=i-4 IS_TERMINATED=yes DENIED=describe-instances", 1)]
+    [InlineData("DENIED=list-command-invocations", 1)]
+    [InlineData("COMMANDS=Failed", 1)]
+    public async Task A_token_counts_as_required_only_once_every_running_instance_has_the_new_tokens(string fault, int code)
+    {
+        Shell run = await RunAsync($"{Deployed} {fault} UNDELIVERED=fetch_secrets REQUIRE_TOKEN=yes deploy/deploy.sh");
+
+        Assert.True(run.Code == code, run.Output);
+        Assert.Equal(code == 1, run.Output.Contains("not every node got its secrets"));
+        Assert.Equal(code == 0, File.ReadAllText(Calls).Contains("cloudformation deploy"));
     }
 
     [Fact]
