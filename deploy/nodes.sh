@@ -25,10 +25,13 @@ run_command() {
     return 1
 }
 
-# Prints each instance's ID, followed by its output of the last command.
+# command_output COMMAND-IDS: prints each instance's ID, followed by its output.
 command_output() {
-    run aws ssm list-command-invocations --command-id "$command_id" --details --output text \
-        --query 'CommandInvocations[].[InstanceId, CommandPlugins[0].Output]'
+    local id
+    for id in $1; do
+        run aws ssm list-command-invocations --command-id "$id" --details --output text \
+            --query 'CommandInvocations[].[InstanceId, CommandPlugins[0].Output]' || return
+    done
 }
 
 # instances_of GROUP: unlike core_nodes, this includes the instances that wait in their lifecycle hook for a quorum.

@@ -16,8 +16,14 @@ fail() {
 
 report_state() {
     [ -e /etc/jobnode/jobnode.env ] || fail "This instance is still booting."
+    if [ -e $HOLD ]; then
+        echo held
     # The retries outlast an election.
-    if curl -fs --max-time 5 --retry 3 -o /dev/null $API/readyz; then echo ready; else echo down; fi
+    elif curl -fs --max-time 5 --retry 3 -o /dev/null $API/readyz; then
+        echo ready
+    else
+        echo down
+    fi
 }
 
 # try_backup RUN URL: restores the backup to a scratch directory. Each run has its own, because a command of an interrupted run

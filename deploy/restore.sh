@@ -50,13 +50,15 @@ list_backups() {
 }
 
 # run_step STEP INSTANCES: runs a function of restore-node.sh. It names the instances, 50 at most per command, because a tag would
-# silently skip those that Systems Manager does not know.
+# silently skip those that Systems Manager does not know. Adds the commands to $command_ids.
 run_step() {
-    local batch script=/run/jobnode-restore-node
+    local batch status=0 script=/run/jobnode-restore-node
     for batch in $(xargs -n 50 <<<"$2" | tr ' ' ,); do
         # shellcheck disable=SC2086  # one argument per instance
         run_command "aws s3 cp --only-show-errors $staged_script $script; echo $script_checksum $script | sha256sum -c --quiet;\
- bash $script $1" --instance-ids ${batch//,/ } || return
+ bash $script $1" --instance-ids ${batch//,/ } || status=$?
+        command_ids+=" $command_id"
+        [ $status = 0 ] || return $status
     done
 }
 
@@ -70,28 +72,41 @@ on_workers() {
     return 1
 }
 
-# Sets $core and $workers to the instances, and $ready to the core nodes that serve requests. Fails unless all take commands.
+# Sets $core and $workers to the instances, $ready to the core nodes that serve requests, and $held to the instances that an
+# earlier restore keeps stopped. Fails unless all take commands.
 survey_instances() {
-    local states command_seconds=120
+    local states is_complete=yes command_ids='' command_seconds=120
     core=$(instances_of core)
     workers=$(instances_of workers)
     [ -n "$core" ] || fail "the stack has no core node. To see why: aws autoscaling describe-scaling-activities $aws_options" \
         "--auto-scaling-group-name $stack-core"
-    { on_workers report_state && run_step report_state "$core"; } ||
+    { run_step report_state "$core" && on_workers report_state; } || is_complete=''
+    states=$(command_output "$command_ids" | sort -u)
+    held=$(awk '$2 == "held" { print $1 }' <<<"$states")
+    [ -n "$is_complete" ] ||
         fail "not every instance takes commands, see above. Wait for one that is booting, or terminate one that hangs. Then run" \
             "this again."
-    states=$(command_output)
-    [ "$(grep -cE '[[:space:]](ready|down)$' <<<"$states")" = "$(grep -c . <<<"$core")" ] ||
+    states=$(grep -wF "$core" <<<"$states" | grep -E '[[:space:]](ready|down|held)$' || true)
+    [ "$(grep -c . <<<"$states")" = "$(grep -c . <<<"$core")" ] ||
         fail "not every core node has reported its state. Run this again."
     ready=$(awk '$2 == "ready" { print $1 }' <<<"$states")
+}
+
+explain_held() {
+    echo "An earlier restore is unfinished, and keeps these instances stopped: ${held//$'\n'/ }. Either complete a restore, or" \
+        "return to the data that it has set aside: see docs/ec2.md#an-unfinished-restore."
 }
 
 confirm() {
     local answer
     printf '\n%s\n' "$chosen holds $jobs. It replaces all jobs and results of the stack $stack in $AWS_REGION."
     echo "Stored tokens and settings go back to the backup too, so tokens that you have revoked since become valid again."
-    [ -n "$ready" ] || echo "The cluster does not answer, so its present state cannot be saved to S3. If a voter still has its" \
-        "data, you can keep its newer jobs instead: see docs/recovery.md#most-voters-are-lost."
+    [ -n "$ready" ] || echo "The cluster does not answer, so its present state cannot be saved to S3."
+    if [ -n "$held" ]; then
+        explain_held
+    elif [ -z "$ready" ]; then
+        echo "If a voter still has its data, you can keep its newer jobs instead: see docs/recovery.md#most-voters-are-lost."
+    fi
     [ -z "$sure" ] || return 0
     echo "Type the stack's name to continue:"
     read -r answer || true
@@ -108,7 +123,7 @@ finish() {
         run aws s3 rm --only-show-errors "$url" || echo "Warning: the temporary file $url is left." >&2
     done
     case $phase in
-        checking) echo "Nothing was restored, and no node was stopped." >&2 ;;
+        checking) if [ -n "$held" ]; then explain_held; else echo "Nothing was restored, and no node was stopped."; fi >&2 ;;
         restoring) echo "The restore is incomplete, and nodes may stay stopped until you run it again:" \
             "$(command_for restore.sh) $(printf %q "$chosen")" >&2 ;;
         restored) printf '\n%s\n' "Restored $jobs on $(grep -c . <<<"$core") core nodes, at the same address." ;;
@@ -149,7 +164,7 @@ staged_backup=s3://$bucket/${prefix}restore-$run_id
 staged_script=s3://$bucket/${prefix}restore-$(openssl rand -hex 32)
 run aws s3 cp --only-show-errors "$source" "$staged_backup" ||
     fail "$chosen could not be copied, see above. Name a local file, or a backup from this list: $(command_for restore.sh)"
-phase=checking first='' backup=''
+phase=checking first='' backup='' held='' command_ids=''
 trap finish EXIT
 run aws s3 cp --only-show-errors "$folder/restore-node.sh" "$staged_script"
 
@@ -157,7 +172,7 @@ survey_instances
 # An instance that is in service comes first, because the hook of any other may time out while the user decides.
 first=$({ core_nodes && echo "$core"; } | tr '\t' '\n' | grep -xF "$core" | sed -n 1p)
 run_step "try_backup $run_id $staged_backup" "$first" || fail "$first could not restore $chosen, see above."
-jobs=$(command_output | sed -n 's/.* now holds \([^ ]* jobs*\)\..*/\1/p')
+jobs=$(command_output "$command_id" | sed -n 's/.* now holds \([^ ]* jobs*\)\..*/\1/p')
 [ -n "$jobs" ] || fail "$first did not report the number of jobs in $chosen. Run this again."
 confirm
 

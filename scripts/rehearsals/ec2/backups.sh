@@ -77,6 +77,17 @@ play_quorum() {
     [ "$(cluster_id) $(list_results)" = "$cluster $results" ] || fail "a damaged backup changed the cluster"
     step "a damaged backup changes nothing"
 
+    ! BACKUP=no with_hosts interrupt_at start_restored deploy/restore.sh --yes "$work/my jobs.backup" ||
+        fail "nothing was interrupted"
+    run_commands
+    ! with_hosts deploy/restore.sh "$work/my jobs.backup" </dev/null || fail "restore.sh went on without a confirmation"
+    says "An earlier restore is unfinished"
+    put_old_data_back
+    until_true voters_are_alive 3
+    until_true has_worker
+    [ "$(cluster_id) $(list_results)" = "$cluster $results" ] || fail "the manual's steps did not bring the old cluster back"
+    step "after an interrupted restore, the next run says so, and the manual's steps bring back the old cluster"
+
     survivor=$(core_instances InService | tail -n 1)
     crash "$(core_instances InService | grep -v "$survivor")"
     launch_new
@@ -185,6 +196,15 @@ restore() {
     with_hosts deploy/restore.sh --yes "$1" || fail "restore.sh failed"
     voters_are_alive 3 || fail "restore.sh ended before all core nodes voted"
     [ "$(list_results)" = "$results" ] || fail "results are missing after the restore"
+}
+
+# Runs each of the manual's two blocks on every instance. The first prints the directory that the second needs.
+put_old_data_back() {
+    local id steps
+    local -A old=()
+    steps=$(document "An unfinished restore")
+    for id in $(running_instances); do old[$id]=$(inside "$id" bash -euc "$(head -n 2 <<<"$steps")"); done
+    for id in "${!old[@]}"; do inside "$id" bash -euc "$(tail -n +3 <<<"${steps/OLD/${old[$id]}}")"; done
 }
 
 # interrupt_at TEXT COMMAND...: terminates the command once it has printed the text.

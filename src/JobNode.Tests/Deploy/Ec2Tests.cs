@@ -110,7 +110,8 @@ public sealed class Ec2Tests : IDisposable
                 *"--command-id undelivered"*"Status!="*StatusDetails*) printf '%s\tUndeliverable\n' "$MISSED" ;;
                 *"--command-id undelivered"*"Status!="*) echo "$MISSED" ;;
                 *"CommandInvocations[]"*)
-                    printf '%s\t%s\n' i-1 down i-2 "${STATE-ready}" i-3 down i-1 'data now holds 7 jobs. Start it.' ;;
+                    printf '%s\t%s\n' i-1 down i-2 "${STATE-ready}" i-3 down i-4 ready i-1 'data now holds 7 jobs. Start it.' |
+                        sed -E "s/^(${HELD:-none})\t(ready|down)/\1\theld/" ;;
                 *".[InstanceId] "*-core*) running i-3 i-2 i-1 ;;
                 *".[InstanceId] "*-workers*) running i-4 ;;
                 *"--command-id failed"*) echo Failed ;;
@@ -537,6 +538,8 @@ public sealed class Ec2Tests : IDisposable
     [Theory]
     [InlineData("", "jobnode", 0, "try 1, backup 2, stop 4, stop 321, start 1, start 321, start 4")]
     [InlineData("STATE=down", "jobnode", 0, "try 1, stop 4, stop 321, start 1, start 321, start 4")]
+    [InlineData("HELD='i-[1-4]'", "jobnode", 0, "try 1, stop 4, stop 321, start 1, start 321, start 4")]
+    [InlineData("HELD=i-3", "jobnode", 0, "try 1, backup 2, stop 4, stop 321, start 1, start 321, start 4")]
     [InlineData("STATE=", "jobnode", 1, "")]
     [InlineData("", "no", 1, "try 1, discard 1")]
     [InlineData("FAILING_STEP=report_state", "jobnode", 1, "")]
@@ -554,6 +557,23 @@ public sealed class Ec2Tests : IDisposable
             .Matches(File.ReadAllText(Calls), @"--instance-ids((?: i-\d)+) .*node (try|backup|stop|start|discard)")
             .Select(step => $"{step.Groups[2]} {step.Groups[1].Value.Replace(" i-", "")}");
         Assert.Equal(expected, string.Join(", ", steps));
+    }
+
+    [Theory]
+    [InlineData("HELD='i-[1-4]'", "i-1 i-2 i-3 i-4")]
+    [InlineData("HELD=i-3", "i-3")]
+    [InlineData("HELD=i-4", "i-4")]
+    [InlineData("HELD='i-[12]' FAILING_STEP=try_backup", "i-1 i-2")]
+    [InlineData("HELD='i-[12]' MISSED=i-3 UNDELIVERED=report_state", "i-1 i-2")]
+    public async Task A_run_that_restores_nothing_names_the_instances_that_an_earlier_one_keeps_stopped(string state, string held)
+    {
+        Shell run = await RunAsync($"{Deployed} {state} deploy/restore.sh README.md <<<no");
+
+        Assert.Equal(1, run.Code);
+        Assert.StartsWith(
+            $"An earlier restore is unfinished, and keeps these instances stopped: {held}.",
+            run.Output.TrimEnd().Split('\n')[^1]);
+        Assert.DoesNotMatch("no node was stopped|most-voters-are-lost", run.Output);
     }
 
     [Theory]
