@@ -13,10 +13,14 @@ readonly NAME='jobnode-[0-9]{8}T[0-9]{6}Z-[0-9a-z-]+[.]backup'
 
 # Prints the names of the scheduled backups, newest first. Any other object is the user's.
 list_backups() {
-    local path=${BACKUP_URL#s3://}
+    local path=${BACKUP_URL#s3://} status=0
     # If S3 is unreachable, the retries must not delay the next minute's metrics.
     timeout 40 aws s3api list-objects-v2 --bucket "${path%%/*}" --prefix "${path#*/}" --query 'Contents[].[Key]' --output text |
-        sed -En "s|^${path#*/}($NAME)\$|\1|p" | sort -r
+        sed -En "s|^${path#*/}($NAME)\$|\1|p" | sort -r || status=$?
+    # The AWS CLI prints nothing before its last attempt.
+    [ $status != 124 ] ||
+        echo "jobnode-ec2: S3 did not list $BACKUP_URL within 40 seconds. Check the subnet's route or endpoint to S3." >&2
+    return $status
 }
 
 interval_seconds() {
@@ -43,6 +47,8 @@ save() {
     local time cluster names name
     scratch=$(mktemp -d -p /var/tmp)
     trap 'rm -r "$scratch"' EXIT
+    # systemd reports its timeout only in the journal, which CloudWatch does not get.
+    trap 'echo "jobnode-ec2: the backup timed out or was stopped. Check that the node and S3 answer." >&2; exit 143' TERM
     # Listing comes first: a node that could not prune must not add a backup every minute.
     names=$(list_backups)
     time=$(time_before 0)

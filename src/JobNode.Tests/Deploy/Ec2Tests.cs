@@ -536,6 +536,19 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Theory]
+    [InlineData("timeout", "exit 124", "S3 did not list s3://mine/scheduled/ within 40 seconds")]
+    [InlineData("jobnode", "kill $(<~/pid)", "the backup timed out or was stopped")]
+    public async Task A_backup_that_times_out_logs_the_reason(string program, string stub, string reason)
+    {
+        CreateStub(program, stub);
+
+        Shell run = await RunAsync($"touch ~/scheduled; echo $$ >~/pid; exec env {BackupAgent} save");
+
+        Assert.NotEqual(0, run.Code);
+        Assert.Contains(reason, run.Output);
+    }
+
+    [Theory]
     [InlineData("", "jobnode", 0, "try 1, backup 2, stop 4, stop 321, start 1, start 321, start 4")]
     [InlineData("STATE=down", "jobnode", 0, "try 1, stop 4, stop 321, start 1, start 321, start 4")]
     [InlineData("HELD='i-[1-4]'", "jobnode", 0, "try 1, stop 4, stop 321, start 1, start 321, start 4")]
