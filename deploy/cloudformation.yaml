@@ -90,6 +90,11 @@ Parameters:
     AllowedPattern: "off|[1-9][0-9]{0,3}[mhd]"
     Description: >-
       How often the leader saves a backup in scheduled/ under KeyPrefix, such as 30m, 6h or 1d. deploy.sh gives a new stack 1h.
+  BackupBeforeUpdate:
+    Type: String
+    Default: "yes"
+    AllowedValues: ["yes", "no"]
+    Description: Set and read only by deploy.sh. It is "no" from a creation with BACKUP=no until the stack gets a schedule.
   Alarm:
     Type: String
     Default: "yes"

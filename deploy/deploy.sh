@@ -4,8 +4,8 @@
 # Names are the parameters of deploy/cloudformation.yaml. On update, omitted parameters keep their values.
 # Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz; 'deployed' keeps the cluster's), TOKEN (API token; default:
 # the first admin token in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions, quotas,
-# routes and version), BACKUP=no (create a stack without scheduled backups, or update one without saving a backup first),
-# REQUIRE_TOKEN=yes (refuse every request without a token, from now on), and the variables of deploy/account.sh.
+# routes and version), BACKUP=no (create a stack without any backups, or skip the one before this update), BACKUP=yes (save that
+# one on any stack), REQUIRE_TOKEN=yes (refuse every request without a token, from now on), and those of deploy/account.sh.
 # See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
 
@@ -35,8 +35,9 @@ template=$folder/cloudformation.yaml
 # shellcheck source=deploy/client.sh
 . "$folder/client.sh"
 
-# teardown.sh deletes by the prefix and by UnprefixedObjects, so only this script sets them.
-names=$(sed -n '/^Parameters:/,/^Conditions:/s/^  \([A-Za-z0-9]*\):$/\1/p' "$template" | grep -vxE 'KeyPrefix|UnprefixedObjects')
+# teardown.sh deletes by the prefix and by UnprefixedObjects, so only this script sets them. BACKUP sets BackupBeforeUpdate.
+names=$(sed -n '/^Parameters:/,/^Conditions:/s/^  \([A-Za-z0-9]*\):$/\1/p' "$template" |
+    grep -vxE 'KeyPrefix|UnprefixedObjects|BackupBeforeUpdate')
 for parameter in "$@"; do
     [[ $parameter = *=* && $'\n'$names$'\n' = *$'\n'${parameter%%=*}$'\n'* ]] ||
         fail "'$parameter' is not a setting. Write Name=Value with one of these names: ${names//$'\n'/, }."
@@ -184,11 +185,10 @@ prepare_update() {
 [ ${#parameters[@]} -gt 0 ] || parameters=("SsmPath=$path")
 
 backup=''
-if [ -n "$existing" ] && [ "${BACKUP:-}" != no ]; then
-    save_backup "$(core_nodes)" ||
-        fail "no backup could be saved, see above, so the stack is unchanged. To update it without one, set BACKUP=no."
+if [ -n "$existing" ]; then
+    back_up_before_update
+    prepare_update
 fi
-[ -z "$existing" ] || prepare_update
 if [ -n "$was_open" ]; then
     # The existing nodes would reject new nodes with TLS. Switch them all over at once first, which causes a brief outage.
     update_stack "${parameters[@]}" SsmPath=

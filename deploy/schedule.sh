@@ -1,13 +1,14 @@
-# Sourced by deploy.sh. Decides whether the stack gets scheduled backups, which deploy/ec2-backup.sh then saves.
+# Sourced by deploy.sh. Decides which backups the stack gets: scheduled ones (deploy/ec2-backup.sh), and one before an update.
 # shellcheck shell=bash disable=SC2154
 
 has_schedule() { [ "$(effective BackupInterval)" != off ]; }
 had_schedule() { [[ $(deployed BackupInterval) = [1-9]* ]]; }
 
 # A backup reveals the time locks that its cluster is making. So an existing stack gets a schedule only on request, and
-# BACKUP=no, which the recipe for locks sets, creates a stack without one.
+# BACKUP=no, which the recipe for locks sets, creates a stack without any backups.
 choose_schedule() {
     if [ -n "$existing" ]; then
+        [[ ${BACKUP:-yes} =~ ^(yes|true|1|on|no)$ ]] || fail "BACKUP must be yes or no, not '$BACKUP'."
         [ "${BACKUP:-}" != no ] || ! has_schedule ||
             echo "Warning: BACKUP=no does not end the scheduled backups of an existing stack. BackupInterval=off does." >&2
     elif [ "${BACKUP:-yes}" = yes ]; then
@@ -16,6 +17,8 @@ choose_schedule() {
         fail "BACKUP must be yes or no, not '$BACKUP'."
     elif has_schedule; then
         fail "BACKUP=no creates a stack without backups, but BackupInterval asks for them. Omit one of the two."
+    else
+        parameters+=(BackupBeforeUpdate=no)
     fi
 }
 
@@ -39,4 +42,15 @@ check_schedule() {
     echo "Warning: scheduled backups need a package of 0.32 or later and a key prefix, so the stack is deployed without them." \
         "A new package brings both: deploy it with BackupInterval=$(parameter BackupInterval)." >&2
     parameters+=(BackupInterval=off)
+}
+
+# Call it after check_schedule, because only a schedule that the stack really gets ends the BACKUP=no of its creation.
+back_up_before_update() {
+    if has_schedule && [ "$(deployed BackupBeforeUpdate)" = no ]; then parameters+=(BackupBeforeUpdate=yes); fi
+    if [ "${BACKUP:-$(parameter BackupBeforeUpdate)}" != no ]; then
+        save_backup "$(core_nodes)" ||
+            fail "no backup could be saved, see above, so the stack is unchanged. To update it without one, set BACKUP=no."
+    elif [ "$(parameter BackupBeforeUpdate)" = no ]; then
+        echo "This update skips the backup, because the stack was created with BACKUP=no. To save one, set BACKUP=yes."
+    fi
 }

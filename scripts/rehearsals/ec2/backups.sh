@@ -176,6 +176,10 @@ play_pause() {
 deploy_with_worker() {
     BACKUP=no with_hosts deploy/deploy.sh WorkersMin=1 || fail "deploy.sh failed"
     [ "$(deployed BackupInterval) $(alarms)" = "off jobnode-stopped" ] || fail "BACKUP=no created a schedule"
+    with_hosts deploy/deploy.sh WorkersMax=1 || fail "deploy.sh failed"
+    says "skips the backup"
+    [ "$(deployed BackupBeforeUpdate) $(replacements)" = "no 0" ] || fail "the update forgot BACKUP=no, or replaced the nodes"
+    step "a stack that was created with BACKUP=no is updated without a backup"
     until_true has_worker
 }
 

@@ -43,6 +43,7 @@ public sealed class Ec2Tests : IDisposable
     private const string SameUserData = "STACK_HAS+=\" UserDataSha256=$(sha256sum <deploy/ec2-userdata.sh | cut -c-64)\"";
 
     private const string WithPrefix = $"export {Deployed}; STACK_HAS+=' KeyPrefix={Prefix}';";
+    private const string WithoutBackups = $"{WithPrefix} STACK_HAS+=' BackupInterval=off BackupBeforeUpdate=no';";
     private const string BackupAgent = "BACKUP_URL=s3://mine/scheduled/ CLUSTER_NAME=jobnode deploy/ec2-backup.sh";
 
     private const string VerifyStrictly = "openssl verify -x509_strict -CAfile ~/.aws/jobnode-eu-central-1/ca.pem ~/node.pem";
@@ -495,6 +496,31 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Theory]
+    [InlineData("BACKUP=no deploy/deploy.sh", "BackupBeforeUpdate=no")]
+    [InlineData("deploy/deploy.sh BackupInterval=off", "")]
+    [InlineData($"{WithPrefix} BACKUP=no deploy/deploy.sh", "")]
+    [InlineData($"{WithoutBackups} deploy/deploy.sh WorkersMax=97", "skips the backup")]
+    [InlineData($"{WithoutBackups} BACKUP=no deploy/deploy.sh", "skips the backup")]
+    [InlineData($"{WithoutBackups} BACKUP=yes deploy/deploy.sh", "Saved a backup")]
+    [InlineData($"{WithoutBackups} BACKUP=true deploy/deploy.sh", "Saved a backup")]
+    [InlineData($"{WithoutBackups} BACKUP=1 deploy/deploy.sh", "Saved a backup")]
+    [InlineData($"{WithoutBackups} BACKUP=on deploy/deploy.sh", "Saved a backup")]
+    [InlineData($"{WithoutBackups} deploy/deploy.sh BackupInterval=1h", "Saved a backup, BackupBeforeUpdate=yes")]
+    [InlineData($"{WithoutBackups} BACKUP=no deploy/deploy.sh BackupInterval=1h", "BackupBeforeUpdate=yes")]
+    [InlineData($"{WithoutBackups} PACKAGE=~/old deploy/deploy.sh BackupInterval=1h", "skips the backup")]
+    [InlineData($"{WithoutBackups} BACKUP=off deploy/restore.sh --yes README.md", "Saved a backup")]
+    public async Task A_stack_that_is_created_without_backups_is_updated_without_one_until_it_gets_a_schedule(
+        string command, string expected)
+    {
+        Shell run = await RunAsync($"tar -czf ~/old README.md; {command}");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Equal(
+            expected, string.Join(", ", Regex.Matches(run.Output, @"skips the backup|Saved a backup|BackupBeforeUpdate=\w+")));
+        Assert.Equal(expected.Contains("Saved"), File.ReadAllText(Calls).Contains("jobnode backup"));
+    }
+
+    [Theory]
     [InlineData("BACKUP_INTERVAL=1h", 50, "aa", "value 0")]
     [InlineData("BACKUP_INTERVAL=1d", 1400, "aa", "value 0")]
     [InlineData("BACKUP_INTERVAL=1h", 60, "aa", "start, value 0")]
@@ -811,6 +837,7 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/deploy.sh BackupInterval=60", "BackupInterval must be off, or")]
     [InlineData("BACKUP=no deploy/deploy.sh BackupInterval=1h", "Omit one of the two")]
     [InlineData("BACKUP=off deploy/deploy.sh", "BACKUP must be yes or no")]
+    [InlineData($"{Deployed} BACKUP=off deploy/deploy.sh", "BACKUP must be yes or no")]
     [InlineData("deploy/restore.sh --yes", "--yes needs a backup")]
     [InlineData("STACK_HAS=StackStatus=UPDATE_IN_PROGRESS deploy/restore.sh README.md", "the stack is still busy")]
     [InlineData("deploy/renew.sh", "there is no stack jobnode in eu-central-1")]
