@@ -52,7 +52,7 @@ on_nodes() {
     missed_only_terminated ||
         fail "not every node got its secrets, see above. Wait for an instance that is booting, or terminate one that hangs." \
             "Then run this again."
-    echo "Those instances have been terminated, so they need no secrets." >&2
+    echo "Those instances no longer run, so they need no secrets." >&2
 }
 
 # The nodes would otherwise fetch them within 15 minutes.

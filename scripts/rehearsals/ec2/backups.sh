@@ -118,7 +118,7 @@ play_quorum() {
     says "not every node got its secrets"
     account missed ''
     with_hosts deploy/renew.sh || fail "renew.sh failed"
-    says "have been terminated"
+    says "no longer run"
     step "new secrets must reach every running instance, but not the terminated ones"
 
     restore "$work/my jobs.backup"
