@@ -108,6 +108,7 @@ public sealed class Ec2Tests : IDisposable
                 *send-command*@(--targets|"${MISSED:-none} ")*"${UNDELIVERED:-none}"*)
                     [ -z "${IS_TERMINATED:-}" ] || echo "$MISSED" >~/terminated
                     echo undelivered ;;
+                *send-command*) echo sent ;;
                 *"--command-id undelivered"*"Status!="*StatusDetails*) printf '%s\tUndeliverable\n' "$MISSED" ;;
                 *"--command-id undelivered"*"Status!="*) echo "$MISSED" ;;
                 *"CommandInvocations[]"*)
@@ -654,7 +655,10 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("COMMANDS=Failed", 1)]
     public async Task A_token_counts_as_required_only_once_every_running_instance_has_the_new_tokens(string fault, int code)
     {
-        Shell run = await RunAsync($"{Deployed} {fault} UNDELIVERED=fetch_secrets REQUIRE_TOKEN=yes deploy/deploy.sh");
+        Shell run = await RunAsync($"""
+            {MakeCertificate("named_curve", "mine")}
+            {Deployed} {fault} UNDELIVERED=fetch_secrets REQUIRE_TOKEN=yes deploy/deploy.sh
+            """);
 
         Assert.True(run.Code == code, run.Output);
         Assert.Equal(code == 1, run.Output.Contains("not every node got its secrets"));
