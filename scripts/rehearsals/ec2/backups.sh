@@ -123,7 +123,8 @@ play_quorum() {
 
     restore "$work/my jobs.backup"
     [ "$(core_instances InService | wc -l)" = 3 ] || fail "a launch hook was not completed"
-    [[ $(inside "$survivor" jobnode check "$aside") = *"21 jobs"*"$cluster"* ]] || fail "the survivor's old data is gone"
+    # Each of the two runs of deploy.sh has added a test job.
+    [[ $(inside "$survivor" jobnode check "$aside") = *"22 jobs"*"$cluster"* ]] || fail "the survivor's old data is gone"
     until_true has_worker
     ! aws s3 ls --recursive "$(deployed Bucket)" | grep -E 'restore-|scheduled/' || fail "these files should not be there"
     step "a repeat restored all results, and kept the survivor's old data; the hooks are completed, and the worker is back"
