@@ -164,7 +164,7 @@ public sealed unsafe partial class KernelCatalogTests
     {
         var error = Assert.Throws<PlatformNotSupportedException>(() => KernelCatalog.Create("sse"));
         Assert.Equal(
-            "There is no hash kernel \"sse\". Choose one of scalar, avx2, avx512, neon, armsha512, shani, armsha256.",
+            "There is no hash kernel \"sse\". Choose one of scalar, avx2, avx512, neon, armsha512, shani, armsha256, sha512ni.",
             error.Message);
     }
 

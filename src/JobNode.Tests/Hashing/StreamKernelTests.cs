@@ -74,8 +74,8 @@ public sealed unsafe class StreamKernelTests
         Needs.Linux();
         Needs.Avx2();
         int avx512 = Avx512Library.IsSupported ? 1 : 0;
-        Assert.Equal(2 + avx512, HashFunction.Sha512.Streams.Count);
-        Assert.Equal(2 + avx512 + (X86Sha256.IsSupported ? 1 : 0), HashFunction.Sha256.Streams.Count);
+        Assert.Equal(2 + avx512 + (X86Sha.HasSha512 ? 1 : 0), HashFunction.Sha512.Streams.Count);
+        Assert.Equal(2 + avx512 + (X86Sha.HasSha256 ? 1 : 0), HashFunction.Sha256.Streams.Count);
         Assert.All(HashFunction.All, function => Assert.Contains(function.Stream, function.Streams));
     }
 

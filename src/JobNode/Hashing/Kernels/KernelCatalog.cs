@@ -27,7 +27,7 @@ internal sealed record KernelPath(string Name, params IReadOnlyList<LaneKernel> 
 /// <summary>The self-tested and calibrated kernels that this machine supports. One instance per process.</summary>
 internal sealed class KernelCatalog
 {
-    public static readonly string[] Names = ["scalar", "avx2", "avx512", "neon", "armsha512", "shani", "armsha256"];
+    public static readonly string[] Names = ["scalar", "avx2", "avx512", "neon", "armsha512", "shani", "armsha256", "sha512ni"];
 
     private readonly Dictionary<HashFunction, LanePlan<LaneKernel>> _plans;
 

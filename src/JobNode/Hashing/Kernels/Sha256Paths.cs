@@ -26,7 +26,7 @@ internal static unsafe class Sha256Paths
         {
             MessageKernels = [Messages(1, 1, &ArmSha256Kernels.Absorb1), Messages(2, 1, &ArmSha256Kernels.Absorb2)],
         }
-        : X86Sha256.FindPath(_warnings);
+        : X86Sha.FindSha256(_warnings);
 
     private static readonly KernelPath? _paired = X86OneLane.FindPaired(HashFunction.Sha256, _warnings);
 

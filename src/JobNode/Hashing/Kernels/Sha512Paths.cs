@@ -23,12 +23,15 @@ internal static unsafe class Sha512Paths
 
     private static readonly KernelPath? _paired = X86OneLane.FindPaired(HashFunction.Sha512, _warnings);
 
+    /// <summary>The path that uses the CPU's SHA-512 instructions, if it has them.</summary>
+    private static readonly KernelPath? _dedicated = ArmSha512.FindPath() ?? X86Sha.FindSha512(_warnings);
+
     /// <summary>The candidates for <see cref="HashFunction.Stream"/>.</summary>
     public static IReadOnlyList<MessageKernel> Streams { get; } =
     [
         .. _scalarStreams,
         .. _paired?.MessageKernels ?? [],
-        .. ArmSha512.FindPath()?.MessageKernels.Take(1) ?? [],
+        .. _dedicated?.MessageKernels.Take(1) ?? [],
     ];
 
     public static List<KernelPath> Find(List<string> warnings)
@@ -81,7 +84,7 @@ internal static unsafe class Sha512Paths
             paths.Add(path);
         }
 
-        return paths;
+        return _dedicated is null ? paths : [.. paths, _dedicated];
     }
 
     private static List<KernelPath> FindWithoutAvx2()
@@ -96,12 +99,7 @@ internal static unsafe class Sha512Paths
         {
             MessageKernels = [Messages(2, 2, &ArmMessageKernels.Absorb2), Messages(4, 2, &ArmMessageKernels.Absorb4)],
         });
-        if (ArmSha512.FindPath() is { } dedicated)
-        {
-            paths.Add(dedicated);
-        }
-
-        return paths;
+        return _dedicated is null ? paths : [.. paths, _dedicated];
     }
 
     private static LaneKernel Chains(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code) =>

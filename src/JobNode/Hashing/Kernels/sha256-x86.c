@@ -1,5 +1,5 @@
-// SHA-256 using x86's SHA extensions, for which .NET has no intrinsics. Called from X86Sha256.cs and compiled by C.targets, for
-// x64 only.
+// SHA-256 using x86's SHA extensions, for which .NET has no intrinsics. Called from X86Sha.cs and compiled by C.targets, for x64
+// only.
 #include <immintrin.h>
 #include <stdint.h>
 
