@@ -120,7 +120,7 @@ bench: linux publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=,
 	@[[ "$(or $(ONLY),multibuffer)" != *multibuffer* || $$(uname -m) != x86_64 ]] || \
 		bash scripts/install-tools.sh /usr/include/intel-ipsec-mb.h=libipsec-mb-dev
 	@[[ "$(or $(ONLY),peers)" != *peers* ]] || bash scripts/install-tools.sh redis-server nats-server etcd=etcd-server \
-		/usr/lib/rabbitmq/bin/rabbitmq-server=rabbitmq-server
+		rabbitmq-server
 	@VERSUS="$(VERSUS)" PEER="$(PEER)" QUICK="$(QUICK)" ONLY="$(ONLY)" KILLS="$(KILLS)" ROUNDS="$(ROUNDS)" \
 		bash scripts/bench.sh
 

@@ -14,6 +14,10 @@ rm -f artifacts/ipsec-mb
 if [ -e /usr/include/intel-ipsec-mb.h ]; then
     gcc -std=c11 -O2 -Wall -Wextra -o artifacts/ipsec-mb bench/Peers/ipsec-mb.c -lIPSec_MB
 fi
+# Debian puts two of the peers into /usr/sbin. Its RabbitMQ commands there are wrappers that switch to the service's user.
+PATH=$PATH:/usr/sbin
+[ "$(command -v rabbitmq-server)" != /usr/sbin/rabbitmq-server ] || PATH=/usr/lib/rabbitmq/bin:$PATH
+
 dotnet build bench -c Release -v quiet --nologo
 arguments=()
 [ -z "${VERSUS:-}" ] || arguments+=(--versus "$VERSUS")

@@ -10,11 +10,15 @@ internal static class PeerComparison
     private const int BatchClients = MaxInFlight / BatchSize;
     private const string SyncedNats = "NATS (sync always)";
 
+    /// <summary>For one round of one queue. RabbitMQ takes the longest, and needs about a minute on two cores.</summary>
+    private static readonly TimeSpan RoundTimeout = TimeSpan.FromMinutes(3);
+
     public static async Task<string> RunAsync(BenchRun run)
     {
         string nats = await PeerVersions.OfProgramAsync("nats-server");
         string etcd = await PeerVersions.OfProgramAsync("etcd");
         string redis = await PeerVersions.OfProgramAsync("redis-server");
+        string rabbit = PeerVersions.Parse(await Machine.RunAsync("rabbitmqctl", "version"));
         bool canSync = Version.Parse(nats) >= NatsQueue.MinSyncVersion;
         (string Name, string Description, Func<string, Task<IQueue>>? Start)[] queues =
         [
@@ -29,7 +33,7 @@ internal static class PeerComparison
                 "NATS (default)",
                 $"version {nats}, {NatsQueue.Description}",
                 runDir => NatsQueue.StartAsync(runDir, isSynced: false)),
-            ("RabbitMQ", $"version {RabbitQueue.ReadVersion()}, {RabbitQueue.Description}", RabbitQueue.StartAsync),
+            ("RabbitMQ", $"version {rabbit}, {RabbitQueue.Description}", RabbitQueue.StartAsync),
             ("etcd", $"version {etcd}, {EtcdQueue.Description}", EtcdQueue.StartAsync),
             ("Redis", $"version {redis}, {RedisQueue.Description}", RedisQueue.StartAsync),
         ];
@@ -43,37 +47,18 @@ internal static class PeerComparison
             In the batched row, {BatchClients} jobnode clients send `POST /jobs` with {BatchSize} jobs per request. That keeps
             {MaxInFlight} messages in flight, so the other columns repeat their figure for {MaxInFlight} clients.
             Their own batch APIs are not measured.
+
+            The other servers are taken from the `PATH`, and the missing ones are installed with `apt-get`. A round of one queue
+            fails if it takes more than {RoundTimeout.TotalMinutes} minutes.
             """;
-        TimeSpan duration = run.Profile.LoadTime;
         string[] targets = [.. queues.Where(queue => queue.Start is not null).Select(queue => queue.Name)];
         string results = await run.MeasureAsync(method, targets, async (target, runDir, emit) =>
         {
-            await using IQueue queue = await queues.Single(other => other.Name == target).Start!(runDir);
-            double rate = 0;
-            foreach (int clients in (int[])[1, 16, MaxInFlight])
+            // A client library may wait for ever. So a round that is late is abandoned, and its servers are then killed.
+            Task<IQueue> starting = queues.Single(other => other.Name == target).Start!(runDir);
+            foreach ((string name, double value) in await MeasureAsync(starting, run.Profile.LoadTime).WaitAsync(RoundTimeout))
             {
-                LoadReport report = await LoadDriver.RunAsync(clients, duration, queue.PushAsync);
-                Emit($"{LoadDriver.Label(clients)}, jobnode by bare HTTP", report);
-                if (queue is JobNodeQueue library)
-                {
-                    report = await LoadDriver.RunAsync(clients, duration, _ => library.PushThroughLibraryAsync());
-                }
-
-                Emit($"{LoadDriver.Label(clients)}, jobnode by its library", report);
-                rate = report.Rate;
-            }
-
-            if (queue is JobNodeQueue jobNode)
-            {
-                rate = BatchSize * (await LoadDriver.RunAsync(BatchClients, duration, jobNode.CreateBatchSender(BatchSize))).Rate;
-            }
-
-            emit($"throughput (messages/s), {MaxInFlight} in flight, jobnode in batches of {BatchSize}", rate);
-
-            void Emit(string label, LoadReport report)
-            {
-                emit($"throughput (messages/s), {label}", report.Rate);
-                emit($"p99 latency (ms), {label}", report.P99Ms);
+                emit(name, value);
             }
         });
         return results + """
@@ -82,5 +67,44 @@ internal static class PeerComparison
             that replicate and fsync before acknowledging: NATS (sync always), RabbitMQ and etcd.
 
             """ + string.Concat(queues.Select(queue => $"\n- {queue.Name}: {queue.Description}."));
+    }
+
+    private static async Task<List<(string Name, double Value)>> MeasureAsync(Task<IQueue> starting, TimeSpan duration)
+    {
+        await using IQueue queue = await starting;
+        List<(string Name, double Value)> samples = [];
+        double rate = 0;
+        foreach (int clients in (int[])[1, 16, MaxInFlight])
+        {
+            LoadReport report = await LoadAsync(clients, queue.PushAsync);
+            Add($"{LoadDriver.Label(clients)}, jobnode by bare HTTP", report);
+            if (queue is JobNodeQueue library)
+            {
+                report = await LoadAsync(clients, _ => library.PushThroughLibraryAsync());
+            }
+
+            Add($"{LoadDriver.Label(clients)}, jobnode by its library", report);
+            rate = report.Rate;
+        }
+
+        if (queue is JobNodeQueue jobNode)
+        {
+            rate = BatchSize * (await LoadAsync(BatchClients, jobNode.CreateBatchSender(BatchSize))).Rate;
+        }
+
+        samples.Add(($"throughput (messages/s), {MaxInFlight} in flight, jobnode in batches of {BatchSize}", rate));
+        return samples;
+
+        async Task<LoadReport> LoadAsync(int clients, Func<int, Task> send)
+        {
+            LoadReport report = await LoadDriver.RunAsync(clients, duration, send);
+            return report.Rate > 0 ? report : throw new InvalidOperationException("No message was acknowledged.");
+        }
+
+        void Add(string label, LoadReport report)
+        {
+            samples.Add(($"throughput (messages/s), {label}", report.Rate));
+            samples.Add(($"p99 latency (ms), {label}", report.P99Ms));
+        }
     }
 }

@@ -8,13 +8,8 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
 {
     public const string Description = "three nodes, a quorum queue, persistent messages, publisher confirms";
 
-    private const string Server = "/usr/lib/rabbitmq/bin/rabbitmq-server";
-
     // One channel per client, because channels are not meant for concurrent publishers.
     private readonly ConcurrentDictionary<int, Task<IChannel>> _channels = new();
-
-    /// <summary>The server has no flag for its version, but is a link into a folder such as rabbitmq_server-3.10.8.</summary>
-    public static string ReadVersion() => PeerVersions.Parse(new FileInfo(Server).LinkTarget ?? Server);
 
     public static async Task<IQueue> StartAsync(string directory)
     {
@@ -77,7 +72,7 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
             """);
         return new ServerProcess(
             directory,
-            [Server],
+            ["rabbitmq-server"],
             new Dictionary<string, string>
             {
                 ["HOME"] = directory,
