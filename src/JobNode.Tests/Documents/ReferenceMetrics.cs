@@ -15,7 +15,7 @@ internal static partial class ReferenceMetrics
     private const string MeterName = "jobnode";
 
     /// <summary>Metrics that a new node does not export yet. They must have no labels.</summary>
-    private static readonly string[] WithoutSamples = ["jobnode_snapshot_timestamp_seconds"];
+    private static readonly string[] WithoutSamples = ["jobnode_job_duration_seconds", "jobnode_snapshot_timestamp_seconds"];
 
     private static readonly Dictionary<string, string> Successors = new(StringComparer.Ordinal)
     {
@@ -45,7 +45,8 @@ internal static partial class ReferenceMetrics
         page.Add("## Metrics");
         page.Add("""
             Every node serves these at `GET /metrics` in the Prometheus format. A histogram has the usual `_bucket`, `_sum` and
-            `_count` series. A metric is absent while it has no value.
+            `_count` series. A metric is absent while it has no value. Only the leader counts jobs and results, so the sum over all
+            nodes is the cluster's figure. A change of leader may miss a few.
             """);
         page.AddTable(["name", "type", "labels", "description"], instruments.Select(instrument => new[]
         {

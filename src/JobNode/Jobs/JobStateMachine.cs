@@ -29,17 +29,25 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
     /// <summary>The enqueue rules of the entry being applied.</summary>
     private EnqueueRules _enqueues = null!;
-    private Action<JobEventKind, UInt128>? _emit;
+    private Action<JobEventKind, UInt128>? _onEnqueued;
 
     /// <summary>The current state. Replaced when a snapshot is installed.</summary>
     public JobTables Tables { get; set; } = new();
 
+    /// <summary>What the last entry has done. The next one overwrites it.</summary>
+    public JobTally Tally { get; } = new();
+
+    /// <summary>Grows by one with each result that a pull takes or leases, but not when it repeats its response.</summary>
+    private ulong DeliverySequence => Tables.Queues.Pulled.Next + Tables.Deliveries.Leases.Active.Next;
+
     public ApplyResult Apply(Entry entry)
     {
+        Tally.Clear();
+        ulong cancelledBefore = Tables.Queues.Cancelled.Next;
         var outcomes = new Outcome[entry.Commands.Count];
         _events = new List<JobEvent>(outcomes.Length);
-        _emit ??= Emit;
-        _enqueues = new EnqueueRules(Tables, maxJobs, _emit);
+        _onEnqueued ??= OnEnqueued;
+        _enqueues = new EnqueueRules(Tables, maxJobs, _onEnqueued);
         for (int i = 0; i < outcomes.Length; i++)
         {
             if (i % CommandsPerPrefetch == 0)
@@ -50,6 +58,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             outcomes[i] = Apply(Tables.LegacyRules.Restrict(entry.Commands[i]), entry.TimeMs);
         }
 
+        Tally.Cancelled = (long)(Tables.Queues.Cancelled.Next - cancelledBefore);
         return new ApplyResult(outcomes, _events);
     }
 
@@ -160,6 +169,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             FinishedMs = Tables.LastTimeMs,
             State = JobState.Completed,
         });
+        Tally.CompletedAfterMs.Add(Math.Max(0, Tables.LastTimeMs - job.EnqueuedMs));
         Emit(JobEventKind.Finished, job.Id);
         return Code.Ok;
     }
@@ -207,7 +217,10 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Emit(JobEventKind.Requeued, default);
         }
 
-        return Tables.Deliveries.Deliver(pull, leaseMs, Tables.LastTimeMs);
+        ulong before = DeliverySequence;
+        Outcome outcome = Tables.Deliveries.Deliver(pull, leaseMs, Tables.LastTimeMs);
+        Tally.Delivered += (long)(DeliverySequence - before);
+        return outcome;
     }
 
     private Outcome Acknowledge(Command command)
@@ -347,6 +360,17 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
         Emit(JobEventKind.QuarantineChanged, default);
         return Result(Code.Ok);
+    }
+
+    private void OnEnqueued(JobEventKind kind, UInt128 id)
+    {
+        Tally.Enqueued++;
+        if (kind == JobEventKind.AddedCompleted)
+        {
+            Tally.CompletedAfterMs.Add(0);
+        }
+
+        Emit(kind, id);
     }
 
     private void Emit(JobEventKind kind, UInt128 id)

@@ -161,6 +161,7 @@ internal sealed class NodeMetrics : IDisposable
 
     private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
     {
+        jobs.Metrics.AddTo(_meter);
         Gauges("jobs", "Number of jobs in the cluster by state", () =>
         {
             QueueStatus queue = view.DescribeWork().Queue;

@@ -43,6 +43,8 @@ internal sealed class ReplicatedJobs(
     /// <summary>Raised with an entry's events after it is applied, outside the lock.</summary>
     public event Action<IReadOnlyList<JobEvent>>? Changed;
 
+    public JobMetrics Metrics { get; } = new();
+
     public long AppliedIndex { get; private set; }
 
     /// <summary>The memory that the tables may allocate. Beyond it, they release their free slots.</summary>
@@ -193,8 +195,13 @@ internal sealed class ReplicatedJobs(
         }
 
         downgrades.OnApplied(commands);
-        entry.Proposed?.TrySetResult(applied.Outcomes);
-        entry.Proposed = null;
+        if (entry.Proposed is { } proposed)
+        {
+            Metrics.Add(_machine.Tally);
+            proposed.TrySetResult(applied.Outcomes);
+            entry.Proposed = null;
+        }
+
         if (applied.Events.Count > 0)
         {
             Changed?.Invoke(applied.Events);
