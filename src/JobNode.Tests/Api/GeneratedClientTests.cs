@@ -1,5 +1,7 @@
 using System.Reflection;
 using System.Text.Json;
+using System.Text.Json.Nodes;
+using JobNode.Runtime;
 using JobNode.Tests.Support;
 using Microsoft.CodeAnalysis;
 using NSwag;
@@ -66,6 +68,22 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
+    public async Task The_description_has_the_version_a_title_for_each_tag_and_a_success_for_each_route()
+    {
+        JsonNode api = JsonNode.Parse(await node.Http.GetStringAsync("/openapi.json"))!;
+        Assert.Equal(BuildInfo.Version, $"{api["info"]!["version"]}");
+        JsonNode[] tags = [.. api["tags"]!.AsArray().OfType<JsonNode>()];
+        Assert.All(tags, tag => Assert.EndsWith(".", $"{tag["description"]}"));
+
+        // In a test, the program's name is not "jobnode", so two tags are general.
+        Assert.Equal(tags.Length - 1, tags.Select(tag => $"{tag["x-displayName"]}").Distinct().Count());
+        Assert.All(
+            api["paths"]!.AsObject().SelectMany(path => path.Value!.AsObject()),
+            operation => Assert.NotNull(operation.Value!["responses"]!["200"]!["content"]));
+        Assert.Single(api.ToJsonString().Split("#/components/schemas/ProblemView")[1..]);
+    }
+
+    [Fact]
     public async Task The_description_has_bodies_required_parameters_errors_and_security()
     {
         using JsonDocument description = JsonDocument.Parse(await node.Http.GetStringAsync("/openapi.json"));
@@ -74,7 +92,7 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal(["iterations"], enqueue.GetProperty("parameters").EnumerateArray()
             .Where(parameter => parameter.TryGetProperty("required", out JsonElement required) && required.GetBoolean())
             .Select(parameter => parameter.GetProperty("name").GetString()));
-        Assert.True(enqueue.GetProperty("responses").TryGetProperty("429", out _));
+        Assert.Equal(["200", "default"], enqueue.GetProperty("responses").EnumerateObject().Select(response => response.Name));
         Assert.Equal("bearer", description.RootElement.GetProperty("components").GetProperty("securitySchemes")
             .GetProperty("token").GetProperty("scheme").GetString());
 

@@ -1,6 +1,7 @@
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
+using JobNode.Runtime;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 
@@ -17,7 +18,32 @@ internal static class ApiDescription
     /// <summary>The schema of a line of <c>POST /jobs</c>. Generated clients name a type after it.</summary>
     private const string LineSchemaId = "BatchLine";
 
-    private static readonly int[] _errorStatuses = [400, 401, 403, 404, 409, 413, 415, 422, 429, 500, 501, 503, 507];
+    private const string ProblemResponseId = "Problem";
+
+    /// <summary>An endpoint cannot declare a default response, so it declares this status, which is then renamed.</summary>
+    private const int ProblemStatus = StatusCodes.Status500InternalServerError;
+
+    /// <summary>Generated clients name their classes after the tags, so those stay. These are what readers see.</summary>
+    private static readonly Dictionary<string, (string Title, string Text)> _tags = new()
+    {
+        ["JobEndpoints"] = ("Jobs", "Enqueue, read, list and cancel jobs and their batches."),
+        ["BatchEndpoint"] = ("Bulk enqueue", "Enqueue many jobs with one request."),
+        ["ResultEndpoints"] = ("Pulling results", "Take results from the queue, with or without a lease."),
+        ["BatchResults"] = ("Reading results", "Read results without taking them."),
+        ["JobHistory"] = ("Job history", "What has happened to one job."),
+        ["SenderEndpoints"] = ("Senders", "Keep a batch open while its jobs are being sent."),
+        ["ClusterEndpoints"] = ("Maintenance", "Stop a node, transfer the leadership, and download a backup."),
+        ["EventsEndpoint"] = ("Events", "What has happened to the cluster."),
+        ["ConfigEndpoints"] = ("Settings", "The settings of the whole cluster."),
+        ["ApiTokens"] = ("Caller", "Who the caller is, and what it may do."),
+        ["TokenEndpoints"] = ("Tokens", "Add, list and remove API tokens."),
+        ["InvitationEndpoints"] = ("Invitations", "Invite nodes and clients."),
+        ["AdmissionEndpoints"] = ("Enrollment", "Redeem an invitation, and read the cluster's certificates."),
+    };
+
+    /// <summary>For the routes without a tag of their own, which get the name of the program.</summary>
+    private static readonly (string Title, string Text) _generalTag =
+        ("General", "The status, health checks, members, clients, and changes to many jobs at once.");
 
     /// <summary>The parameters that are not a <see cref="JobField"/>.</summary>
     private static readonly Dictionary<string, (JsonSchemaType Type, string Text)> _parameters = new()
@@ -50,9 +76,10 @@ internal static class ApiDescription
         ["identity"] = (JsonSchemaType.String, "Only ask whether the certificate with this name is revoked."),
     };
 
-    /// <summary>Declares the problem responses that any endpoint may return.</summary>
-    public static void ProducesProblems(this IEndpointConventionBuilder endpoints) => endpoints.WithMetadata([.. _errorStatuses
-        .Select(status => new ProducesResponseTypeMetadata(status, typeof(ProblemView), ["application/problem+json"]))]);
+    /// <summary>Declares that the endpoints may answer with a problem.</summary>
+    public static void ProducesProblems(this IEndpointConventionBuilder endpoints) =>
+        endpoints.WithMetadata(
+            new ProducesResponseTypeMetadata(ProblemStatus, typeof(ProblemView), ["application/problem+json"]));
 
     public static void Configure(OpenApiOptions options)
     {
@@ -67,7 +94,10 @@ internal static class ApiDescription
         options.AddDocumentTransformer((document, _, _) =>
         {
             document.Info.Title = "jobnode";
+            document.Info.Version = BuildInfo.Version;
             document.Components ??= new OpenApiComponents();
+            DescribeTags(document);
+            ShareProblemResponse(document);
             document.Components.SecuritySchemes = new Dictionary<string, IOpenApiSecurityScheme>
             {
                 [SecuritySchemeId] = new OpenApiSecurityScheme
@@ -80,6 +110,28 @@ internal static class ApiDescription
             document.Security = [new() { [new OpenApiSecuritySchemeReference(SecuritySchemeId, document)] = [] }, []];
             return Task.CompletedTask;
         });
+    }
+
+    private static void DescribeTags(OpenApiDocument document)
+    {
+        foreach (OpenApiTag tag in document.Tags!)
+        {
+            (string title, tag.Description) = _tags.GetValueOrDefault(tag.Name!, _generalTag);
+            tag.Extensions = new Dictionary<string, IOpenApiExtension> { ["x-displayName"] = new JsonNodeExtension(title) };
+        }
+    }
+
+    private static void ShareProblemResponse(OpenApiDocument document)
+    {
+        foreach (OpenApiOperation operation in document.Paths.Values.SelectMany(path => path.Operations!.Values))
+        {
+            if (operation.Responses!.Remove($"{ProblemStatus}", out IOpenApiResponse? problem))
+            {
+                problem.Description = "An error. Its type says what has failed, and its detail what to do.";
+                document.Components!.Responses ??= new Dictionary<string, IOpenApiResponse> { [ProblemResponseId] = problem };
+                operation.Responses["default"] = new OpenApiResponseReference(ProblemResponseId, document);
+            }
+        }
     }
 
     private static void TransformOperation(OpenApiOperation operation, OpenApiOperationTransformerContext context)
@@ -112,6 +164,14 @@ internal static class ApiDescription
                         },
                     },
                 },
+            };
+        }
+        else if (path == "backup")
+        {
+            operation.Responses!["200"] = new OpenApiResponse
+            {
+                Description = "The backup, for 'jobnode restore'.",
+                Content = new Dictionary<string, OpenApiMediaType> { ["application/octet-stream"] = new() { Schema = binary } },
             };
         }
         else if (path is "ack" or "nack")
