@@ -62,13 +62,15 @@ internal static class ReportExtensions
     public static void SetCounts(this Report report, JobTables tables, ulong running, double unsavedIterations, int quota)
     {
         ulong unfinished = (ulong)tables.Queues.Pending.Count;
-        report.Running = Math.Min(running, unfinished);
+        report.Paused = (ulong)tables.Queues.Pending.PausedCount;
+
+        // The running jobs were counted earlier, and some may have finished or been paused since.
+        report.Running = Math.Min(running, unfinished - report.Paused);
         report.Pending = unfinished - report.Running;
         report.Completed = (ulong)tables.Queues.Completed.Count;
         report.AwaitingRetry = (ulong)tables.Deliveries.Leases.Retries.Count();
         report.Pulled = (ulong)tables.Queues.Pulled.Count;
         report.Cancelled = (ulong)tables.Queues.Cancelled.Count;
-        report.Paused = (ulong)tables.Queues.Pending.PausedCount;
         report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - unsavedIterations);
         report.QueueBytes = tables.Footprint.Bytes;
         report.HistoryMs = tables.HistoryMs;
