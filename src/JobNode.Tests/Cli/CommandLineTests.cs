@@ -9,13 +9,12 @@ public sealed class CommandLineTests
     private static readonly Command[] Commands = [.. Descendants(CommandTree.Build((_, _) => Task.FromResult(0)))];
 
     [Theory]
-    [InlineData("", "Required command")]
     [InlineData("statsu", "status")]
     [InlineData("status --nod a:5000", "--node")]
     [InlineData("--json status", "Put --json after the command.")]
     [InlineData("--batch b cancel", "Put --batch after the command.")]
     [InlineData("--data-dir x status", "Unknown flag --data-dir. Run")]
-    [InlineData("--node", "Required command")]
+    [InlineData("--node", "A command is missing.")]
     [InlineData("status --node ftp://a", "'ftp://a' for --node")]
     [InlineData("status --watch soon", "'soon' for --watch")]
     [InlineData("enqueue a", "--iterations")]
@@ -109,6 +108,64 @@ public sealed class CommandLineTests
         CliRun run = await CliRun.OfAsync(line);
         Assert.Equal(2, run.Code);
         Assert.Equal(meant, run.Errors.Split("Did you mean ").ElementAtOrDefault(1)?.Split('?')[0]);
+    }
+
+    [Theory]
+    [InlineData("status a b c", "Unexpected argument 'a'.")]
+    [InlineData("status --nod a:5000", "Unknown flag --nod. Did you mean --node?")]
+    [InlineData("status --node", "--node needs a value.")]
+    [InlineData("status --node a --node b", "--node takes only one value.")]
+    [InlineData("restore a.backup", "--data-dir is missing.")]
+    [InlineData("unlock", "FILE is missing.")]
+    [InlineData("tokens", "A command is missing.")]
+    [InlineData("completion csh", "SHELL must be one of: 'bash', 'zsh', 'fish'.")]
+    public async Task A_usage_error_is_one_message_in_our_own_words(string line, string problem)
+    {
+        CliRun run = await CliRun.OfAsync(line);
+        Assert.Equal((2, $"jobnode: {problem} Run 'jobnode {line.Split(' ')[0]} --help' for usage.\n"), (run.Code, run.Errors));
+    }
+
+    [Fact]
+    public async Task Without_arguments_the_help_is_all_that_is_printed()
+    {
+        CliRun run = await CliRun.OfAsync("");
+        Assert.Equal((2, "", (await CliRun.OfAsync("--help")).Output), (run.Code, run.Output, run.Errors));
+    }
+
+    [Fact]
+    public async Task Every_guess_of_a_command_leads_to_commands_that_exist()
+    {
+        foreach ((string guesses, string commands) in Suggestions.Synonyms)
+        {
+            foreach (string[] words in commands.Split(',').Select(line => line.Split(' ')))
+            {
+                Command meant = Assert.Single(Commands, command => CommandTree.PathOf(command) == $"jobnode {words[0]}");
+                Assert.Empty(words[1..].Except(meant.Options.Select(flag => flag.Name)));
+                foreach (string guess in guesses.Split(' '))
+                {
+                    Assert.Contains($"'jobnode {string.Join(' ', words)}'", (await CliRun.OfAsync(guess)).Errors);
+                }
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData("jobs")]
+    [InlineData("batches")]
+    [InlineData("members")]
+    public async Task A_command_that_lists_also_takes_the_word_list(string command)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == "/jobs" ? "{\"jobs\":[]}" : "[]");
+        CliRun run = await node.RunAsync($"{command} list --json");
+        Assert.Equal((0, (await node.RunAsync($"{command} --json")).Output), (run.Code, run.Output));
+    }
+
+    [Fact]
+    public void Every_yes_has_a_short_form()
+    {
+        Option[] flags = [.. Commands.SelectMany(command => command.Options).Where(flag => flag.Name == "--yes")];
+        Assert.NotEmpty(flags);
+        Assert.All(flags, flag => Assert.Contains("-y", flag.Aliases));
     }
 
     [Fact]

@@ -94,10 +94,15 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         // These come first: a flag that took the place of a value or an argument makes the parser blame the real argument.
         UsageErrors.RejectFlagsAsValues(arguments);
         UsageErrors.RejectUnknownFlags(arguments);
+        if (arguments.IsEmpty)
+        {
+            await parsed.RootCommandResult.Command.Parse("--help").InvokeAsync(new() { Output = Error }, cancellation);
+            return ExitCode.Usage;
+        }
+
         if (parsed.Action is ParseErrorAction)
         {
-            UsageErrors.Report(arguments, Error);
-            return ExitCode.Usage;
+            throw UsageErrors.Explain(arguments);
         }
 
         var settings = new VerbInvocation(Time, Variables)

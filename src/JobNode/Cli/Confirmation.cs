@@ -7,7 +7,7 @@ namespace JobNode.Cli;
 internal static class Confirmation
 {
     public static Option<bool> DefineYes(this Verb verb) =>
-        verb.Define(Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."));
+        verb.Define(Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal.").Alias("-y"));
 
     /// <summary>States the effect of a change, and returns whether the user agrees to it.</summary>
     public static async Task<bool> ConfirmAsync(

@@ -28,6 +28,9 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
         {
             ["help" or "/h" or "/?", ..] => [.. words[1..], "--help"],
 
+            // These commands list by themselves, whereas 'tokens list' needs the word.
+            [("jobs" or "batches" or "members") and var lister, "list", .. var rest] => [lister, .. rest],
+
             // This is shell completion. System.CommandLine fails on a partial --flag=value.
             [['[', 's', ..] suggest, var line] => [suggest, line.Replace('=', ' ')],
             _ => words,

@@ -11,7 +11,7 @@ namespace JobNode.Cli;
 internal static class Suggestions
 {
     /// <summary>What other tools call a command. These come first, since "result" is spelled much like "resume".</summary>
-    private static readonly (string Guesses, string Commands)[] Synonyms =
+    public static readonly (string Guesses, string Commands)[] Synonyms =
     [
         ("list ls ps queue", "jobs,batches"),
         ("show get describe inspect find search", "jobs"),
@@ -30,7 +30,7 @@ internal static class Suggestions
         ("log logs history", "events"),
         ("info stat stats state cluster", "status"),
         ("watch monitor", "top"),
-        ("ping ready", "health"),
+        ("ping ready", "status"),
         ("node nodes peers workers", "members"),
         ("snapshot dump export", "backup"),
         ("import load", "restore"),

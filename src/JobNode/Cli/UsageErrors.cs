@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
-using JobNode.Cli.Output;
 using JobNode.Settings;
 
 namespace JobNode.Cli;
@@ -17,15 +16,14 @@ internal static class UsageErrors
         }
     }
 
-    /// <summary>Prints the parser's errors, with suggestions.</summary>
-    /// <exception cref="CliException">The command is unknown, or follows its flag.</exception>
-    public static void Report(ParsedArguments arguments, TextWriter output)
+    /// <summary>Explains the parser's errors in our own words, with suggestions.</summary>
+    public static CliException Explain(ParsedArguments arguments)
     {
         ParseResult parsed = arguments.Result;
         Command command = parsed.CommandResult.Command;
         if (command.Subcommands.Count > 0 && parsed.UnmatchedTokens is [var word, ..] && IsPositional(word))
         {
-            throw new CliException(
+            return new CliException(
                 ExitCode.Usage, $"Unknown command '{Echo(word)}'.{Suggestions.ForCommand(word, command)} {HelpHint(command)}");
         }
 
@@ -34,22 +32,16 @@ internal static class UsageErrors
             string problem = command.Options.SelectMany(NamesOf).Contains(first.Split('=')[0])
                 ? $"Put {Echo(first)} after the command."
                 : $"Unknown flag {Echo(first)}.{Suggestions.ForFlag(first, parsed)}";
-            throw new CliException(ExitCode.Usage, $"{problem} {HelpHint(command)}");
+            return new CliException(ExitCode.Usage, $"{problem} {HelpHint(command)}");
         }
 
-        // The parser's own report would color standard error whenever standard output is a terminal.
-        List<string> lines = [.. parsed.Errors.Select(error => HideSecrets(error.Message, parsed.UnmatchedTokens))];
-        lines.AddRange(FindHints(arguments).Select(hint => hint.TrimStart()).Where(hint => hint.Length > 0));
+        List<string> sentences = [.. DescribeProblems(arguments)];
         if (arguments.UsedVariables is { Count: > 0 } variables)
         {
-            lines.Add($"Set by environment variables: {string.Join(", ", variables.Select(used => used.Name))}");
+            sentences.Add($"Set by environment variables: {string.Join(", ", variables.Select(used => used.Name))}.");
         }
 
-        output.WriteLine(Terminal.Format(output, [.. lines, arguments.IsEmpty ? "" : HelpHint(command)]));
-        if (arguments.IsEmpty)
-        {
-            command.Parse("--help").Invoke(new InvocationConfiguration { Output = output });
-        }
+        return new CliException(ExitCode.Usage, string.Join(' ', [.. sentences, HelpHint(command)]));
     }
 
     /// <summary>System.CommandLine would accept a misspelled flag as a file name, an ID or one of several addresses.
@@ -110,31 +102,58 @@ internal static class UsageErrors
 
     private static bool IsPositional(string word) => word.Length > 0 && word[0] != '-';
 
-    /// <summary>Yields the <see cref="Suggestions"/> for the words that the parser did not recognize.</summary>
-    private static IEnumerable<string> FindHints(ParsedArguments arguments)
+    /// <summary>Of the words that the parser did not expect, only the first counts: the others usually belong to it.</summary>
+    private static IEnumerable<string> DescribeProblems(ParsedArguments arguments)
     {
         ParseResult parsed = arguments.Result;
-        foreach (string flag in parsed.UnmatchedTokens.Where(token => token.StartsWith('-')))
+        Command command = parsed.CommandResult.Command;
+        string? flag = parsed.UnmatchedTokens.FirstOrDefault(token => token.Length > 1 && token[0] == '-');
+        string hint = flag is null ? "" : Suggestions.ForFlag(flag, parsed);
+        if (command.Action is null && hint.Length == 0)
         {
-            yield return Suggestions.ForFlag(flag, parsed);
+            return ["A command is missing."];
         }
 
-        if (parsed.UnmatchedTokens is [var only] && IsPositional(only) && Printable.WithoutSecrets(only) == only)
+        if (flag is not null && arguments.MaybeFlags.Contains(flag))
         {
-            yield return Suggestions.ForBatch(only, parsed);
-            yield return Suggestions.ForJobId(only, arguments);
+            return [$"Unknown flag {Echo(flag)}.{hint}"];
         }
+
+        IEnumerable<string> others = parsed.Errors.Select(Translate).OfType<string>().Distinct().Select(Printable.WithoutSecrets);
+        if (parsed.UnmatchedTokens is not [var word, ..])
+        {
+            return others;
+        }
+
+        if (parsed.UnmatchedTokens.Count == 1 && IsPositional(word) && Printable.WithoutSecrets(word) == word)
+        {
+            hint = Suggestions.ForBatch(word, parsed) + Suggestions.ForJobId(word, arguments);
+        }
+
+        return others.Prepend($"Unexpected argument '{Echo(word)}'.{hint}");
     }
 
-    /// <summary>Applies <see cref="Echo"/> to the words that a message of the parser quotes.</summary>
-    private static string HideSecrets(string message, IReadOnlyList<string> words)
+    /// <summary>Rewords a message of the parser, and leaves ours alone. Returns null for one about an unexpected word.</summary>
+    private static string? Translate(ParseError error)
     {
-        foreach (string word in words)
+        bool Says(string text) => error.Message.Contains(text, StringComparison.Ordinal);
+        string? name = error.SymbolResult switch
         {
-            message = message.Replace($"'{word}'", $"'{Echo(word)}'", StringComparison.Ordinal);
-        }
-
-        return Printable.WithoutSecrets(message);
+            OptionResult flag => flag.Option.Name,
+            ArgumentResult { Parent: OptionResult flag } => flag.Option.Name,
+            ArgumentResult argument => argument.Argument.Name,
+            _ => null,
+        };
+        return error.Message switch
+        {
+            _ when Says("Unrecognized command or argument") => null,
+            _ when name is null => error.Message,
+            _ when Says("Required argument missing for option") => $"{name} needs a value.",
+            _ when Says("Required argument missing for command") || Says("' is required.") => $"{name} is missing.",
+            _ when Says("expects a single argument") => $"{name} takes only one value.",
+            _ when Says("Must be one of:") => $"{name} must be one of: {string.Join(", ", error.Message.Split("\n\t")[1..])}.",
+            _ => error.Message,
+        };
     }
 
     /// <summary>Quotes a word without what may be a secret: a token, an address's password, or a flag's value.</summary>

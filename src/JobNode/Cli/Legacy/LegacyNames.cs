@@ -55,7 +55,7 @@ internal static class LegacyNames
                 // Forwarded as "--new=", an empty value would consume the next argument.
                 if (legacy.IsRenamed && result.Tokens is [{ Value: "" }])
                 {
-                    result.AddError($"Required argument missing for option: '{flag}'.");
+                    result.AddError($"{flag} needs a value.");
                 }
             });
             FindCommand(verb).Add(legacy);

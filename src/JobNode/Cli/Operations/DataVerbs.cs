@@ -37,7 +37,7 @@ internal static class DataVerbs
         Option<string?> dataDir = verb.Define(
             Flags.Path("--data-dir", "DIR", "Data directory of the surviving node, which must be stopped.").Required());
         Option<bool> yes = verb.Define(
-            Flags.Switch("--yes", "Perform the recovery. Without this flag, only explain what would happen."));
+            Flags.Switch("--yes", "Perform the recovery. Without this flag, only explain what would happen.").Alias("-y"));
         verb.DefineJson();
         return verb.WithAction((parsed, cancellation) => RunOfflineAsync(
             parsed, parsed.GetRequiredValue(dataDir)!, dir => OfflineData.RecoverAsync(dir, parsed.GetValue(yes), cancellation)));
@@ -51,7 +51,7 @@ internal static class DataVerbs
             "jobnode check /var/lib/jobnode");
         Argument<string> dataDir = verb.Define(new Argument<string>("DIR") { Description = "The node's data directory." });
         Option<bool> yes = verb.Define(
-            Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it."));
+            Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it.").Alias("-y"));
         verb.DefineJson();
         return verb.WithAction((parsed, cancellation) => RunOfflineAsync(
             parsed, parsed.GetPath(dataDir), dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue(yes))));
