@@ -22,6 +22,15 @@ public sealed class TableTests
         TestStatus.Node("node-b.example.org:5000") with { Alive = false, Draining = true });
 
     [Fact]
+    public void The_priority_has_a_column_once_a_job_has_another_than_the_default()
+    {
+        JobView[] jobs = [Job with { Priority = 0 }, Job with { Priority = 7 }];
+        Assert.DoesNotContain("PRIORITY", Draw(JobsVerb.BuildTable(jobs[..1]), 200), StringComparison.Ordinal);
+        Assert.Matches("PRIORITY.*\n.*running +50.*\n.*running +7 +50", Draw(JobsVerb.BuildTable(jobs), 120));
+        Assert.Contains("PRIORITY", Draw(StatusText.RenderSummary(Status, jobs, []), 120), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void The_function_has_a_column_once_a_job_uses_another_than_the_default()
     {
         Assert.DoesNotContain("HASH", Draw(JobsVerb.BuildTable([Job]), 200), StringComparison.Ordinal);

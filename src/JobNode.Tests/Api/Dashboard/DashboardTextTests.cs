@@ -54,6 +54,37 @@ public sealed partial class DashboardTextTests
     }
 
     [Fact]
+    public async Task A_problem_is_followed_by_its_cause_with_a_link_to_the_manual()
+    {
+        const string Page = "https://example.org/v1.0/docs/sizing.md#disk";
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Status = node.Status with
+        {
+            Queue = new(47, 0, 0, 0, 0, Paused: 47),
+            Nodes = [node.Status.Nodes[0] with { Warnings = [$"The disk is full: see {Page}."] }, .. node.Status.Nodes.Skip(1)],
+        };
+
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#cluster");
+
+        await Expect(open.Page.Locator("#verdict")).ToHaveTextAsync("Needs attention.");
+        await Expect(open.Page.Locator("#reason")).ToContainTextAsync($"see {Page}. The cluster is available. 47 jobs paused.");
+        await Expect(open.Page.Locator("#reason a")).ToHaveAttributeAsync("href", Page);
+    }
+
+    [Fact]
+    public async Task A_row_shows_the_priority_unless_that_is_the_default()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJobs("pending", 2);
+        node.Jobs[0] = node.Jobs[0] with { Priority = 7 };
+
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
+
+        await Expect(open.Row("job 1")).ToContainTextAsync("priority 7");
+        await Expect(open.Row("job 2")).Not.ToContainTextAsync("priority");
+    }
+
+    [Fact]
     public async Task The_words_of_the_API_have_no_synonyms()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();

@@ -66,6 +66,18 @@ export const setText = (element, text) => {
   if (element.textContent !== withoutControls(String(text))) element.replaceChildren(isolate(String(text)));
 };
 
+/** A release names the pages of its manual by their URLs. */
+const manualPage = /(https:\/\/[\w./-]+\/docs\/[\w-]+\.md(?:#[\w-]+)?)/;
+
+/** Splits a node's message into its text and its links to the manual. @param {string} message */
+export const withLinks = message => message.split(manualPage)
+  .map((part, index) => index % 2 === 0 ? part : el("a", { href: part, target: "_blank", rel: "noreferrer" }, part));
+
+/** Like `setText`, for a node's message. @param {Element} element @param {string} message */
+export const setMessage = (element, message) => {
+  if (element.textContent !== withoutControls(message)) element.replaceChildren(...el("p", {}, ...withLinks(message)).childNodes);
+};
+
 /** @type {WeakMap<Element, (item: any) => void>} */
 const updates = new WeakMap();
 
@@ -182,7 +194,7 @@ let toastTimer = 0;
 /** Shows the outcome of an action for a while; an empty message hides it. @param {string} message */
 export const toast = message => {
   clearTimeout(toastTimer);
-  setText(byId("toast"), message);
+  setMessage(byId("toast"), message);
   if (message) toastTimer = setTimeout(() => toast(""), 10000);
 };
 

@@ -1,5 +1,5 @@
 // The job, batch and event lists. The URL fragment selects the list and its filters.
-import { buttonsOf, byId, compact, el, formatTime, reconcile, setText } from "./common.js";
+import { buttonsOf, byId, compact, el, formatTime, reconcile, setText, withLinks } from "./common.js";
 import { ApiError, caller, curlExample, whyMissing } from "./api.js";
 import { readOutline, showBatch, showBatchName } from "./batch.js";
 import { batchColumns, byUrgency, keyOf, makeBatchRow, readBatch, readBatches, sizeOf, tooManyBatches } from "./batches.js";
@@ -216,7 +216,7 @@ export const refresh = async () => {
     reconcile(byId("events"), eventRows, event => `${event.at} ${event.text}`, event => {
       const time = el("button", { type: "button", className: "link", title: "Show in the chart" }, formatTime(event.at));
       time.onclick = () => highlight(event);
-      return el("li", { className: event.tone }, el("time", {}, time), event.text);
+      return el("li", { className: event.tone }, el("time", {}, time), ...withLinks(event.text));
     });
     showCounts();
     showSelection(jobs, shownBatches);

@@ -1,6 +1,6 @@
 // The node list: a card per node, or compact rows, collapsed to the first few, in large clusters and on narrow screens. A
 // card opens the node's details and actions.
-import { bind, buttonsOf, byId, compact, el, plural, reconcile, setText, showFacts } from "./common.js";
+import { bind, buttonsOf, byId, compact, el, plural, reconcile, setText, showFacts, withLinks } from "./common.js";
 import { confirmRequest } from "./confirm.js";
 
 /**
@@ -173,7 +173,7 @@ const showDetails = () => {
   setText(byId("node-title"), nameOf(node));
   byId("node-problems").className = `warnings ${toneOf(node)}`;
   const problems = [node.quarantine, node.failure, node.refusal, ...node.alive ? node.warnings : []].filter(Boolean).map(String);
-  reconcile(byId("node-problems"), problems, String, text => el("li", {}, text));
+  reconcile(byId("node-problems"), problems, String, text => el("li", {}, ...withLinks(text)));
   showFacts(byId("node-facts"), [
     { label: "State", text: stateOf(node) || "alive" },
     { label: "Role", text: node.role },

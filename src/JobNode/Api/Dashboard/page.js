@@ -1,6 +1,8 @@
 // Entry point and cluster overview: health summary, four figures, and the nodes. Polls GET /status and derives events from the
 // differences between consecutive responses.
-import { announce, byId, compact, duration, el, formatTime, reconcile, setText, setTitle } from "./common.js";
+import {
+  announce, byId, compact, duration, el, formatTime, reconcile, setMessage, setText, setTitle, withLinks,
+} from "./common.js";
 import { ApiError, curlExample, mayEnqueue, readCaller, request, setStopped } from "./api.js";
 import { addEvent, sample } from "./chart.js";
 import { steady } from "./estimate.js";
@@ -100,17 +102,21 @@ const showVerdict = ({ health, headline, headlineParts, detail, findings, urgent
   byId("verdict").className = tones[health];
   byId("verdict").classList.toggle("urgent", urgent === true);
   setText(byId("verdict-health"), `${summary}.`);
-  setText(byId("verdict-work"), work ? ` ${steadyWork(summary, work)}.` : "");
+  // Whatever follows a problem's headline reads as its cause. That is the detail, except where the headline names no problem.
+  const isWell = health === "well", isCauseInFindings = summary === "Needs attention" && findings.length > 0;
+  const workText = work ? `${steadyWork(summary, work)}.` : "", remarkText = remark ? `${remark}.` : "";
+  const cause = isCauseInFindings ? `${findings[0]} ${detail}` : detail;
+  setText(byId("verdict-work"), isWell && work ? ` ${workText}` : "");
   // The remark goes below the headline, which must fit one line on a phone.
-  setText(byId("reason"), remark ? `${remark}. ${detail}` : detail);
-  reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
+  setMessage(byId("reason"), (isWell ? [remarkText, detail] : [cause, workText, remarkText]).filter(Boolean).join(" "));
+  reconcile(byId("findings"), findings.slice(isCauseInFindings ? 1 : 0), text => text, text => el("li", {}, ...withLinks(text)));
   byId("findings").className = health === "down" ? "bad" : "wait";
   // The other sections have only a banner.
-  byId("banner").hidden = health === "well";
+  byId("banner").hidden = isWell;
   byId("banner").className = tones[health];
-  setText(byId("banner-text"), health === "well" ? "" : `${summary}. ${detail}`);
+  setMessage(byId("banner-text"), isWell ? "" : `${summary}. ${cause}`);
   if (sectionOf(route()) !== "cluster") return;
-  if (health === "well") setTitle(ownName());
+  if (isWell) setTitle(ownName());
   else setTitle(summary, ownName());
 };
 

@@ -56,16 +56,17 @@ export const makeRow = first => {
   const { id, name, batch, client } = first;
   const bar = el("progress", { max: 1, ariaLabel: "Progress" }), percent = el("span"), badge = el("span"), time = cell("time");
   const cancel = rowButton("Cancel", name ?? id), result = rowButton("Copy result", name ?? id);
-  const digest = el("code");
+  const digest = el("code"), priority = el("small", { className: "soft priority" });
   const hash = first.hash === defaultHash ? "" : el("small", { className: "soft hash" }, hashTitleOf(first));
   const batchLink = batch ? el("a", { href: hrefOf({ batch }), title: batch }, batch) : "";
   const clientLink = client ? el("a", { href: hrefOf({ client: ownersOf(first)[0] }), title: client }, client) : "";
   return bind(el("tr", {},
     el("th", { scope: "row" }, linkTo(name, `#job/${id}`, id)),
     cell("batch", batchLink), cell("client", clientLink),
-    cell("state", badge), cell("progress", bar, percent, digest), cell("iterations", compact(first.iterations), hash), time,
-    cell("actions", cancel, result)), (/** @type {Job} */ job) => {
+    cell("state", badge, priority), cell("progress", bar, percent, digest), cell("iterations", compact(first.iterations), hash),
+    time, cell("actions", cancel, result)), (/** @type {Job} */ job) => {
     showState(badge, job.superseded ? "superseded" : stateOf(job));
+    setText(priority, job.priority > 0 ? `priority ${job.priority}` : "");
     bar.hidden = !isOpen(job);
     bar.value = job.progress;
     setText(percent, isOpen(job) ? percentOf(job) : "");

@@ -22,6 +22,9 @@ internal sealed record Verdict(
     bool Urgent = false,
     HeadlineParts? HeadlineParts = null)
 {
+    /// <summary>The only summary whose cause is in the findings, and not in the detail. The dashboard knows it too.</summary>
+    public const string NeedsAttention = "Needs attention";
+
     public override string ToString() => string.Join(' ', Findings.Prepend($"{Headline}. {Detail}"));
 
     /// <param name="status">The cluster.</param>
@@ -144,7 +147,7 @@ internal sealed record Verdict(
         if (findings.Length > 0)
         {
             string tolerance = hasLostVoter ? " and can lose another voter" : "";
-            return Concern(WithWork("Needs attention"), $"The cluster is available{tolerance}.{pair}", findings);
+            return Concern(WithWork(NeedsAttention), $"The cluster is available{tolerance}.{pair}", findings);
         }
 
         if (status.Nodes.Any(node => node is { Alive: true, ApiAddress: null }))

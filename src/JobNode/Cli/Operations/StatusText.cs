@@ -41,9 +41,7 @@ internal static class StatusText
         Verdict verdict = isLarge ? Shorten(Verdict.Of(status, MaxNames)) : status.Verdict;
         List<IRenderable> parts =
         [
-            new Message($"{verdict.Headline}.", StyleOf(verdict)),
-            new Message(verdict.Detail),
-            .. verdict.Findings.Select(finding => new Message($"- {finding}")),
+            .. SummarizeVerdict(verdict),
             .. SummarizeQueue(status).Select(line => new Message(line)),
             .. SummarizeSetAside(status).Select(line => new Message(line)),
         ];
@@ -99,6 +97,20 @@ internal static class StatusText
         return new Rows(parts);
     }
 
+    /// <summary>Whatever follows a problem's headline reads as its cause, so the work that is left comes after that.</summary>
+    private static Message[] SummarizeVerdict(Verdict verdict)
+    {
+        Message[] findings = [.. verdict.Findings.Select(finding => new Message($"- {finding}"))];
+        if (verdict.Health == ClusterHealth.Well || verdict.HeadlineParts is not { Work: not null } parts)
+        {
+            return [new($"{verdict.Headline}.", StyleOf(verdict)), new(verdict.Detail), .. findings];
+        }
+
+        var headline = new Message($"{parts.Summary}.", StyleOf(verdict));
+        var detail = new Message($"{verdict.Detail} {verdict.Headline[$"{parts.Summary}. ".Length..]}.");
+        return parts.Summary == Verdict.NeedsAttention ? [headline, .. findings, detail] : [headline, detail, .. findings];
+    }
+
     /// <summary>Keeps the findings that fit, and at least one.</summary>
     private static Verdict Shorten(Verdict verdict)
     {
@@ -140,7 +152,11 @@ internal static class StatusText
 
         if (queue.PausedWork is not null)
         {
-            yield return $"New jobs {queue.PausedWork} will be paused.";
+            // The rules are separated by semicolons, which a batch's name may contain too.
+            string rules = queue.PausedWork.Replace("; in batch ", ", or in batch ", StringComparison.Ordinal)
+                .Replace("; of client ", ", or of client ", StringComparison.Ordinal)
+                .Replace("; and ", ", or covered by any of ", StringComparison.Ordinal);
+            yield return $"New jobs will be paused if they are {rules}.";
         }
     }
 
@@ -152,7 +168,7 @@ internal static class StatusText
         if (ListSetAside(status).ToArray() is [var first, .. var rest])
         {
             string more = rest.Length > 0 ? $", and {rest.Length} more that --verbose lists" : "";
-            yield return $"Data set aside: {first}{more}. See docs/recovery.md#data-was-set-aside.";
+            yield return $"Data set aside: {first}{more}. See {Manual.Link("docs/recovery.md#data-was-set-aside")}.";
         }
     }
 
@@ -334,7 +350,8 @@ internal static class StatusText
 
     private static ResponsiveTable JobTable(IReadOnlyList<JobView> jobs, bool isSummary)
     {
-        var table = new ResponsiveTable("?JOB", "PROGRESS", isSummary ? ">ITERATIONS" : ">OF", ">LEFT", "+?BATCH", "+~/NAME");
+        var table = new ResponsiveTable(
+            "?JOB", "PROGRESS", isSummary ? ">ITERATIONS" : ">OF", ">LEFT", "+?*>PRIORITY", "+?BATCH", "+~/NAME");
         foreach (JobView job in jobs)
         {
             string id = isSummary ? ShortIds.Of(job.Id) : job.Id;
@@ -344,6 +361,7 @@ internal static class StatusText
                 DescribeProgress(job, isSummary),
                 HumanFormat.Compact(job.Iterations),
                 DescribeTimeLeft(job, isSummary),
+                JobsVerb.PriorityOf(job),
                 job.Batch ?? "",
                 job.Name ?? id);
         }

@@ -62,13 +62,15 @@ internal static class JobsVerb
     {
         bool showsHash = jobs.Any(job => job.Hash != HashSetting.Default.Name);
         var table = new ResponsiveTable(
-            "ID", "STATE", ">PROGRESS", "?>ITERATIONS", "?*HASH", "*>LEFT", "?*BATCH", "?CLIENT", "?SENT", "~/NAME");
+            "ID", "STATE", "?*>PRIORITY", ">PROGRESS", "?>ITERATIONS", "?*HASH", "*>LEFT", "?*BATCH", "?CLIENT", "?SENT",
+            "~/NAME");
         foreach (JobView job in jobs)
         {
             table.AddRow(
                 Style.Plain,
                 ShortIds.Of(job.Id),
                 StateOf(job),
+                PriorityOf(job),
                 HumanFormat.Percent(job.Progress),
                 HumanFormat.Compact(job.Iterations),
                 showsHash ? job.Hash : "",
@@ -81,6 +83,9 @@ internal static class JobsVerb
 
         return table;
     }
+
+    /// <summary>The default is left empty, so that a table has the column only if it matters.</summary>
+    internal static string PriorityOf(JobView job) => job.Priority == 0 ? "" : $"{job.Priority}";
 
     private static string StateOf(JobView job) => job.Paused ? JobStates.Paused : job.State;
 
