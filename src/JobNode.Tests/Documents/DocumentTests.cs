@@ -58,6 +58,20 @@ public sealed partial class DocumentTests
     private static readonly RootCommand Program = CommandTree.Build((_, _) => Task.FromResult(0));
 
     [Fact]
+    public void Every_message_names_its_page_through_the_function_that_knows_where_the_manual_is()
+    {
+        string[] lines =
+        [
+            .. Directory.GetFiles(Repository.PathOf("src/JobNode"), "*.cs", SearchOption.AllDirectories)
+                .Where(path => !path.Contains("/obj/"))
+                .SelectMany(File.ReadLines)
+                .Where(line => line.Contains("docs/") && !line.TrimStart().StartsWith("//", StringComparison.Ordinal)),
+        ];
+        Assert.NotEmpty(lines);
+        Assert.All(lines, line => Assert.DoesNotContain("docs/", line.Replace("Manual.Link(\"docs/", "")));
+    }
+
+    [Fact]
     public void Links_lead_to_a_file_and_a_heading()
     {
         foreach ((string path, string text) in Pages)

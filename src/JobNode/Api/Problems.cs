@@ -288,7 +288,8 @@ internal static class Problems
     {
         string detail = failedVoter is null
             ? "Most voters are short of disk space, so the cluster accepts no new jobs, but results can still be pulled. Free "
-                + "some space on the nodes that GET /status warns about, or see docs/troubleshooting.md#the-disk-is-full."
+                + "some space on the nodes that GET /status warns about, or see "
+                + $"{Manual.Link("docs/troubleshooting.md#the-disk-is-full")}."
             : $"{failedVoter} could not write a snapshot, so new jobs are refused until a retry succeeds. Results can still be "
                 + "pulled. Repair what GET /status warns about, or stop that voter if it is one of several.";
         return new("disk-low", 507, "Disk space low", detail, retryAfterSeconds: 30);

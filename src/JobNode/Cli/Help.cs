@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Invocation;
 using JobNode.Cli.Output;
+using JobNode.Settings;
 
 namespace JobNode.Cli;
 
@@ -53,6 +54,11 @@ internal sealed class Help(IReadOnlyList<(string Task, Command[] Commands)> grou
 
         lines.Add("Flags have environment variables: --data-dir is JOBNODE_DATA_DIR.");
         lines.Add("Exit codes: 0 success, 1 failure, 2 usage error, 3 unreachable, 4 no leader.");
+        if (Manual.Url is not null)
+        {
+            lines.Add($"Manual: {Manual.Link("README.md#documentation")}");
+        }
+
         parseResult.Out.WriteLine(string.Join('\n', lines.SelectMany(line => WordWrap.Lines(line, width))));
         return 0;
     }

@@ -98,7 +98,8 @@ internal sealed class DataWatch(
 
     private static string WarnOfOnlyCopy(SetAsideData folder) =>
         $"An older version set {folder.Path} aside. It may hold the only copy of another cluster's jobs: run "
-        + $"'jobnode recover --data-dir {Shell.Quote(folder.Path)}' to count them, and see docs/recovery.md#data-was-set-aside.";
+        + $"'jobnode recover --data-dir {Shell.Quote(folder.Path)}' to count them, and see "
+        + $"{Manual.Link("docs/recovery.md#data-was-set-aside")}.";
 
     private async Task PollAsync(CancellationToken token)
     {
@@ -227,9 +228,9 @@ internal sealed class DataWatch(
         string next = isAlone ? "Unless the files return," : $"If the other voters have a leader, {restart}. Otherwise,";
         if (rescue.Saved is { } backup)
         {
-            const string Manual = "docs/recovery.md#files-were-deleted";
-            string restore = lacksCredentials ? commands.Restore(backup.Path) : $"restore that backup as {Manual} says";
-            string steps = isAlone ? restore : $"see {Manual}, since another voter may have newer jobs";
+            string page = Manual.Link("docs/recovery.md#files-were-deleted");
+            string restore = lacksCredentials ? commands.Restore(backup.Path) : $"restore that backup as {page} says";
+            string steps = isAlone ? restore : $"see {page}, since another voter may have newer jobs";
             return $"{backup.Describe()} {next} {steps}.";
         }
 

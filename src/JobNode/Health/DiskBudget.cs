@@ -30,10 +30,10 @@ internal sealed class DiskBudget(
 
     public void DeclareFaults(NodeConditions conditions)
     {
-        const string ForVoter = "New jobs are refused while most voters are low on disk space. Free some space, or see "
-            + "docs/troubleshooting.md#the-disk-is-full.";
+        string forVoter = "New jobs are refused while most voters are low on disk space. Free some space, or see "
+            + $"{Manual.Link("docs/troubleshooting.md#the-disk-is-full")}.";
         const string ForWorker = "Free some space: this node cannot replace a voter until then.";
-        conditions.Measure(ConditionKind.DiskLow, () => voters.IsVoter ? FindShortage(ForVoter) : null);
+        conditions.Measure(ConditionKind.DiskLow, () => voters.IsVoter ? FindShortage(forVoter) : null);
         conditions.AddWarning(WarningKind.WorkerDiskLow, () => voters.IsVoter ? null : FindShortage(ForWorker));
     }
 

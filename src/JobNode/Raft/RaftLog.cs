@@ -5,6 +5,7 @@ using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Raft.Replication;
 using JobNode.Runtime;
+using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -546,5 +547,5 @@ internal sealed class ForkedLogException(string message) : IntegrityException(me
     /// <summary>Says what a fork on this node means for the cluster, and what to do.</summary>
     public static string Explain(string node) =>
         $"The log of {node} has forked from the leader's, and may hold jobs that the other voters lack. So the cluster "
-        + "accepts no jobs while that node runs. Keep its data, and see docs/recovery.md#a-log-has-forked.";
+        + $"accepts no jobs while that node runs. Keep its data, and see {Manual.Link("docs/recovery.md#a-log-has-forked")}.";
 }

@@ -43,7 +43,8 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
     public void DeclareFaults(NodeConditions conditions)
     {
         string warning = "The cluster requires tokens, but anybody can bypass them through the open cluster port "
-            + $"{options.ClusterListen}. Restart all nodes with the same --join-token-file, or move to TLS: see docs/growing.md.";
+            + $"{options.ClusterListen}. Restart all nodes with the same --join-token-file, or move to TLS: see "
+            + $"{Manual.Link("docs/growing.md")}.";
         conditions.AddWarning(WarningKind.OpenClusterPort, () => options.IsClusterPortOpen && AreRequired ? warning : null);
     }
 

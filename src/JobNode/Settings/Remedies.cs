@@ -25,7 +25,8 @@ internal sealed record Remedies(
         "With --insecure, --advertise also needs --listen 0.0.0.0:5000 and --cluster-listen 0.0.0.0:5001, or your own ports.";
 
     private const string CreateCertificate = "Create a new one with 'jobnode certs node NAME'.";
-    private const string Deployments = "On EC2, run deploy/renew.sh. On Kubernetes, follow docs/kubernetes.md.";
+    private static string Deployments =>
+        $"On EC2, run deploy/renew.sh. On Kubernetes, follow {Manual.Link("docs/kubernetes.md")}.";
 
     private const string JoinWith = "start it after 'jobnode join INVITATION' for that directory, with an invitation from";
     private const string Join = $"{JoinWith} 'jobnode invite node'";
@@ -36,11 +37,12 @@ internal sealed record Remedies(
         StartEmpty: "start it with the other voters in --peers",
         StartAfresh: "stop it, move the contents of its data directory away, and start it with the same --peers",
         UseCertificates: "Start all nodes with --cluster-ca, --cluster-cert and --cluster-key. If you have no CA of your own, "
-            + "see docs/growing.md#tls-and-tokens.",
+            + $"see {Manual.Link("docs/growing.md#tls-and-tokens")}.",
         ReplaceCertificate: CreateCertificate,
         UseSameCa: CreateCertificate,
         RenewCertificate: $"Renew it, for example with 'jobnode certs node NAME --replace'; no restart is needed. {Deployments}",
-        ReplaceCa: $"Replace it, and then the certificates of all nodes, as docs/security.md describes. {Deployments}");
+        ReplaceCa: "Replace it, and then the certificates of all nodes, as "
+            + $"{Manual.Link("docs/security.md")} describes. {Deployments}");
 
     public static Remedies ForInit { get; } = new(
         StartEmpty: Join,
@@ -49,7 +51,7 @@ internal sealed record Remedies(
         ReplaceCertificate: $"Check that node's clock. If that is right, {JoinAfresh}.",
         UseSameCa: $"Keep the node whose cluster you use, such as a restored one. As for the other, {JoinAfresh}.",
         RenewCertificate: "This node renews it by itself, and 'jobnode status' says why it cannot.",
-        ReplaceCa: "Replace it, as docs/security.md#replacing-the-ca describes.");
+        ReplaceCa: $"Replace it, as {Manual.Link("docs/security.md#replacing-the-ca")} describes.");
 
     /// <summary>An ordinary invitation would give such a node the CA's key.</summary>
     private static Remedies ForComputeOnly { get; } = ForInit with { StartEmpty = $"{JoinWith} 'jobnode invite compute-only'" };

@@ -43,7 +43,7 @@ internal sealed record Retention(string Jobs, JobState[] States, TimeSpan Never,
         {
             return this == History
                 ? $"{Jobs} never expire, but a full queue may evict them. On a disk shared with other programs, pulled jobs may "
-                    + "stay, and new jobs are then refused: see docs/sizing.md#disk."
+                    + $"stay, and new jobs are then refused: see {Manual.Link("docs/sizing.md#disk")}."
                 : $"{Jobs} never expire.";
         }
 

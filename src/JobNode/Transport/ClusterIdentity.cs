@@ -1,5 +1,6 @@
 using JobNode.Protocol;
 using JobNode.Security;
+using JobNode.Settings;
 
 namespace JobNode.Transport;
 
@@ -10,8 +11,9 @@ namespace JobNode.Transport;
 internal sealed class ClusterIdentity
 {
     /// <summary>Describes a node of another cluster, for <see cref="PeerAuthFailures"/>.</summary>
-    public const string ForeignReason =
-        "a node of another cluster runs there now. Keep the data of both, and see docs/recovery.md#two-clusters.";
+    public static string ForeignReason =>
+        "a node of another cluster runs there now. Keep the data of both, and see "
+        + $"{Manual.Link("docs/recovery.md#two-clusters")}.";
 
     /// <summary>Ends the ID of a cluster that <c>jobnode restore</c> or <c>jobnode recover</c> has created.</summary>
     public const string RestoredSuffix = "-restored";

@@ -49,7 +49,7 @@ internal static class StatusFindings
     /// <summary>Continues a sentence whose subject is the leader.</summary>
     public static string DescribeSaturation(ClusterStatus status) =>
         $"keeps only {HumanFormat.Percent(status.FedShare)} of the lanes busy, so more workers would not help. Use a faster "
-        + "leader, longer jobs or a second cluster: see docs/sizing.md#large-clusters.";
+        + $"leader, longer jobs or a second cluster: see {Manual.Link("docs/sizing.md#large-clusters")}.";
 
     public static bool IsLeaderOnLoopback(IEnumerable<MemberStatus> nodes) =>
         nodes.Any(node => node is { IsLeader: true, Alive: true, OnLoopback: true });
@@ -134,7 +134,7 @@ internal static class StatusFindings
         {
             true => Remedies.ForInit.StartEmpty,
             false => Remedies.ForFlags.StartEmpty,
-            null => "start it as docs/recovery.md#voters-have-diverged says",
+            null => $"start it as {Manual.Link("docs/recovery.md#voters-have-diverged")} says",
         };
         return $"{problem}{choice} On {Verdict.NameOf(next)}, stop jobnode, move the contents of its data directory away, and "
             + $"{start}: it will resync from the other voters.";

@@ -105,7 +105,7 @@ internal sealed class ClusterLock
     private void Announce(ClusterStatus status)
     {
         _parsed.WriteNotice("whoever can read this lock's jobs, or a journal or backup of the cluster, can open the lock at "
-            + "once. Use a cluster of your own, and remove it afterwards: see docs/locks.md#on-a-cluster.");
+            + $"once. Use a cluster of your own, and remove it afterwards: see {Manual.Link("docs/locks.md#on-a-cluster")}.");
         double seconds = _state.JobsLeft * (double)_state.Iterations / status.IterationsPerSecond;
         string time = double.IsFinite(seconds)
             ? $"That takes {HumanFormat.Estimate(seconds)} at the cluster's full rate."

@@ -137,7 +137,7 @@ internal sealed class InitVerb(ParseResult parsed, ListenFlags flags)
         {
             throw new CliException(
                 $"{_path} belongs to a cluster with other voters ({string.Join(", ", others)}). To move that to 'jobnode init', "
-                + "see docs/growing.md#tls-and-tokens. For a new cluster, choose another --data-dir.");
+                + $"see {Manual.Link("docs/growing.md#tls-and-tokens")}. For a new cluster, choose another --data-dir.");
         }
     }
 }

@@ -1,6 +1,7 @@
 using JobNode.Client.Platform;
 using JobNode.Client.Security.Enrollment;
 using JobNode.Security.Enrollment;
+using JobNode.Settings;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Enrollment;
@@ -77,7 +78,7 @@ internal static class MachineRecordAdvice
         RescueFile? backup = node.IsComputeOnly ? null : new RescueFiles(folders, node.Directory).FindLast(file.WrittenAt);
         string lastCopy = node.IsComputeOnly || backup is not null ? "" : ", or no other voter has the jobs";
         string lost = $"has lost its data in {node.Directory}. If that was moved or is not mounted{lastCopy}, first read "
-            + $"docs/machines.md#the-machines-record. If its cluster still runs, {rejoin}.";
+            + $"{Manual.Link("docs/machines.md#the-machines-record")}. If its cluster still runs, {rejoin}.";
 
         // A voter knows only its own backup, and the others may have accepted jobs after it halted.
         return backup is null

@@ -168,7 +168,8 @@ internal sealed class MachineRecordCheck(NodeOptions options, NodeVerb verb)
             && MachineRecordAdvice.IsDiscarded(first, options.StateFolders))
         {
             return $"this machine's node on port {first.Port} has lost its data in {_wanted.Directory}. To start afresh, delete "
-                + $"{records}. If you need that node, or it still runs, see docs/machines.md#the-machines-record.";
+                + $"{records}. If you need that node, or it still runs, see "
+                + $"{Manual.Link("docs/machines.md#the-machines-record")}.";
         }
 
         string naming = Classify(first) == Recorded.Here || IsService

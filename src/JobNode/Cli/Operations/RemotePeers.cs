@@ -56,7 +56,7 @@ internal sealed class RemotePeers(NodeOptions options, bool isListenGiven, bool 
             string api = isListenGiven || CanChoosePort ? "" : $" --listen {options.Listen with { Host = EveryInterface }}";
             return "--peers lists other machines, so this node's ports must be open to the network, where anybody could take "
                 + $"its jobs or forge its log. If you trust that network, run '{command}{api} --insecure'. {SecureWay} With a CA "
-                + "of your own, see docs/security.md#your-own-ca-and-files.";
+                + $"of your own, see {Manual.Link("docs/security.md#your-own-ca-and-files")}.";
         }
 
         return AreCutOff && !(options.Insecure && CanChoosePort) ? DescribeCutOff() : null;

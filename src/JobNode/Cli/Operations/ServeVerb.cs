@@ -47,7 +47,7 @@ internal static class ServeVerb
             { Insecure: false, ClusterTls: null, ClusterListen.IsLoopback: false } =>
                 $"--cluster-listen {options.ClusterListen} is open to other machines, any of which could join the "
                 + "cluster and forge its log. Run 'jobnode init' or 'jobnode join' first, or add --insecure on a trusted "
-                + "network. For your own --cluster-ca, see docs/security.md#your-own-ca-and-files.",
+                + $"network. For your own --cluster-ca, see {Manual.Link("docs/security.md#your-own-ca-and-files")}.",
             { ApiTokenFile: not null, IsClusterPortOpen: true } =>
                 $"--api-token-file protects the API, but anyone could bypass it through the open --cluster-listen "
                 + $"{options.ClusterListen}. Add --join-token-file, or better, --cluster-ca, --cluster-cert and --cluster-key "
@@ -55,7 +55,7 @@ internal static class ServeVerb
             { Insecure: false, IsEnrolled: false, ApiTokenFile: null, Listen.IsLoopback: false } =>
                 $"--listen {options.Listen} is open to other machines, any of which could submit jobs, cancel them "
                 + "and take their results. Run 'jobnode init' first, or add --insecure on a trusted network. For your own "
-                + "--api-token-file and HTTPS, see docs/security.md#your-own-ca-and-files.",
+                + $"--api-token-file and HTTPS, see {Manual.Link("docs/security.md#your-own-ca-and-files")}.",
             { Advertise: { } advertise } when advertise.IsWildcard || advertise.Port == 0 =>
                 $"--advertise {advertise} is not an address that other nodes can connect to: use this node's host and port.",
             { Listen.Port: > 0 } when options.Listen.Port == options.ClusterListen.Port =>

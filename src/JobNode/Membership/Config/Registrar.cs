@@ -45,7 +45,8 @@ internal sealed class Registrar(LeaderConfig config, VoterSet voters, NodeOption
         {
             Code.Ok => certificate,
             Code.TooManyRules =>
-                throw new EnrollmentException("The cluster has revoked too many nodes. See docs/security.md#replacing-the-ca."),
+                throw new EnrollmentException(
+                    $"The cluster has revoked too many nodes. See {Manual.Link("docs/security.md#replacing-the-ca")}."),
             _ => throw new EnrollmentException("The node or its invitation has been revoked. Ask for a new invitation."),
         };
     }

@@ -131,7 +131,7 @@ internal sealed class Bootstrap(
     {
         string voters = string.Join(", ", addresses.LastVoterAddresses.Order().DefaultIfEmpty("unknown"));
         return $"This node belongs to a cluster that has no leader. Start its voters ({voters}), or name their new addresses in "
-            + "--peers. Otherwise, see docs/troubleshooting.md#no-leader.";
+            + $"--peers. Otherwise, see {Manual.Link("docs/troubleshooting.md#no-leader")}.";
     }
 
     /// <summary>Returns the reason why this node cannot bootstrap with <see cref="Peers"/>, or null if they all agree.</summary>

@@ -8,7 +8,7 @@ namespace JobNode.Membership.Joining;
 /// <summary>Tells the operator what to do about two clusters, whose data cannot be merged.</summary>
 internal static class JoinAdvice
 {
-    private const string Manual = "docs/recovery.md#two-clusters";
+    private static string Page => Manual.Link("docs/recovery.md#two-clusters");
 
     /// <summary>Returns the condition of a sole voter whose peers have clusters of their own; otherwise null.</summary>
     /// <param name="decision">Names the other cluster for whose sake this node refuses new jobs, if any.</param>
@@ -73,7 +73,7 @@ internal static class JoinAdvice
 
     public static string DescribeOldCopy(GreetReply member) =>
         $"This node runs on an old copy of its data, from when it was alone: {member.Address} knows the voters that joined "
-        + $"later. So it accepts no jobs. Take a backup of it, and see {Manual}.";
+        + $"later. So it accepts no jobs. Take a backup of it, and see {Page}.";
 
     /// <param name="other">A node of another cluster that lists this one's addresses.</param>
     /// <param name="isOnlyPeer">Whether it lists this node only in its <c>--peers</c>, and not as a voter.</param>
@@ -94,15 +94,15 @@ internal static class JoinAdvice
         {
             return $"{other.Address} belongs to another cluster, and has this node in its --peers. So this node accepts no jobs. "
                 + $"It holds {contents}, which joining would lose. To keep it separate, remove its address from --peers on the "
-                + $"nodes of that cluster. Otherwise, see {Manual}.";
+                + $"nodes of that cluster. Otherwise, see {Page}.";
         }
 
         if (held == Holdings.None)
         {
-            return $"{problem} It holds none, so keep the data of that one, and see {Manual}.";
+            return $"{problem} It holds none, so keep the data of that one, and see {Page}.";
         }
 
-        return $"{problem} It holds {contents}, which that one lacks. Keep the data of both, and see {Manual}.";
+        return $"{problem} It holds {contents}, which that one lacks. Keep the data of both, and see {Page}.";
     }
 }
 

@@ -97,7 +97,7 @@ internal sealed class Rejoiner(
             ConditionKind.Corrupt,
             $"{Problem} This node keeps it until a leader of its cluster answers, and then copies the jobs from there. Start the "
             + "other voters. If none has intact data, or the cluster was restored elsewhere, see "
-            + "docs/recovery.md#data-is-corrupt.");
+            + $"{Manual.Link("docs/recovery.md#data-is-corrupt")}.");
     }
 
     private void FailAlone() => lifetime.Fail(

@@ -35,7 +35,7 @@ internal sealed record QuorumAdvice(
         if (2 * (VoterAddresses.Count - lost.Length) > VoterAddresses.Count)
         {
             string lastResort = referral
-                ?? $"use 'jobnode recover' on {Self.Address}: see docs/recovery.md#most-voters-are-lost.";
+                ?? $"use 'jobnode recover' on {Self.Address}: see {Manual.Link("docs/recovery.md#most-voters-are-lost")}.";
             return new(
                 ConditionKind.NoQuorum,
                 "Too few voters answer. Start the others with their usual flags. If they are running, check that their "

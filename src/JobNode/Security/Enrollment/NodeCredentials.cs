@@ -100,7 +100,7 @@ internal sealed record NodeCredentials(string Root)
         return new DateTimeOffset(ca.NotAfter) > now
             ? ca
             : throw new IOException(
-                $"The cluster's CA expired on {ca.NotAfter:yyyy-MM-dd}: see docs/security.md#replacing-the-ca.");
+                $"The cluster's CA expired on {ca.NotAfter:yyyy-MM-dd}: see {Manual.Link("docs/security.md#replacing-the-ca")}.");
     }
 
     /// <summary>Signs a certificate for this node or another one.</summary>
