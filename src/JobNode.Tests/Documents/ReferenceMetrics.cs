@@ -45,8 +45,8 @@ internal static partial class ReferenceMetrics
         page.Add("## Metrics");
         page.Add("""
             Every node serves these at `GET /metrics` in the Prometheus format. A histogram has the usual `_bucket`, `_sum` and
-            `_count` series. A metric is absent while it has no value. Only the leader counts jobs and results, so the sum over all
-            nodes is the cluster's figure. A change of leader may miss a few.
+            `_count` series. A metric is absent while it has no value. Only the leader counts jobs and results, so the sum over
+            all nodes is the cluster's figure. A change of leader may miss a few.
             """);
         page.AddTable(["name", "type", "labels", "description"], instruments.Select(instrument => new[]
         {

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using JobNode.Cli.Output;
 using JobNode.Settings;
 
 namespace JobNode.Cli;
