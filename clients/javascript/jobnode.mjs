@@ -454,6 +454,11 @@ class Deadline {
     return performance.now() >= this.at - 5;
   }
 
+  /** Whether the caller has given up, by its time or its signal. */
+  get hasEnded() {
+    return this.hasPassed || Boolean(this.signal?.aborted);
+  }
+
   /** How long a step may take if it begins now. */
   get allowanceMs() {
     return Math.max(this.at - performance.now(), this.minAttemptMs);
@@ -1052,8 +1057,11 @@ class Nodes {
     this.#isFailing = false;
   }
 
-  /** Moves on from an address, unless a concurrent request already has. @param {string} failed @param {boolean} responded */
-  failOver(failed, responded) {
+  /**
+   * Moves on from an address, unless a concurrent request already has.
+   * @param {string} failed @param {boolean} responded @param {boolean} isCallersTimeout
+   */
+  failOver(failed, responded, isCallersTimeout) {
     if (failed !== this.#current) return;
     this.#isFailing = true;
     this.#failed.add(failed);
@@ -1065,9 +1073,13 @@ class Nodes {
     }
     for (const node of this.given) this.#failed.delete(node);
     if (wasGiven) this.#current = this.given[0];
-    // What responds may be a load balancer, whose nodes are out of reach. It is retried while they are probed.
-    this.#awaitsSearch = !(wasGiven && responded);
-    this.#search ??= this.#move(wasGiven).finally(() => { this.#search = undefined; });
+    // What responds, or is merely late for one caller, may be a load balancer whose nodes are out of reach. It stays in use while
+    // they are probed.
+    if (!isCallersTimeout) this.#awaitsSearch = !(wasGiven && responded);
+    this.#search ??= this.#move(wasGiven).finally(() => {
+      this.#search = undefined;
+      this.#awaitsSearch = false;
+    });
   }
 
   /** @param {boolean} wasGiven */
@@ -1827,9 +1839,10 @@ class Connection {
       // Neither backpressure nor an attempt that the caller has cut short is a fault of the address.
       const isCutShort = failure instanceof NoResponse ? failure.isCutShort : signal?.aborted;
       if (!isCutShort && failure.status !== 429) {
-        // Whatever answers next may be another cluster, as after a restore.
-        this.#discoverAt = 0;
-        this.#nodes.failOver(node, Boolean(response));
+        const isCallersTimeout = limit.hasEnded;
+        // Whatever answers next may be another cluster, as after a restore. But that check could make the next caller late too.
+        if (!isCallersTimeout) this.#discoverAt = 0;
+        this.#nodes.failOver(node, Boolean(response), isCallersTimeout);
       }
       signal?.throwIfAborted();
       if (limit.hasPassed) throw timeoutError(`The timeout passed before the cluster had answered: ${failure.message}`, failure);
@@ -1876,7 +1889,7 @@ class Connection {
       const shared = this.#discovery;
       if (!shared) {
         const own = this.#discover(limit).finally(() => { this.#discovery = undefined; });
-        this.#discovery = own.then(() => true, error => limit.hasPassed || limit.signal?.aborted ? false : Promise.reject(error));
+        this.#discovery = own.then(() => true, error => limit.hasEnded ? false : Promise.reject(error));
         // No other request may be waiting for the error.
         this.#discovery.catch(() => {});
         return own;

@@ -185,9 +185,10 @@ export class Connection {
       // Neither backpressure nor an attempt that the caller has cut short is a fault of the address.
       const isCutShort = failure instanceof NoResponse ? failure.isCutShort : signal?.aborted;
       if (!isCutShort && failure.status !== 429) {
-        // Whatever answers next may be another cluster, as after a restore.
-        this.#discoverAt = 0;
-        this.#nodes.failOver(node, Boolean(response));
+        const isCallersTimeout = limit.hasEnded;
+        // Whatever answers next may be another cluster, as after a restore. But that check could make the next caller late too.
+        if (!isCallersTimeout) this.#discoverAt = 0;
+        this.#nodes.failOver(node, Boolean(response), isCallersTimeout);
       }
       signal?.throwIfAborted();
       if (limit.hasPassed) throw timeoutError(`The timeout passed before the cluster had answered: ${failure.message}`, failure);
@@ -234,7 +235,7 @@ export class Connection {
       const shared = this.#discovery;
       if (!shared) {
         const own = this.#discover(limit).finally(() => { this.#discovery = undefined; });
-        this.#discovery = own.then(() => true, error => limit.hasPassed || limit.signal?.aborted ? false : Promise.reject(error));
+        this.#discovery = own.then(() => true, error => limit.hasEnded ? false : Promise.reject(error));
         // No other request may be waiting for the error.
         this.#discovery.catch(() => {});
         return own;

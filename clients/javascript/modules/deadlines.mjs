@@ -62,6 +62,11 @@ export class Deadline {
     return performance.now() >= this.at - 5;
   }
 
+  /** Whether the caller has given up, by its time or its signal. */
+  get hasEnded() {
+    return this.hasPassed || Boolean(this.signal?.aborted);
+  }
+
   /** How long a step may take if it begins now. */
   get allowanceMs() {
     return Math.max(this.at - performance.now(), this.minAttemptMs);

@@ -103,8 +103,11 @@ export class Nodes {
     this.#isFailing = false;
   }
 
-  /** Moves on from an address, unless a concurrent request already has. @param {string} failed @param {boolean} responded */
-  failOver(failed, responded) {
+  /**
+   * Moves on from an address, unless a concurrent request already has.
+   * @param {string} failed @param {boolean} responded @param {boolean} isCallersTimeout
+   */
+  failOver(failed, responded, isCallersTimeout) {
     if (failed !== this.#current) return;
     this.#isFailing = true;
     this.#failed.add(failed);
@@ -116,9 +119,13 @@ export class Nodes {
     }
     for (const node of this.given) this.#failed.delete(node);
     if (wasGiven) this.#current = this.given[0];
-    // What responds may be a load balancer, whose nodes are out of reach. It is retried while they are probed.
-    this.#awaitsSearch = !(wasGiven && responded);
-    this.#search ??= this.#move(wasGiven).finally(() => { this.#search = undefined; });
+    // What responds, or is merely late for one caller, may be a load balancer whose nodes are out of reach. It stays in use while
+    // they are probed.
+    if (!isCallersTimeout) this.#awaitsSearch = !(wasGiven && responded);
+    this.#search ??= this.#move(wasGiven).finally(() => {
+      this.#search = undefined;
+      this.#awaitsSearch = false;
+    });
   }
 
   /** @param {boolean} wasGiven */

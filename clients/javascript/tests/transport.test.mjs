@@ -13,9 +13,12 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import tls from "node:tls";
 import { pathToFileURL } from "node:url";
+import { NO_DEADLINE } from "../modules/deadlines.mjs";
 import { sendWithHttp } from "../modules/exchanges.mjs";
 import { Cluster } from "../modules/index.mjs";
+import { Nodes } from "../modules/nodes.mjs";
 import { poolFor } from "../modules/sockets.mjs";
+import { Http } from "../modules/transport.mjs";
 import { caFile, createCertificate, listen, startNode, stopClock } from "./fakes.mjs";
 
 /** @param {{ url: string }[]} nodes */
@@ -249,4 +252,61 @@ test("the rest of a pipe that an aborted enqueue has begun is refused", async t 
   stop.abort();
   await assert.rejects(aborted, { name: "AbortError" });
   await assert.rejects(cluster.enqueue(pathToFileURL(path), 1), /read before/);
+});
+
+/**
+ * Starts a load balancer whose status names one node, and lets a call time out there. The node leaves its probe to the test.
+ * @param {import("node:test").TestContext} t @param {"signal" | "timeout"} option
+ */
+async function timeOutAtBalancer(t, option) {
+  const advance = stopClock(t), hidden = await startNode(t), balancer = await startNode(t), stop = new AbortController();
+  const status = { leader: "a", nodes: [{ id: "a", apiAddress: hidden.url }] };
+  let statuses = 0;
+  hidden.server.removeAllListeners("request");
+  balancer.server.removeAllListeners("request").on("request", (request, response) => {
+    if (request.url?.startsWith("/status")) statuses++;
+    if (request.url?.startsWith("/jobs")) balancer.server.emit("call", { request, response });
+    else response.end(JSON.stringify({ ...status, name: "balancer" }));
+  });
+  const cluster = connect(balancer), probed = once(hidden.server, "request");
+  // Only the second status is valid for a minute.
+  await cluster.clientName();
+  advance(1000);
+  await cluster.clientName();
+  const wait = cluster.wait("job", option === "signal" ? { signal: stop.signal } : { timeout: 0 });
+  await balancer.next();
+  advance(8000);
+  stop.abort(new DOMException("", "TimeoutError"));
+  await assert.rejects(wait, { name: "TimeoutError" });
+  const [, probe] = await probed;
+  return { cluster, hidden, status, probe, countStatuses: () => statuses };
+}
+
+for (const option of /** @type {const} */ (["signal", "timeout"])) {
+  test(`after a caller's ${option}, the next call waits neither for a probe nor for a status`, { timeout: 60000 }, async t => {
+    const { cluster, countStatuses } = await timeOutAtBalancer(t, option);
+    assert.equal(await cluster.clientName(), "balancer");
+    assert.equal(countStatuses(), 2);
+  });
+
+  test(`after a caller's ${option}, the client moves to the node that the search finds`, { timeout: 60000 }, async t => {
+    const { cluster, hidden, status, probe } = await timeOutAtBalancer(t, option);
+    hidden.server.on("request", (_, response) => response.end(JSON.stringify({ ...status, name: "node" })));
+    const learn = t.mock.method(Nodes.prototype, "learn");
+    probe.end(JSON.stringify(status));
+    while (learn.mock.calls.length === 0) await setImmediate(undefined, { signal: t.signal });
+    assert.equal(await cluster.clientName(), "node");
+  });
+}
+
+test("a call still waits for a search that a failure has started, although another call times out", async t => {
+  stopClock(t);
+  const member = { id: "a", apiAddress: "found:1", address: "found:2", role: "leader", version: "0.32.0", alive: true };
+  const status = { leader: "a", nodes: [member] }, http = new Http("", undefined, []);
+  t.mock.method(http, "send", () => setImmediate({ response: { ok: true }, json: status }));
+  const nodes = new Nodes(["http://given:1"], http);
+  nodes.learn("http://given:1", status);
+  nodes.failOver("http://given:1", false, false);
+  nodes.failOver("http://given:1", false, true);
+  assert.equal(await nodes.choose(NO_DEADLINE), "http://found:1");
 });
