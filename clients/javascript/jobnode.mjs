@@ -397,36 +397,46 @@ function splitAddresses(nodes) {
  * @param {Promise<unknown> | undefined} promise @param {number} ms @param {AbortSignal} [signal] @returns {Promise<boolean>}
  */
 async function within(promise, ms, signal) {
-  let timer, giveUp = () => {};
+  let timer, stopListening = () => {};
   try {
     return await new Promise((resolve, reject) => {
-      giveUp = () => resolve(false);
+      const giveUp = () => resolve(false);
       // A longer timer would fire at once.
       if (ms < 2 ** 31) timer = setTimeout(giveUp, Math.max(0, ms));
-      if (signal) abortListenersOf(signal).add(giveUp);
+      stopListening = onAbort(signal, giveUp);
       if (signal?.aborted) giveUp();
       promise?.then(() => resolve(true), reject);
     });
   } finally {
     clearTimeout(timer);
-    if (signal) abortListenersOf(signal).delete(giveUp);
+    stopListening();
   }
 }
 
 /** @param {number} ms @param {AbortSignal} [signal] */
 const sleep = (ms, signal) => within(undefined, ms, signal);
 
-/** @type {WeakMap<AbortSignal, Set<() => void>>} */
+/** @type {WeakMap<AbortSignal, { listeners: Set<() => void>, notify: () => void }>} */
 const abortListeners = new WeakMap();
 
-/** Any number of requests may share a signal, and Node.js warns of more than ten listeners. @param {AbortSignal} signal */
-function abortListenersOf(signal) {
-  const listeners = abortListeners.get(signal) ?? new Set();
-  if (!abortListeners.has(signal)) {
-    abortListeners.set(signal, listeners);
-    signal.addEventListener("abort", () => listeners.forEach(listener => listener()), { once: true });
-  }
-  return listeners;
+/**
+ * Adds a listener, and returns the function that removes it.
+ *
+ * All users of a signal share one event listener, since Node.js warns of more than ten. The last user removes it: a signal from
+ * `AbortSignal.any` stays in memory for as long as it has one.
+ * @param {AbortSignal | undefined} signal @param {() => void} listener @returns {() => void}
+ */
+function onAbort(signal, listener) {
+  if (!signal) return () => {};
+  const shared = abortListeners.get(signal), listeners = shared?.listeners ?? new Set();
+  const notify = shared?.notify ?? (() => listeners.forEach(each => each()));
+  if (!shared) abortListeners.set(signal, { listeners, notify });
+  if (listeners.size === 0) signal.addEventListener("abort", notify);
+  listeners.add(listener);
+  return () => {
+    listeners.delete(listener);
+    if (listeners.size === 0) signal.removeEventListener("abort", notify);
+  };
 }
 
 /**
@@ -1370,19 +1380,17 @@ function graceMsOf(connect) {
 class Watchdog {
   #timer;
   #activeAt = performance.now();
-  #listeners;
-  #onAbort;
+  #stopListening;
 
   /** @param {Outgoing} outgoing @param {(reason: unknown) => void} abort @param {ConnectTimeout} [connect] */
   constructor({ timeoutMs, waitMs = 0, signal }, abort, connect) {
     /** @param {number} ms */
     const timeOut = ms => abort(new NoResponse(`no response within ${ms / 1000} s`, ms < waitMs + graceMsOf(connect)));
     this.#timer = setTimeout(() => timeOut(timeoutMs), timeoutMs);
-    this.#onAbort = () => {
+    this.#stopListening = onAbort(signal, () => {
       if (signal?.reason?.name === "TimeoutError") timeOut(performance.now() - this.#activeAt);
       else abort(signal?.reason);
-    };
-    this.#listeners = signal && abortListenersOf(signal).add(this.#onAbort);
+    });
   }
 
   /** Yields the blocks of an upload. Each resets the timeout, so that a slow upload does not fail. @param {Blocks} blocks */
@@ -1396,7 +1404,7 @@ class Watchdog {
 
   close() {
     clearTimeout(this.#timer);
-    this.#listeners?.delete(this.#onAbort);
+    this.#stopListening();
   }
 }
 
@@ -2177,7 +2185,7 @@ class Consumer {
   #idle = [];
   /** @type {number[]} */
   #successTimes = [];
-  #onAbort = () => this.stop();
+  #stopListening;
 
   /**
    * @param {Queue} cluster @param {Connection} connection @param {{ batch: string, client?: string }} source
@@ -2194,7 +2202,7 @@ class Consumer {
     this.#retryDelay = retryDelay;
     this.#signal = signal;
     this.#outlastsOutages = outlastsOutages;
-    if (signal) abortListenersOf(signal).add(this.#onAbort);
+    this.#stopListening = onAbort(signal, () => this.stop());
     if (signal?.aborted) this.stop();
   }
 
@@ -2274,7 +2282,7 @@ class Consumer {
     if (!await within(settled, RELEASE_MS)) warnOfRelease(`no answer within ${RELEASE_MS / 1000} s`);
     this.#closed.abort();
     this.#renewer?.terminate();
-    if (this.#signal) abortListenersOf(this.#signal).delete(this.#onAbort);
+    this.#stopListening();
     if (this.#error !== undefined) throw this.#error;
   }
 

@@ -1,6 +1,6 @@
 // Pulling results with leases, and settling them.
 
-import { abortListenersOf, Deadline, sleep, within } from "./deadlines.mjs";
+import { Deadline, onAbort, sleep, within } from "./deadlines.mjs";
 import { newKey } from "./environment.mjs";
 import { isTooLarge, isUnknownToNode } from "./failures.mjs";
 import { count, messageOf, warn } from "./messages.mjs";
@@ -172,7 +172,7 @@ export class Consumer {
   #idle = [];
   /** @type {number[]} */
   #successTimes = [];
-  #onAbort = () => this.stop();
+  #stopListening;
 
   /**
    * @param {Queue} cluster @param {Connection} connection @param {{ batch: string, client?: string }} source
@@ -189,7 +189,7 @@ export class Consumer {
     this.#retryDelay = retryDelay;
     this.#signal = signal;
     this.#outlastsOutages = outlastsOutages;
-    if (signal) abortListenersOf(signal).add(this.#onAbort);
+    this.#stopListening = onAbort(signal, () => this.stop());
     if (signal?.aborted) this.stop();
   }
 
@@ -269,7 +269,7 @@ export class Consumer {
     if (!await within(settled, RELEASE_MS)) warnOfRelease(`no answer within ${RELEASE_MS / 1000} s`);
     this.#closed.abort();
     this.#renewer?.terminate();
-    if (this.#signal) abortListenersOf(this.#signal).delete(this.#onAbort);
+    this.#stopListening();
     if (this.#error !== undefined) throw this.#error;
   }
 

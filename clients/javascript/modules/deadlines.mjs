@@ -5,36 +5,46 @@
  * @param {Promise<unknown> | undefined} promise @param {number} ms @param {AbortSignal} [signal] @returns {Promise<boolean>}
  */
 export async function within(promise, ms, signal) {
-  let timer, giveUp = () => {};
+  let timer, stopListening = () => {};
   try {
     return await new Promise((resolve, reject) => {
-      giveUp = () => resolve(false);
+      const giveUp = () => resolve(false);
       // A longer timer would fire at once.
       if (ms < 2 ** 31) timer = setTimeout(giveUp, Math.max(0, ms));
-      if (signal) abortListenersOf(signal).add(giveUp);
+      stopListening = onAbort(signal, giveUp);
       if (signal?.aborted) giveUp();
       promise?.then(() => resolve(true), reject);
     });
   } finally {
     clearTimeout(timer);
-    if (signal) abortListenersOf(signal).delete(giveUp);
+    stopListening();
   }
 }
 
 /** @param {number} ms @param {AbortSignal} [signal] */
 export const sleep = (ms, signal) => within(undefined, ms, signal);
 
-/** @type {WeakMap<AbortSignal, Set<() => void>>} */
+/** @type {WeakMap<AbortSignal, { listeners: Set<() => void>, notify: () => void }>} */
 const abortListeners = new WeakMap();
 
-/** Any number of requests may share a signal, and Node.js warns of more than ten listeners. @param {AbortSignal} signal */
-export function abortListenersOf(signal) {
-  const listeners = abortListeners.get(signal) ?? new Set();
-  if (!abortListeners.has(signal)) {
-    abortListeners.set(signal, listeners);
-    signal.addEventListener("abort", () => listeners.forEach(listener => listener()), { once: true });
-  }
-  return listeners;
+/**
+ * Adds a listener, and returns the function that removes it.
+ *
+ * All users of a signal share one event listener, since Node.js warns of more than ten. The last user removes it: a signal from
+ * `AbortSignal.any` stays in memory for as long as it has one.
+ * @param {AbortSignal | undefined} signal @param {() => void} listener @returns {() => void}
+ */
+export function onAbort(signal, listener) {
+  if (!signal) return () => {};
+  const shared = abortListeners.get(signal), listeners = shared?.listeners ?? new Set();
+  const notify = shared?.notify ?? (() => listeners.forEach(each => each()));
+  if (!shared) abortListeners.set(signal, { listeners, notify });
+  if (listeners.size === 0) signal.addEventListener("abort", notify);
+  listeners.add(listener);
+  return () => {
+    listeners.delete(listener);
+    if (listeners.size === 0) signal.removeEventListener("abort", notify);
+  };
 }
 
 /**

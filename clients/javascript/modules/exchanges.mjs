@@ -1,6 +1,6 @@
 // The two ways to send a request and read its response: `fetch` and `node:http`.
 
-import { abortListenersOf } from "./deadlines.mjs";
+import { onAbort } from "./deadlines.mjs";
 import { isNode, load } from "./environment.mjs";
 import { NoResponse } from "./failures.mjs";
 import { ConnectTimeout } from "./sockets.mjs";
@@ -37,19 +37,17 @@ function graceMsOf(connect) {
 class Watchdog {
   #timer;
   #activeAt = performance.now();
-  #listeners;
-  #onAbort;
+  #stopListening;
 
   /** @param {Outgoing} outgoing @param {(reason: unknown) => void} abort @param {ConnectTimeout} [connect] */
   constructor({ timeoutMs, waitMs = 0, signal }, abort, connect) {
     /** @param {number} ms */
     const timeOut = ms => abort(new NoResponse(`no response within ${ms / 1000} s`, ms < waitMs + graceMsOf(connect)));
     this.#timer = setTimeout(() => timeOut(timeoutMs), timeoutMs);
-    this.#onAbort = () => {
+    this.#stopListening = onAbort(signal, () => {
       if (signal?.reason?.name === "TimeoutError") timeOut(performance.now() - this.#activeAt);
       else abort(signal?.reason);
-    };
-    this.#listeners = signal && abortListenersOf(signal).add(this.#onAbort);
+    });
   }
 
   /** Yields the blocks of an upload. Each resets the timeout, so that a slow upload does not fail. @param {Blocks} blocks */
@@ -63,7 +61,7 @@ class Watchdog {
 
   close() {
     clearTimeout(this.#timer);
-    this.#listeners?.delete(this.#onAbort);
+    this.#stopListening();
   }
 }
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import dns from "node:dns";
-import { EventEmitter, once } from "node:events";
+import { EventEmitter, getEventListeners, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import net from "node:net";
@@ -13,7 +13,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import tls from "node:tls";
 import { pathToFileURL } from "node:url";
-import { NO_DEADLINE } from "../modules/deadlines.mjs";
+import { NO_DEADLINE, sleep } from "../modules/deadlines.mjs";
 import { sendWithHttp } from "../modules/exchanges.mjs";
 import { Cluster } from "../modules/index.mjs";
 import { Nodes } from "../modules/nodes.mjs";
@@ -223,6 +223,38 @@ for (const [name, start] of Object.entries(abortable)) {
     assert.equal(await cluster.clientName(), first.url);
   });
 }
+
+/** @type {typeof abortable} */
+const listening = {
+  ...abortable,
+  "a wait": (cluster, signal) => cluster.wait("job", { signal }),
+  "a consumer": (cluster, signal) => cluster.process(() => {}, { signal }),
+};
+for (const [name, start] of Object.entries(listening)) {
+  test(`${name} leaves no listener on its signal`, async t => {
+    const node = await startNode(t), { signal } = new AbortController(), call = start(connect(node), signal);
+    const { request, response } = await node.next();
+    assert.equal(getEventListeners(signal, "abort").length, 1);
+    await text(request);
+    response.writeHead(400).end("{}");
+    await assert.rejects(call, { status: 400 });
+    assert.deepEqual(getEventListeners(signal, "abort"), []);
+  });
+}
+
+test("the users of a signal share one listener, which stays until the last has ended", async t => {
+  const advance = stopClock(t), stop = new AbortController(), count = () => getEventListeners(stop.signal, "abort").length;
+  const sleeps = [100, 200].map(ms => sleep(ms, stop.signal));
+  assert.equal(count(), 1);
+  for (const left of [1, 0]) {
+    advance(100);
+    await sleeps.shift();
+    assert.equal(count(), left);
+  }
+  const later = sleep(Infinity, stop.signal);
+  stop.abort();
+  assert.equal(await later, false);
+});
 
 test("the next pull asks for the results of an aborted one", async t => {
   const node = await startNode(t), cluster = connect(node), stop = new AbortController();
