@@ -2,6 +2,7 @@
 
 import { load } from "./environment.mjs";
 import { PROBE_MS } from "./probes.mjs";
+import { CONNECT_MS } from "./sockets.mjs";
 
 // The states of a leased result that a consumer shares with its worker thread. A positive one is the delay of a failure, in ms.
 export const WAITING = 0;
@@ -12,7 +13,10 @@ export const NOTHING_TO_RETURN = -2;
 // names. Like the main thread, it uses a discovered address only if the status there has a known node ID, and it trusts
 // the same certificates. For a message with `states`, it hands back the results that wait or have failed. For one with a `claim`,
 // it repeats a pull whose response the main thread cannot read, and hands back its results.
-const RENEWER_SOURCE = `
+//
+// A lease may end `everyMs` after its renewal has begun. So a silent address is left at the connect timeout, or sooner if the
+// others would not get their turn. Its request stays open, since the node may merely be slow.
+export const RENEWER_SOURCE = `
   const read = (url, options, body) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
     .request(url, options, resolve).on("error", reject).end(body))
     .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
@@ -33,10 +37,16 @@ const RENEWER_SOURCE = `
       return read(address + target, { ...options, method, signal: AbortSignal.timeout(everyMs) }, body);
     };
     const send = async (target = path, body) => {
+      const attempts = [], turnMs = Math.min(${CONNECT_MS}, everyMs / addresses.length);
+      let succeed;
+      const success = new Promise(resolve => { succeed = resolve; });
       for (const address of addresses) {
-        const response = await sendTo(address, target, body).catch(() => false);
-        if (response.isOk) return response;
+        const attempt = sendTo(address, target, body).then(response => { if (response.isOk) succeed(response); }, () => {});
+        attempts.push(attempt);
+        const response = await Promise.race([success, attempt, new Promise(resolve => setTimeout(resolve, turnMs))]);
+        if (response) return response;
       }
+      return Promise.race([success, Promise.all(attempts).then(() => undefined)]);
     };
     const abandon = async () => {
       if (Atomics.compareExchange(claim, 0, ${WAITING}, ${UNSTARTED}) === ${NOTHING_TO_RETURN}) return;

@@ -4,7 +4,7 @@ import { load } from "./environment.mjs";
 import { NoResponse } from "./failures.mjs";
 
 /** How long connecting may take, from the end of the DNS lookup to the end of the TLS handshake. */
-const CONNECT_MS = 5000;
+export const CONNECT_MS = 5000;
 
 /** The connect timeout is counted in ticks, so that a program which blocks the event loop does not use it up. */
 const CONNECT_TICK_MS = 250;
