@@ -65,6 +65,30 @@ class Watchdog {
   }
 }
 
+/** Where undici, the `fetch` of Node.js, keeps its global dispatcher. Browsers and older versions have no such symbol. */
+const GLOBAL_DISPATCHER = Symbol.for("undici.globalDispatcher.2");
+
+/**
+ * Over HTTP/2, which Node.js 26 prefers, a timeout ends only its stream, so every retry would use the same dead connection.
+ *
+ * `fetch` reads the global dispatcher before it returns, so no other request sees the substitute. The option `dispatcher` could
+ * override the proxy of a program that has wrapped `fetch`, or reach a version of undici that has another interface.
+ * @param {string} url @param {RequestInit} init
+ */
+function fetchWithoutHttp2(url, init) {
+  const dispatcher = Reflect.get(globalThis, GLOBAL_DISPATCHER);
+  if (!dispatcher || dispatcher.isMockActive || !url.startsWith("https:")) return fetch(url, init);
+  /** @param {object} options @param {object} handler */
+  const dispatch = (options, handler) => dispatcher.dispatch({ ...options, allowH2: false }, handler);
+  const substitute = Object.create(dispatcher, { dispatch: { value: dispatch } });
+  Reflect.set(globalThis, GLOBAL_DISPATCHER, substitute);
+  try {
+    return fetch(url, init);
+  } finally {
+    if (Reflect.get(globalThis, GLOBAL_DISPATCHER) === substitute) Reflect.set(globalThis, GLOBAL_DISPATCHER, dispatcher);
+  }
+}
+
 /** @param {string} url @param {Record<string, string>} headers @param {Outgoing} outgoing @returns {Promise<Answer>} */
 export async function sendWithFetch(url, headers, outgoing) {
   const { method, body, blocks, isText, signal } = outgoing;
@@ -77,7 +101,8 @@ export async function sendWithFetch(url, headers, outgoing) {
   // A browser hides a redirect that it is told not to follow.
   const redirect = isNode ? "manual" : "follow";
   try {
-    const response = await fetch(url, { method, headers: Object.entries(headers), redirect, ...content, signal: stop.signal });
+    const response = await fetchWithoutHttp2(url,
+      { method, headers: Object.entries(headers), redirect, ...content, signal: stop.signal });
     if (!response.ok) return { response, json: await response.json().catch(() => {}) };
     return { response, json: await (isText ? response.text() : response.json()) };
   } finally {
