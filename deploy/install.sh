@@ -24,6 +24,7 @@ fail() {
 bin=${HOME:-/root}/.local/bin
 [ "$(id -u) $(uname -s)" != "0 Darwin" ] || bin=/usr/local/bin
 list=/usr/lib/jobnode/files
+manual=/usr/share/doc/jobnode
 
 if [ "${1:-}" = --uninstall ]; then
     if [ "$(id -u)" -eq 0 ] && dpkg -S /usr/bin/jobnode >/dev/null 2>&1; then
@@ -35,7 +36,7 @@ if [ "${1:-}" = --uninstall ]; then
             systemctl disable jobnode || true
         fi
         (cd / && xargs rm -f <"$list")
-        rm -rf /usr/lib/jobnode
+        rm -rf /usr/lib/jobnode "$manual"
     elif [ -e "$bin/jobnode" ]; then
         rm "$bin/jobnode"
     elif other=$(command -v jobnode); then
@@ -102,7 +103,10 @@ else
     if [ "$bin" != /usr/bin ]; then
         mv -f "$new" "$bin/jobnode"
     else
-        tar -xzf "$package" -C /
+        # The previous version may have pages that this one lacks.
+        rm -rf "$manual"
+        # The archive has no directories, so their modes come from the umask.
+        (umask 022 && tar -xzf "$package" -C /)
         tar -tzf "$package" >"$list"
         systemd-sysusers jobnode.conf
         systemd-tmpfiles --create jobnode.conf || true

@@ -33,6 +33,18 @@ install -d "$tree/usr/share/man/man1"
 "$binary" completion zsh | install -D -m 644 /dev/stdin "$tree/usr/share/zsh/vendor-completions/_jobnode"
 "$binary" completion fish | install -D -m 644 /dev/stdin "$tree/usr/share/fish/vendor_completions.d/jobnode.fish"
 
+# The manual, with the pages that it links to, and the libraries that the examples import. It keeps the repository's layout
+# and is not compressed, so that relative links and imports work.
+{
+    printf '%s\n' {README,ARCHITECTURE,CHANGELOG,CONTRIBUTING,SECURITY,THIRD-PARTY}.md LICENSE licenses/*.txt bench/RESULTS.md \
+        docs/*.{md,png} examples/*.{cs,mjs,py,sh} clients/*.md clients/python/jobnode.py clients/javascript/jobnode.{mjs,d.mts} \
+        deploy/grafana/jobnode.json deploy/prometheus/{prometheus,jobnode.rules}.yml deploy/helm/jobnode/values.yaml
+    find src/JobNode src/JobNode.Client \( -name bin -o -name obj \) -prune -o -name README.md -print
+} | while read -r file; do
+    install -D -m 644 "$file" "$tree/usr/share/doc/jobnode/$file"
+done
+chmod 755 "$tree"/usr/share/doc/jobnode/examples/*.sh
+
 # Archive files only: the directories already exist, and on some systems they are symlinks.
 (cd "$tree" && find usr -type f | sort) | tar -C "$tree" --owner=0 --group=0 --mtime="@$time" -T - -c | gzip -n >"$archive"
 echo "archive: $archive"

@@ -19,7 +19,6 @@ umask 022
 install -D -m 644 deploy/systemd/jobnode.env "$tree/etc/jobnode/jobnode.env"
 install -D -m 644 deploy/debian/lintian-overrides "$tree/usr/share/lintian/overrides/jobnode"
 documents=$tree/usr/share/doc/jobnode
-install -D -m 644 README.md "$documents/README.md"
 {
     cat LICENSE THIRD-PARTY.md
     echo "On Debian, the Apache License is in /usr/share/common-licenses/Apache-2.0."

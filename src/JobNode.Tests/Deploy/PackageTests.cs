@@ -135,6 +135,27 @@ public sealed class PackageTests
         Assert.DoesNotContain("left:", output);
     }
 
+    [Theory]
+    [InlineData("tar -xzf artifacts/jobnode-linux-*.tar.gz -C")]
+    [InlineData("dpkg-deb --extract artifacts/jobnode_*_$(dpkg --print-architecture).deb")]
+    public async Task The_packaged_manual_has_every_linked_page_and_the_libraries_of_its_examples(string unpack)
+    {
+        await s_packages.Value;
+        string output = await Shell.RunAsync($"""
+            folder=$(mktemp -d)
+            trap 'rm -r "$folder"' EXIT
+            {unpack} "$folder"
+            cd "$folder/usr/share/doc/jobnode"
+            grep -rPo --include='*.md' '\]\(\K[^):#]+\.(md|png)(?=[)#])|from "\K\.\./[^"]+' --include='*.mjs' . |
+                while IFS=: read -r file target; do
+                    [ -f "$(dirname "$file")/$target" ] || echo "$file lacks $target"
+                done
+            PYTHONPATH=clients/python python3 examples/folder.py 2>&1 | grep -o '^Usage'
+            ls README.md
+            """);
+        Assert.Equal("Usage\nREADME.md\n", output);
+    }
+
     [Fact]
     public async Task The_documented_docker_command_runs_with_only_the_files_of_the_image()
     {

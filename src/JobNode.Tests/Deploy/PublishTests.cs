@@ -255,9 +255,9 @@ public sealed class PublishTests
     {
         string output = await Shell.RunAsync($"""
             {Folder}
-            cp -r deploy CHANGELOG.md "$folder"
+            mkdir "$folder/checkout"
+            cp -r --parents *.md LICENSE licenses bench/*.md clients deploy docs examples "$folder/checkout"
             {Checkout}
-            mv ../deploy ../CHANGELOG.md .
             mkdir ../bin
             find /usr/bin/ -maxdepth 1 ! -type d ! -name 'dpkg*' ! -name 'apt*' ! -name sudo -exec ln -st ../bin {"{}"} +
             PATH=$folder:$folder/bin
