@@ -14,6 +14,10 @@ SYSTEM := $(shell uname -s)
 override PORTABLE := $(if $(filter Linux,$(SYSTEM)),$(filter-out 0,$(PORTABLE)),1)
 export PORTABLE
 
+# MSBuild reads this from the environment, so it reaches every build of a release.
+override ManualUrl := $(MANUAL:%/=%)
+export ManualUrl
+
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 # MSBuild's server and worker nodes would outlive make and hold its output open.
@@ -146,7 +150,7 @@ deb-tools: linux
 		{ echo "make: '$(MAKECMDGOALS)' needs dpkg. For EC2 and other distributions, 'make archive' is enough." >&2; exit 1; }
 	@bash scripts/install-tools.sh lintian
 
-dist: native ## build a release for Linux, Windows and macOS in artifacts/dist (RELEASE=its download URL, IMAGE=its repository)
+dist: native ## build a release in artifacts/dist (RELEASE=its download URL, IMAGE=its repository, MANUAL=the URL of its manual)
 	@bash scripts/install-tools.sh readelf=binutils aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu qemu-aarch64=qemu-user xxd curl \
 		/usr/aarch64-linux-gnu/lib/Scrt1.o=libc6-dev-arm64-cross \
 		zip npm /usr/lib/python3/dist-packages/hatchling=python3-hatchling
@@ -200,6 +204,11 @@ endif
 ifneq ($(if $(PORTABLE),artifacts/jobnode.portable),$(wildcard artifacts/jobnode.portable))
 .PHONY: artifacts/jobnode
 endif
+# So is a build for another MANUAL, which artifacts/jobnode.manual records.
+ifneq ($(ManualUrl),$(shell cat artifacts/jobnode.manual 2>/dev/null))
+.PHONY: artifacts/jobnode
+endif
 artifacts/jobnode: $(SOURCES)
 	@bash scripts/publish.sh "$@"
 	@$(if $(PORTABLE),touch,rm -f) artifacts/jobnode.portable
+	@echo "$$ManualUrl" >artifacts/jobnode.manual

@@ -59,7 +59,7 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: >-
           make dist RELEASE="https://github.com/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
-          IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}"
+          IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}" MANUAL="https://github.com/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME"
       - run: scripts/release/merge-images.sh
       - name: Publish one image for both processors
         env: {GH_TOKEN: "${{ github.token }}"}

@@ -3,11 +3,17 @@
 # tool, the installer, the clients, the Helm chart, an SBOM and checksums. Usage: scripts/release/dist.sh
 # Environment: RELEASE, the URL where it will be published. If unset, users must pass the URL to install.sh.
 # IMAGE, the repository where the image will be published. If unset, users must set the chart's image.repository.
+# ManualUrl, which make sets from MANUAL: the URL under which README.md and docs are. If unset, messages name relative paths.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 bash scripts/require-published.sh
 
 [ "$(uname -m)" = x86_64 ] || { echo "dist: a release can only be built on x86-64." >&2; exit 1; }
+# All other binaries are built below.
+if [ "$(cat artifacts/jobnode.manual 2>/dev/null)" != "${ManualUrl:-}" ]; then
+    echo "dist: artifacts/jobnode was built with another URL for the manual. Run 'make dist MANUAL=${ManualUrl:-}'." >&2
+    exit 1
+fi
 bash scripts/publish.sh artifacts/jobnode-arm64 linux-arm64
 bash scripts/release/try-arm.sh artifacts/jobnode-arm64
 bash scripts/release/deb.sh

@@ -286,6 +286,21 @@ public sealed class PublishTests
     }
 
     [Fact]
+    public async Task Only_a_build_with_MANUAL_knows_the_manuals_URL_and_changing_it_rebuilds()
+    {
+        string output = await Shell.RunAsync($"""
+            {Folder}
+            {Checkout}
+            mv "$folder/dotnet" "$folder/publish"
+            program dotnet '[ $1 = --version ] || echo "url=$ManualUrl"; exec publish "$@"'
+            for manual in "" https://a/v1/ https://a/v1 https://a/v2 ""; do
+                ManualUrl=stray make -s publish MANUAL=$manual 2>&1 | grep -o 'url=.*' || echo reused
+            done | xargs
+            """);
+        Assert.Equal("url= url=https://a/v1 reused url=https://a/v2 url=\n", output);
+    }
+
+    [Fact]
     public async Task Uninstalling_removes_all_that_was_installed_and_says_if_there_is_nothing()
     {
         string output = await Shell.RunAsync($"""
