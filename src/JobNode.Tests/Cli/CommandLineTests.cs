@@ -155,7 +155,7 @@ public sealed class CommandLineTests
     [InlineData("members")]
     public async Task A_command_that_lists_also_takes_the_word_list(string command)
     {
-        await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == "/jobs" ? "{\"jobs\":[]}" : "[]");
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{\"jobs\":[],\"batches\":[]}");
         CliRun run = await node.RunAsync($"{command} list --json");
         Assert.Equal((0, (await node.RunAsync($"{command} --json")).Output), (run.Code, run.Output));
     }

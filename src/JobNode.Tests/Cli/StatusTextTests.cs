@@ -20,7 +20,8 @@ public sealed class StatusTextTests
     public void The_summary_says_whether_the_cluster_is_healthy_and_when_it_is_done() => Assert.Equal(
         """
         One more failure stops the cluster.
-        The cluster needs 2 of its 3 voters, and has none to spare. About 3 h of work left.
+        The cluster needs 2 of its 3 voters, and has none to spare. About 3 h of work
+        left.
         - c is unreachable. Restart jobnode there.
         Jobs: 2 running, 40 pending, 7 completed.
 
@@ -35,17 +36,18 @@ public sealed class StatusTextTests
     public void A_problem_is_followed_by_its_cause_and_not_by_the_pauses()
     {
         var queue = new QueueStatus(47, 0, 0, 0, 0, Paused: 47, PausedWork: "in batch a; b; of client c in batch d; and 2 more");
-        ClusterStatus status = StatusOf(Node("a", "leader") with { Warnings = ["The CPU is starved."] }) with { Queue = queue };
+        ClusterStatus status = StatusOf(Node("a", "leader"), Node("b", "worker") with { Warnings = ["The CPU is starved."] });
 
         Assert.StartsWith(
             """
             Needs attention.
-            - a: The CPU is starved.
+            - b: The CPU is starved.
             The cluster is available. 47 jobs paused.
             Jobs: 47 paused.
-            New jobs will be paused if they are in batch a; b, or of client c in batch d, or covered by any of 2 more.
+            New jobs will be paused if they are in batch a; b, or of client c in batch d, or
+            covered by any of 2 more.
             """,
-            Summarize(status));
+            Summarize(status with { Queue = queue }));
     }
 
     [Fact]

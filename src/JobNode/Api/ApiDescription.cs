@@ -125,11 +125,12 @@ internal static class ApiDescription
     {
         foreach (OpenApiOperation operation in document.Paths.Values.SelectMany(path => path.Operations!.Values))
         {
-            if (operation.Responses!.Remove($"{ProblemStatus}", out IOpenApiResponse? problem))
+            if (operation.Responses!.TryGetValue($"{ProblemStatus}", out IOpenApiResponse? problem))
             {
                 problem.Description = "An error. Its type says what has failed, and its detail what to do.";
                 document.Components!.Responses ??= new Dictionary<string, IOpenApiResponse> { [ProblemResponseId] = problem };
                 operation.Responses["default"] = new OpenApiResponseReference(ProblemResponseId, document);
+                operation.Responses.Remove($"{ProblemStatus}");
             }
         }
     }

@@ -61,7 +61,7 @@ public sealed partial class DashboardTextTests
         node.Status = node.Status with
         {
             Queue = new(47, 0, 0, 0, 0, Paused: 47),
-            Nodes = [node.Status.Nodes[0] with { Warnings = [$"The disk is full: see {Page}."] }, .. node.Status.Nodes.Skip(1)],
+            Node = node.Status.Node with { Warnings = [$"The disk is full: see {Page}."] },
         };
 
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#cluster");
