@@ -122,8 +122,16 @@ public sealed class BackupCheckTests
         throw new InvalidOperationException("No history has led to every kind of record.");
     }
 
-    private static bool HasEveryKindOfRecord(byte[] backup) => JobSnapshot.ReadHeader(new MemoryStream(backup)) is
-        { Jobs: > 0, Pulls: > 0, Batches: > 0, Runs: > 0, Labels: > 0, Leases: > 0, ProofPoints: > 0, Tombstones: > 0 };
+    private static bool HasEveryKindOfRecord(byte[] backup)
+    {
+        SnapshotHeader header = JobSnapshot.ReadHeader(new MemoryStream(backup));
+        uint[] counts =
+        [
+            header.Jobs, header.Pulls, header.Batches, header.Runs, header.Labels, header.Leases, header.ProofPoints,
+            header.Tombstones,
+        ];
+        return !counts.Contains(0U);
+    }
 
     private static byte[] Write(JobTables tables)
     {
