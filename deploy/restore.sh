@@ -129,6 +129,7 @@ finish() {
         restored) printf '\n%s\n' "Restored $jobs on $(grep -c . <<<"$core") core nodes, at the same address." ;;
     esac
     [ -z "$backup" ] || echo "The cluster's previous state is saved as $backup."
+    [ -z "$backup" ] || [ -z "$held" ] || echo "It may already be restored in part. The first attempt's backup has the state before."
     [ "$phase" = checking ] || echo "Each instance keeps its old data in /var/lib/jobnode-before-restore-* until it is replaced."
 }
 

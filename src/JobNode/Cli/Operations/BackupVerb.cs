@@ -87,7 +87,9 @@ internal static class BackupVerb
         if (!Directory.Exists(directory))
         {
             string nearest = FullPaths.NearestExisting(directory);
-            string reason = UserFiles.MayRead(nearest) ? $"{directory} is none" : $"this user may not read {nearest}";
+            string reason = UserFiles.MayRead(nearest)
+                ? $"{directory} is none. Mount its disk, or create it"
+                : $"this user may not read {nearest}";
             throw new CliException(ExitCode.Usage, $"--keep needs an existing directory, and {reason}.");
         }
 
