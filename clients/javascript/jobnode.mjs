@@ -512,6 +512,9 @@ class NoResponse extends Error {
   }
 }
 
+/** An attempt has been given up, because the client has moved to another address. */
+class Abandoned extends Error {}
+
 /** What to do about a TLS error, by its code. @type {[RegExp, string][]} */
 const TLS_HINTS = [
   [/UNABLE_TO_|SELF_SIGNED|CERT_SIGNATURE/,
@@ -1035,6 +1038,11 @@ class Nodes {
     return this.#current;
   }
 
+  /** Whether the search under way, if any, ends at another address than this one. @param {string} node */
+  movesFrom(node) {
+    return this.#search?.then(() => this.#current !== node);
+  }
+
   /**
    * Adopts the nodes that may vote. Returns false instead for a status from a discovered address in another cluster.
    * @param {string} reporter @param {Membership} status
@@ -1357,7 +1365,11 @@ class ConnectTimeout {
 
 /** @typedef {{ body?: Blob | Uint8Array<ArrayBuffer> | string, blocks?: Blocks, isText?: boolean }} Content */
 
-/** @typedef {Content & { method: string, timeoutMs: number, waitMs?: number, signal?: AbortSignal }} Outgoing */
+/**
+ * The request is abandoned if `moves` resolves to true.
+ * @typedef {Content & { method: string, timeoutMs: number, waitMs?: number, signal?: AbortSignal,
+ *   moves?: Promise<boolean> }} Outgoing
+ */
 
 /**
  * The part of a `Response` that this library reads, besides the body.
@@ -1383,7 +1395,7 @@ class Watchdog {
   #stopListening;
 
   /** @param {Outgoing} outgoing @param {(reason: unknown) => void} abort @param {ConnectTimeout} [connect] */
-  constructor({ timeoutMs, waitMs = 0, signal }, abort, connect) {
+  constructor({ timeoutMs, waitMs = 0, signal, moves }, abort, connect) {
     /** @param {number} ms */
     const timeOut = ms => abort(new NoResponse(`no response within ${ms / 1000} s`, ms < waitMs + graceMsOf(connect)));
     this.#timer = setTimeout(() => timeOut(timeoutMs), timeoutMs);
@@ -1391,6 +1403,7 @@ class Watchdog {
       if (signal?.reason?.name === "TimeoutError") timeOut(performance.now() - this.#activeAt);
       else abort(signal?.reason);
     });
+    moves?.then(hasMoved => hasMoved && abort(new Abandoned()));
   }
 
   /** Yields the blocks of an upload. Each resets the timeout, so that a slow upload does not fail. @param {Blocks} blocks */
@@ -1833,7 +1846,10 @@ class Connection {
       // Uploads get an extra second per 16 kB.
       const timeoutMs = Math.ceil(Math.min(30000 + waitMs + size / 16, Math.max(limit.allowanceMs, waitMs + limit.minAttemptMs)));
       const url = `${node}${path}?${toQuery({ ...query, ...waitMs > 0 && { wait: time(waitMs / 1000) } })}`;
-      const answer = await nodes.http.send(url, headers, { method, body, blocks, isText, timeoutMs, waitMs, signal }, isFresh);
+      // A call that has not waited for a search follows it, or it might wait at a dead node. An upload keeps its progress.
+      const moves = blocks ? undefined : nodes.movesFrom(node);
+      const outgoing = { method, body, blocks, isText, timeoutMs, waitMs, signal, moves };
+      const answer = await nodes.http.send(url, headers, outgoing, isFresh);
       // That is a fault of the address, and another one may work.
       if (answer.json?.type === "/problems/https-required") throw new Error(printable(answer.json.detail));
       if (isStatus && answer.response.ok) await this.#learn(nodes, node, answer.json);
@@ -1849,6 +1865,7 @@ class Connection {
         this.#throwIfOutageLasts(queuedAt);
         return attempt().catch(error => ({ error }));
       }, limit);
+      if (error instanceof Abandoned) continue;
       let failure = error;
       if (response) failure = response.ok ? findRejection?.(json) : toRefused(response.status, json);
       if (response && !failure) {

@@ -4,7 +4,7 @@ import { DEFAULT_NODE, splitAddresses, urlOf } from "./addresses.mjs";
 import { NO_DEADLINE, sleep, timeoutError } from "./deadlines.mjs";
 import { isNode } from "./environment.mjs";
 import {
-  isFinal, isUnknownToNode, NoResponse, OutageReport, randomBetween, rankOf, retryDelayMs, TLS_HINTS, toRefused,
+  Abandoned, isFinal, isUnknownToNode, NoResponse, OutageReport, randomBetween, rankOf, retryDelayMs, TLS_HINTS, toRefused,
 } from "./failures.mjs";
 import { LoginLookup } from "./logins.mjs";
 import { messageOf, printable, warn } from "./messages.mjs";
@@ -146,7 +146,10 @@ export class Connection {
       // Uploads get an extra second per 16 kB.
       const timeoutMs = Math.ceil(Math.min(30000 + waitMs + size / 16, Math.max(limit.allowanceMs, waitMs + limit.minAttemptMs)));
       const url = `${node}${path}?${toQuery({ ...query, ...waitMs > 0 && { wait: time(waitMs / 1000) } })}`;
-      const answer = await nodes.http.send(url, headers, { method, body, blocks, isText, timeoutMs, waitMs, signal }, isFresh);
+      // A call that has not waited for a search follows it, or it might wait at a dead node. An upload keeps its progress.
+      const moves = blocks ? undefined : nodes.movesFrom(node);
+      const outgoing = { method, body, blocks, isText, timeoutMs, waitMs, signal, moves };
+      const answer = await nodes.http.send(url, headers, outgoing, isFresh);
       // That is a fault of the address, and another one may work.
       if (answer.json?.type === "/problems/https-required") throw new Error(printable(answer.json.detail));
       if (isStatus && answer.response.ok) await this.#learn(nodes, node, answer.json);
@@ -162,6 +165,7 @@ export class Connection {
         this.#throwIfOutageLasts(queuedAt);
         return attempt().catch(error => ({ error }));
       }, limit);
+      if (error instanceof Abandoned) continue;
       let failure = error;
       if (response) failure = response.ok ? findRejection?.(json) : toRefused(response.status, json);
       if (response && !failure) {

@@ -2,7 +2,7 @@
 
 import { onAbort } from "./deadlines.mjs";
 import { isNode, load } from "./environment.mjs";
-import { NoResponse } from "./failures.mjs";
+import { Abandoned, NoResponse } from "./failures.mjs";
 import { ConnectTimeout } from "./sockets.mjs";
 
 /**
@@ -14,7 +14,11 @@ import { ConnectTimeout } from "./sockets.mjs";
 
 /** @typedef {{ body?: Blob | Uint8Array<ArrayBuffer> | string, blocks?: Blocks, isText?: boolean }} Content */
 
-/** @typedef {Content & { method: string, timeoutMs: number, waitMs?: number, signal?: AbortSignal }} Outgoing */
+/**
+ * The request is abandoned if `moves` resolves to true.
+ * @typedef {Content & { method: string, timeoutMs: number, waitMs?: number, signal?: AbortSignal,
+ *   moves?: Promise<boolean> }} Outgoing
+ */
 
 /**
  * The part of a `Response` that this library reads, besides the body.
@@ -40,7 +44,7 @@ class Watchdog {
   #stopListening;
 
   /** @param {Outgoing} outgoing @param {(reason: unknown) => void} abort @param {ConnectTimeout} [connect] */
-  constructor({ timeoutMs, waitMs = 0, signal }, abort, connect) {
+  constructor({ timeoutMs, waitMs = 0, signal, moves }, abort, connect) {
     /** @param {number} ms */
     const timeOut = ms => abort(new NoResponse(`no response within ${ms / 1000} s`, ms < waitMs + graceMsOf(connect)));
     this.#timer = setTimeout(() => timeOut(timeoutMs), timeoutMs);
@@ -48,6 +52,7 @@ class Watchdog {
       if (signal?.reason?.name === "TimeoutError") timeOut(performance.now() - this.#activeAt);
       else abort(signal?.reason);
     });
+    moves?.then(hasMoved => hasMoved && abort(new Abandoned()));
   }
 
   /** Yields the blocks of an upload. Each resets the timeout, so that a slow upload does not fail. @param {Blocks} blocks */

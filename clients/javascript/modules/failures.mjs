@@ -22,6 +22,9 @@ export class NoResponse extends Error {
   }
 }
 
+/** An attempt has been given up, because the client has moved to another address. */
+export class Abandoned extends Error {}
+
 /** What to do about a TLS error, by its code. @type {[RegExp, string][]} */
 export const TLS_HINTS = [
   [/UNABLE_TO_|SELF_SIGNED|CERT_SIGNATURE/,

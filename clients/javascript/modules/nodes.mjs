@@ -71,6 +71,11 @@ export class Nodes {
     return this.#current;
   }
 
+  /** Whether the search under way, if any, ends at another address than this one. @param {string} node */
+  movesFrom(node) {
+    return this.#search?.then(() => this.#current !== node);
+  }
+
   /**
    * Adopts the nodes that may vote. Returns false instead for a status from a discovered address in another cluster.
    * @param {string} reporter @param {Membership} status

@@ -311,7 +311,7 @@ async function timeOutAtBalancer(t, option) {
   stop.abort(new DOMException("", "TimeoutError"));
   await assert.rejects(wait, { name: "TimeoutError" });
   const [, probe] = await probed;
-  return { cluster, hidden, status, probe, countStatuses: () => statuses };
+  return { cluster, balancer, hidden, status, probe, countStatuses: () => statuses };
 }
 
 for (const option of /** @type {const} */ (["signal", "timeout"])) {
@@ -328,6 +328,15 @@ for (const option of /** @type {const} */ (["signal", "timeout"])) {
     probe.end(JSON.stringify(status));
     while (learn.mock.calls.length === 0) await setImmediate(undefined, { signal: t.signal });
     assert.equal(await cluster.clientName(), "node");
+  });
+
+  test(`after a caller's ${option}, a call at the silent address follows the search`, { timeout: 60000 }, async t => {
+    const { cluster, balancer, hidden, status, probe } = await timeOutAtBalancer(t, option);
+    hidden.server.on("request", (_, response) => response.end(JSON.stringify({ id: "job", state: "completed", result: "ab" })));
+    const wait = cluster.wait("job");
+    await balancer.next();
+    probe.end(JSON.stringify(status));
+    assert.equal((await wait).id, "job");
   });
 }
 
