@@ -107,7 +107,21 @@ public sealed class FinishedWorkTests : IDisposable
         Assert.Matches("(?s)keep trying.*is saved now", run.Errors);
         Assert.DoesNotContain(Secret, run.Errors);
         Assert.Equal((code, code == 0), (run.Code, File.Exists(Output)));
-        Assert.Equal(code == 0 ? [] : [Finished], ListProgress());
+        Assert.Equal(code == 0 ? [] : [Finished, $"{Locked}.place"], ListProgress());
+    }
+
+    [Fact]
+    public async Task A_failed_output_file_leaves_progress_beside_the_lock_in_case_the_home_directory_does_not_last()
+    {
+        _unwritable = "out";
+        using SimulatedDisk disk = FillDiskDuringWork();
+
+        CliRun failed = await UnlockAsync(Locked, "-o", Output);
+
+        Assert.Contains("progress beside the lock", failed.Errors);
+        Assert.Equal((1, true), (failed.Code, File.Exists($"{Locked}.place")));
+        Assert.Equal(Secret, (await UnlockAsync(Locked)).Output);
+        Assert.Equal([Finished], ListProgress());
     }
 
     [Fact]
@@ -230,7 +244,8 @@ public sealed class FinishedWorkTests : IDisposable
     private Task<CliRun> UnlockAsync(params string[] words) =>
         CliRun.OfAsync(_clock, ["unlock", .. words], (CliRun.UserDataVariable, UserData));
 
-    private string[] ListProgress() => Directory.GetFiles(_directory, "*.place*", SearchOption.AllDirectories);
+    private string[] ListProgress() =>
+        [.. Directory.GetFiles(_directory, "*.place*", SearchOption.AllDirectories).Order(StringComparer.Ordinal)];
 
     private async Task<TimeLock> PrintLockAsync()
     {

@@ -47,11 +47,18 @@ internal sealed class SecretOutput(ParseResult parsed, byte[] secret, OutputFile
             return;
         }
 
+        // With --output, no work may depend on the home directory alone, which a container loses when this command exits.
+        bool keepsCopies = output is not null && _writeError is not null;
+        if (!keepsCopies)
+        {
+            progress.DeleteOtherCopies();
+        }
+
         if (goesToFile || mustRetry)
         {
             // Notices are kept out of a file that has the secret. If the write has failed, the user must get this one.
             Action<string> report = _writeError is null ? parsed.WriteNotice : parsed.WriteWarning;
-            report(progress.Describe());
+            report(progress.Describe() + (keepsCopies ? " Until then, keep any progress beside the lock secret too." : ""));
         }
 
         if (_writeError is not null)

@@ -62,18 +62,12 @@ internal sealed class UnlockProgress
 
     public static string UnfinishedPathOf(string lockPath) => $"{lockPath}.place";
 
-    /// <summary>Saves the finished work, unless it is in the right place already, and then deletes the other copies.</summary>
+    /// <summary>Saves the finished work, unless it is in the right place already.</summary>
     public bool TrySaveFinished()
     {
         _finished = Array.Find([_ofUser, _besideLock], file => file == _finished || file.TrySave($"{State}")) ?? _finished;
-        if (_finished is null)
-        {
-            return false;
-        }
-
-        Current = _finished;
-        DeleteOtherCopies();
-        return true;
+        Current = _finished ?? Current;
+        return _finished is not null;
     }
 
     /// <summary>Call this once the secret is synced in a file.</summary>
@@ -99,7 +93,8 @@ internal sealed class UnlockProgress
         return $"the work is kept in {path}, which now opens the lock at once.{warning} {removal}";
     }
 
-    private void DeleteOtherCopies()
+    /// <summary>Deletes the work on this lock in every file but <see cref="Current"/>.</summary>
+    public void DeleteOtherCopies()
     {
         foreach (ProgressFile file in new[] { _unfinished, _besideLock, _ofUser }.Where(file => file != Current))
         {
