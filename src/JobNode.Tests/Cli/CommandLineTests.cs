@@ -194,6 +194,10 @@ public sealed class CommandLineTests
     [Theory]
     [InlineData("invite")]
     [InlineData("tokens")]
+    [InlineData("jobs")]
+    [InlineData("jobs --batch list")]
+    [InlineData("batches --json")]
+    [InlineData("members --json")]
     public async Task A_connection_flag_may_precede_a_subcommand(string command) =>
         Assert.Equal(ExitCode.Unreachable, (await CliRun.OfAsync($"{command} --node 127.0.0.1:1 list")).Code);
 

@@ -36,7 +36,8 @@ public sealed class StatusTextTests
     public void A_problem_is_followed_by_its_cause_and_not_by_the_pauses()
     {
         var queue = new QueueStatus(47, 0, 0, 0, 0, Paused: 47, PausedWork: "in batch a; b; of client c in batch d; and 2 more");
-        ClusterStatus status = StatusOf(Node("a", "leader"), Node("b", "worker") with { Warnings = ["The CPU is starved."] });
+        ClusterStatus status =
+            StatusOf(Node("a", "leader"), Node("b", "voter") with { Warnings = ["The CPU is starved."] }, Node("c", "voter"));
 
         Assert.StartsWith(
             """
@@ -212,6 +213,16 @@ public sealed class StatusTextTests
 
     private static string Summarize(ClusterStatus status, params ClientView[] clients) =>
         Print(StatusText.RenderSummary(status, [], clients));
+
+    [Fact]
+    public void A_live_screen_has_no_line_that_is_wider_than_the_terminal()
+    {
+        string full = new('a', 80);
+
+        string text = Print(new HardWrap(new Rows(new Message(full), new Message(""), new Message($"see {full}{full}b"))));
+
+        Assert.Equal([full, "", "see", full, full, "b"], text.Split(Environment.NewLine));
+    }
 
     private static string Print(IRenderable screen)
     {

@@ -29,7 +29,8 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
             ["help" or "/h" or "/?", ..] => [.. words[1..], "--help"],
 
             // These commands list by themselves, whereas 'tokens list' needs the word.
-            [("jobs" or "batches" or "members") and var lister, "list", .. var rest] => [lister, .. rest],
+            [("jobs" or "batches" or "members") and var lister, ..] =>
+                DropListWord(words, root.Subcommands.Single(command => command.Name == lister)),
 
             // This is shell completion. System.CommandLine fails on a partial --flag=value.
             [['[', 's', ..] suggest, var line] => [suggest, line.Replace('=', ' ')],
@@ -44,6 +45,22 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
             IsEmpty = words.Length == 0,
         };
     }
+
+    /// <summary>Removes <c>list</c> or <c>ls</c> if it is the first word that is neither a flag nor a flag's value.</summary>
+    private static string[] DropListWord(string[] words, Command command)
+    {
+        int first = 1;
+        while (first < words.Length && words[first].StartsWith('-'))
+        {
+            Option? option = FindOption(command, words[first]);
+            first += option is { Arity.MinimumNumberOfValues: > 0 } ? 2 : 1;
+        }
+
+        return words.ElementAtOrDefault(first) is "list" or "ls" ? [.. words[..first], .. words[(first + 1)..]] : words;
+    }
+
+    private static Option? FindOption(Command command, string name) =>
+        command.Options.FirstOrDefault(option => option.Aliases.Append(option.Name).Contains(name));
 
     /// <summary>Injects environment variables as flags so that both get the same validation. Explicit flags win.</summary>
     private static (string[] Arguments, List<(string Name, string Value)> Used) AddVariables(
@@ -121,9 +138,7 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
             return argument;
         }
 
-        Option? option = command.Options.FirstOrDefault(
-            option => option.ValueType == typeof(bool) && option.Aliases.Append(option.Name).Contains(name));
-        if (option is null)
+        if (FindOption(command, name) is not { } option || option.ValueType != typeof(bool))
         {
             return argument;
         }

@@ -205,8 +205,10 @@ internal static class StatusVerbs
 
                 // An error replaces the last frame, whose "All is well" may no longer be true.
                 return PollAsync(
-                    (header, frame) => live.UpdateTarget(new Rows(new Message(header), frame.Render(parsed, isVerbose))),
-                    error => live.UpdateTarget(new Message(error, new Style(Color.Red))));
+                    (header, frame) => Show(new Rows(new Message(header), frame.Render(parsed, isVerbose))),
+                    error => Show(new Message(error, new Style(Color.Red))));
+
+                void Show(IRenderable screen) => live.UpdateTarget(new HardWrap(screen));
             });
 
         void PrintFrame(string header, Frame frame) =>
