@@ -38,12 +38,12 @@ internal static class ApiDescription
         ["ApiTokens"] = ("Caller", "Who the caller is, and what it may do."),
         ["TokenEndpoints"] = ("Tokens", "Add, list and remove API tokens."),
         ["InvitationEndpoints"] = ("Invitations", "Invite nodes and clients."),
-        ["AdmissionEndpoints"] = ("Enrollment", "Redeem an invitation, and read the cluster's certificates."),
+        ["AdmissionEndpoints"] = ("Certificate authority", "Download the certificate of the cluster's CA."),
     };
 
     /// <summary>For the routes without a tag of their own, which get the name of the program.</summary>
     private static readonly (string Title, string Text) _generalTag =
-        ("General", "The status, health checks, members, clients, and changes to many jobs at once.");
+        ("General", "The status, health checks, members, clients, joining and logging in, and changes to many jobs at once.");
 
     /// <summary>The parameters that are not a <see cref="JobField"/>.</summary>
     private static readonly Dictionary<string, (JsonSchemaType Type, string Text)> _parameters = new()

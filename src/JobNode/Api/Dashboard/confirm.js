@@ -1,6 +1,6 @@
 // The confirmation dialog. A bulk action shows the result of a dry run, and then changes only the jobs that it counted.
 import { ApiError, caller, exchange, mayChangeOthers, ownersOf, ownNames, request } from "./api.js";
-import { byId, el, listOf, newKey, plural, setText, toast } from "./common.js";
+import { byId, el, listOf, newKey, plural, setMessage, setText, toast } from "./common.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -48,7 +48,7 @@ const open = (title, button, act) => {
       dispatchEvent(new Event("changed"));
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      setText(byId("confirm-error"), error.message);
+      setMessage(byId("confirm-error"), error.message);
       confirmButton.disabled = false;
       confirmButton.focus();
     }
@@ -154,7 +154,7 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
       if (!(error instanceof ApiError)) throw error;
       if (current !== generation) return;
       showMessage();
-      setText(byId("confirm-error"), error.message);
+      setMessage(byId("confirm-error"), error.message);
     }
   };
 

@@ -1,7 +1,7 @@
 // The form for new jobs. The node reads the iteration count, so that one rule applies everywhere, and estimates the time.
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
-import { byId, formatTime, newKey, plural, setText } from "./common.js";
+import { byId, formatTime, newKey, plural, setMessage, setText } from "./common.js";
 import { about } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -87,7 +87,7 @@ iterations.oninput = hash.onchange = () => {
 
 const open = (message = "") => {
   setText(byId("send-error"), "");
-  setText(byId("send-message"), message);
+  setMessage(byId("send-message"), message);
   setText(byId("send-title"), chosen.length > 1 ? "New jobs" : "New job");
   setText(byId("estimate"), "Estimating the time …");
   byId("estimate").className = "";

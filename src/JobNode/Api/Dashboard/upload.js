@@ -1,6 +1,6 @@
 // The rows that show the progress and outcome of each run.
 import { caller, otherNames, request } from "./api.js";
-import { announce, byId, compact, el, nameList, newKey, plural, setText } from "./common.js";
+import { announce, byId, compact, el, nameList, newKey, plural, setMessage, setText } from "./common.js";
 import { confirmBulk } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
 import { escapePath, isShortened, shorten } from "./names.js";
@@ -115,7 +115,7 @@ export const upload = async (items, fields, source, replaces) => {
       `${bytes(totalOf(items, sentOf))} of ${bytes(totalOf(items))}`,
       progress > before && timeLeft(key, elapsed * (1 - progress) / (progress - before)),
     ].filter(Boolean).join(" · "));
-    setText(error, run.error);
+    setMessage(error, run.error);
     setText(warning, (run.finish.warning ?? run.start.warning ?? "").replace(/^./, first => first.toUpperCase()));
     setText(method, uploadNotes[run.uploadReason]);
   };
