@@ -123,8 +123,8 @@ bench: linux publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=,
 		/usr/lib/python3/dist-packages/flask=python3-flask
 	@[[ "$(or $(ONLY),multibuffer)" != *multibuffer* || $$(uname -m) != x86_64 ]] || \
 		bash scripts/install-tools.sh /usr/include/intel-ipsec-mb.h=libipsec-mb-dev
-	@[[ "$(or $(ONLY),peers)" != *peers* ]] || bash scripts/install-tools.sh redis-server nats-server etcd=etcd-server \
-		rabbitmq-server
+	@[[ "$(or $(ONLY),peers)" != *peers* ]] || PATH=$$PATH:/usr/sbin bash scripts/install-tools.sh redis-server nats-server \
+		etcd=etcd-server rabbitmq-server
 	@VERSUS="$(VERSUS)" PEER="$(PEER)" QUICK="$(QUICK)" ONLY="$(ONLY)" KILLS="$(KILLS)" ROUNDS="$(ROUNDS)" \
 		bash scripts/bench.sh
 
