@@ -114,7 +114,7 @@ public sealed class LockVerbTests : IDisposable
         await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
         CliRun run = await CliRun.OfAsync(["lock", $"{_directory}/key.txt", "--for", "1s", .. flag]);
         Assert.Equal((2, ""), (run.Code, run.Output));
-        Assert.Contains("argument missing for option: '--place'", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("--place needs a value.", run.Errors, StringComparison.Ordinal);
     }
 
     [Theory]
