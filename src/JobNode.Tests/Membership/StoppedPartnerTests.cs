@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Client.Settings;
+using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
 using JobNode.Membership.Voters;
 using JobNode.Raft;
@@ -190,6 +191,54 @@ public sealed class StoppedPartnerTests
     }
 
     [Fact]
+    public async Task A_last_voter_that_never_stopped_yields_to_its_recovered_partner_until_that_is_removed()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await cluster.StartAsync();
+        await DrainPartnerAsync(cluster, "/drain");
+        await cluster.EnqueueAsync(0);
+        await OfflineData.RecoverAsync(cluster.OptionsOf(1).DataDirectory, apply: true, CancellationToken.None);
+        cluster.Change(1, options => options with { Peers = [] });
+        string removal = $"members remove {cluster.OptionsOf(1).ClusterListen}";
+
+        await cluster.StartAsync(1);
+
+        await cluster.UntilSaysAsync(0, $"To keep this node separate, run 'jobnode {removal}'");
+        Assert.NotNull(cluster.Get<NodeConditions>(0).Refusal);
+        await cluster.EnqueueAsync(1);
+        SecureCluster.Succeed(await CliRun.OfAsync($"{removal} --node {cluster.OptionsOf(0).Listen}"));
+        await cluster.EnqueueAsync(0);
+    }
+
+    [Theory]
+    [InlineData("recovered with peers")]
+    [InlineData("wiped without peers")]
+    public async Task A_last_voter_that_never_stopped_stays_ready_beside_a_partner_that_was(string change)
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        await DrainPartnerAsync(cluster, "/drain");
+        bool isRecovered = change == "recovered with peers";
+        if (isRecovered)
+        {
+            await OfflineData.RecoverAsync(cluster.OptionsOf(1).DataDirectory, apply: true, CancellationToken.None);
+        }
+        else
+        {
+            cluster.Wipe(1);
+            cluster.Change(1, options => options with { Peers = [] });
+        }
+
+        await cluster.StartAsync(1);
+        await cluster.UntilSaysAsync(1, isRecovered ? "another cluster" : "All is well");
+        await cluster.Get<SingleNodeJoiner>(0).CheckPartnerAsync(CancellationToken.None);
+
+        Assert.Null(cluster.Get<SingleNodeJoiner>(0).Blocker);
+        await cluster.EnqueueAsync(0);
+    }
+
+    [Fact]
     public async Task A_last_voter_yields_to_its_recovered_partner_until_that_is_removed()
     {
         await using var cluster = new ClusterUnderTest(2);
@@ -262,6 +311,17 @@ public sealed class StoppedPartnerTests
     private static async Task<string> StopPartnerAsync(ClusterUnderTest cluster, string route)
     {
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        string id = await DrainPartnerAsync(cluster, route);
+        await cluster.StopAsync(0);
+        cluster.Change(0, options => options with { Peers = [] });
+        await cluster.StartAsync(0);
+        await cluster.UntilHealthyAsync();
+        return id;
+    }
+
+    /// <returns>The ID of node 1, which has exited.</returns>
+    private static async Task<string> DrainPartnerAsync(ClusterUnderTest cluster, string route)
+    {
         await cluster.UntilHealthyAsync();
 
         // A drain has four seconds, which an election on a busy machine could use up.
@@ -271,10 +331,6 @@ public sealed class StoppedPartnerTests
         (await cluster.Http.PostAsync(cluster.Api(1, route), null)).EnsureSuccessStatusCode();
         await cluster.UntilVotersAsync(0);
         Assert.Null(await cluster.WaitForExitAsync(1));
-        await cluster.StopAsync(0);
-        cluster.Change(0, options => options with { Peers = [] });
-        await cluster.StartAsync(0);
-        await cluster.UntilHealthyAsync();
         return id;
 
         async Task<bool> TryLeadAsync()

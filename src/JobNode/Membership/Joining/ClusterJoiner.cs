@@ -88,7 +88,9 @@ internal sealed partial class ClusterJoiner(
         }
 
         singleNode.Stay();
-        await quorum.WatchAsync(stoppingToken);
+
+        // Both loops run until the node stops, so WhenAll would hide the failure of one.
+        await await Task.WhenAny(quorum.WatchAsync(stoppingToken), singleNode.WatchPartnerAsync(stoppingToken));
     }
 
     /// <returns>The restart with which this node gives up its own cluster; null if it stays.</returns>

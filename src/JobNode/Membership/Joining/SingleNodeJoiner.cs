@@ -10,7 +10,7 @@ using JobNode.Transport;
 
 namespace JobNode.Membership.Joining;
 
-/// <summary>Runs on a node that starts as the only voter of its cluster, but has peers. It greets them every second, and does
+/// <summary>Runs on a node that is the only voter of its cluster, but has peers. It greets them every second, and does
 /// what <see cref="SoleVoter"/> decides.</summary>
 internal sealed class SingleNodeJoiner(
     VoterSet voters,
@@ -22,6 +22,7 @@ internal sealed class SingleNodeJoiner(
     DataDirectory directory,
     OwnAddresses self,
     NodeOptions options,
+    ObserverLoop loop,
     TimeProvider time)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
@@ -87,16 +88,42 @@ internal sealed class SingleNodeJoiner(
                 return new Rejoin(Reason, KnownVoters: [], KeepsLog: false) { IsStillSafe = MayStartOver };
             }
 
-            // The blocker comes first, because the first decision ends the refusal of jobs.
-            string[] outranked = isUnused ? [] : [.. peers.Where(voter.Outranks).Select(peer => peer.Address)];
-            var setup = new PeerSetup(self.HasPeers, partner.Address, Remedies.Of(options));
-            _blocker = JoinAdvice.DescribePeers(decision, outranked, holdings.Current, IsUnused, setup);
-            _decision = decision;
+            Apply(decision, outranked: isUnused ? [] : [.. peers.Where(voter.Outranks).Select(peer => peer.Address)]);
             await Task.Delay(PollInterval, time, token);
         }
 
         return null;
 
         bool MayStartOver() => IsUnused && voters.IsSoleVoter;
+    }
+
+    /// <summary>Runs once this node has found its cluster, of which it may later become the last voter.</summary>
+    public Task WatchPartnerAsync(CancellationToken token) =>
+        loop.RunLaterAsync("greet its stopped partner", PollInterval, CheckPartnerAsync, token);
+
+    /// <summary>
+    /// Yields if the stopped partner has been restored or recovered: without <c>--peers</c>, that one knows nothing of this node.
+    /// Any other cluster at its address is ignored, because a wiped or reused machine must not stop a node that is serving.
+    /// </summary>
+    public async Task CheckPartnerAsync(CancellationToken token)
+    {
+        if (partner.Address is not { } address)
+        {
+            Stay();
+            return;
+        }
+
+        GreetReply? reply = await discovery.GreetAsync(address, token);
+        bool isRestored = reply is not null && identity.IsForeign(reply) && ClusterIdentity.IsRestoredId(reply.ClusterId);
+        var voter = new SoleVoter(self.Cluster, identity.Id, HasGrown: true, IsUnused: false, IsOldCopy: false);
+        Apply(voter.Decide(isRestored ? [reply] : [], _decision), outranked: []);
+    }
+
+    private void Apply(JoinDecision decision, string[] outranked)
+    {
+        // The blocker comes first, because the first decision ends the refusal of jobs.
+        var setup = new PeerSetup(self.HasPeers, partner.Address, Remedies.Of(options));
+        _blocker = JoinAdvice.DescribePeers(decision, outranked, holdings.Current, IsUnused, setup);
+        _decision = decision;
     }
 }

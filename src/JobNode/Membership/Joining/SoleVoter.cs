@@ -54,7 +54,7 @@ internal sealed record SoleVoter(string Address, string ClusterId, bool HasGrown
     private bool LosesTieBreak(GreetReply peer) => peer.IsAlone && string.CompareOrdinal(peer.Address, Address) > 0;
 
     /// <summary>
-    /// Whether a peer is certain to yield to this node. A node follows these rules only if it was a sole voter when it started. A
+    /// Whether a peer is certain to yield to this node. A node follows all these rules only if it started as a sole voter. A
     /// peer whose list of voters has ever changed may have become a sole voter since, so it cannot be relied on.
     /// </summary>
     private bool WillYield(GreetReply peer) => Outranks(peer) && peer.ConfigurationVersion <= 0;

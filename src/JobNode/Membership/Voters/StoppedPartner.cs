@@ -9,7 +9,7 @@ namespace JobNode.Membership.Voters;
 
 /// <summary>
 /// One of two voters leaves the configuration when it shuts down, so that the other keeps a quorum. That one then looks like a
-/// node that has always run alone. So it remembers its partner, across restarts, for the sake of the status.
+/// node that has always run alone. So it remembers its partner, across restarts, to greet it and to name it in the status.
 /// </summary>
 internal sealed class StoppedPartner(
     VoterSet voters, AddressBook addresses, DataDirectory directory, BackgroundWriter writer, NodeLifetime lifetime)
