@@ -202,6 +202,18 @@ public sealed class CommandLineTests
         Assert.Equal(ExitCode.Unreachable, (await CliRun.OfAsync($"{command} --node 127.0.0.1:1 list")).Code);
 
     [Theory]
+    [InlineData("jobs")]
+    [InlineData("members")]
+    public async Task After_two_dashes_list_is_an_argument_like_any_other(string command)
+    {
+        CliRun other = await CliRun.OfAsync($"{command} --node 127.0.0.1:1 -- zzzz");
+        CliRun list = await CliRun.OfAsync($"{command} --node 127.0.0.1:1 -- list");
+
+        Assert.Equal(other.Code, list.Code);
+        Assert.Contains("'list'", list.Errors, StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData("--node NODE members remove nobody")]
     [InlineData("members --node NODE remove nobody")]
     [InlineData("--node=NODE members remove nobody")]

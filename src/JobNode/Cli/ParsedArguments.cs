@@ -50,7 +50,7 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
     private static string[] DropListWord(string[] words, Command command)
     {
         int first = 1;
-        while (first < words.Length && words[first].StartsWith('-'))
+        while (first < words.Length && words[first].StartsWith('-') && words[first] != EndOfFlags)
         {
             Option? option = FindOption(command, words[first]);
             first += option is { Arity.MinimumNumberOfValues: > 0 } ? 2 : 1;
