@@ -11,10 +11,6 @@ public sealed class JobTallyTests
     [Fact]
     public void Each_job_and_delivery_counts_once_and_a_repeated_command_not_at_all()
     {
-        Command Enqueue(int id, ulong iterations) =>
-            new() { Enqueue = new Job { Id = Number(id), Digest = Digest(id), Iterations = iterations } };
-        Command Lease(int key) => new() { Lease = new Lease { Pull = new Pull { Key = Number(key), Top = 9 }, DurationMs = 50 } };
-
         Assert.Equal("1 0 0 [0]", ApplyTwice(Enqueue(1, iterations: 1), timeMs: 100));
         Assert.Equal("1 0 0 []", ApplyTwice(Enqueue(2, iterations: 9), timeMs: 100));
         Assert.Equal("1 0 0 []", ApplyTwice(Enqueue(3, iterations: 9), timeMs: 100));
@@ -26,6 +22,24 @@ public sealed class JobTallyTests
         Assert.Equal("0 0 0 []", ApplyTwice(new() { Acknowledgement = acknowledgement }, timeMs: 500));
         Assert.Equal("0 0 1 []", ApplyTwice(new() { Pull = new Pull { Key = Number(4), Top = 9 } }, timeMs: 600));
     }
+
+    [Fact]
+    public void An_acknowledgement_delivers_only_the_results_that_were_never_leased()
+    {
+        ApplyTwice(Enqueue(1, iterations: 1), timeMs: 100);
+        ApplyTwice(Lease(key: 1), timeMs: 100);
+        ApplyTwice(Enqueue(2, iterations: 1), timeMs: 100);
+        ApplyTwice(Enqueue(3, iterations: 1), timeMs: 100);
+        var acknowledgement = new Acknowledgement { Key = Number(2), Jobs = { Number(1), Number(2), Number(3), Number(4) } };
+
+        Assert.Equal("0 0 2 []", ApplyTwice(new() { Acknowledgement = acknowledgement }, timeMs: 900));
+    }
+
+    private static Command Enqueue(int id, ulong iterations) =>
+        new() { Enqueue = new Job { Id = Number(id), Digest = Digest(id), Iterations = iterations } };
+
+    private static Command Lease(int key) =>
+        new() { Lease = new Lease { Pull = new Pull { Key = Number(key), Top = 9 }, DurationMs = 50 } };
 
     /// <returns>The enqueued, cancelled and delivered jobs of the first application, and the durations.</returns>
     private string ApplyTwice(Command command, long timeMs)

@@ -37,7 +37,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>What the last entry has done. The next one overwrites it.</summary>
     public JobTally Tally { get; } = new();
 
-    /// <summary>Grows by one with each result that a pull takes or leases, but not when it repeats its response.</summary>
+    /// <summary>Grows by one with each result that is dequeued or leased, but not when a response is repeated.</summary>
     private ulong DeliverySequence => Tables.Queues.Pulled.Next + Tables.Deliveries.Leases.Active.Next;
 
     public ApplyResult Apply(Entry entry)
@@ -226,7 +226,13 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     private Outcome Acknowledge(Command command)
     {
         HashSet<(UInt128, int)> parts = Tables.Lists.FindPartsToCollect(command.Acknowledgement);
+        ulong before = DeliverySequence;
+        int leasedBefore = Tables.Deliveries.Leases.Records.Count;
         Outcome outcome = Tables.Deliveries.Acknowledge(command, Tables.LastTimeMs);
+
+        // A leased result has been counted. Any other is delivered now: 'results --pull' reads a list, and then acknowledges it.
+        int leased = leasedBefore - Tables.Deliveries.Leases.Records.Count;
+        Tally.Delivered += (long)(DeliverySequence - before) - leased;
         foreach ((UInt128 batch, int clientNumber) in parts)
         {
             Tables.Lists.MarkIfCollected(batch, clientNumber);

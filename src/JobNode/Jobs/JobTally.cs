@@ -7,7 +7,7 @@ internal sealed class JobTally
 
     public long Cancelled { get; set; }
 
-    /// <summary>The results that pulls have taken or leased.</summary>
+    /// <summary>The results that pulls have taken or leased, and those that were acknowledged without a lease.</summary>
     public long Delivered { get; set; }
 
     /// <summary>For each completed job, the time from its enqueue to its result.</summary>
