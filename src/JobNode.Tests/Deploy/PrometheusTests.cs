@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
@@ -11,6 +12,29 @@ public sealed class PrometheusTests
     [Fact]
     [SystemTest("promtool")]
     public Task Each_alert_fires_for_its_cause_and_no_other() => Shell.RunAsync("make --no-print-directory alerts");
+
+    [Fact]
+    [SystemTest("promtool")]
+    public async Task The_duration_panel_shows_a_first_batch_that_ends_between_two_scrapes_and_later_forgets_it()
+    {
+        JsonNode dashboard = JsonNode.Parse(await File.ReadAllTextAsync(Repository.PathOf("deploy/grafana/jobnode.json")))!;
+        JsonNode panel = dashboard["panels"]!.AsArray().Single(panel => (string?)panel!["title"] == "Job duration")!;
+        string median = panel["targets"]![0]!["expr"]!.ToJsonString();
+
+        await Shell.RunAsync($$"""
+            promtool test rules /dev/stdin <<'END'
+            tests:
+              - interval: 1m
+                input_series:
+                  - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="1"}', values: '_x10 8+0x20'}
+                  - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="3"}', values: '_x10 8+0x10 12+0x9'}
+                  - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="+Inf"}', values: '_x10 8+0x10 12+0x9'}
+                promql_expr_test:
+                  - {eval_time: 12m, expr: {{median}}, exp_samples: [{value: 0.5}]}
+                  - {eval_time: 23m, expr: {{median}}, exp_samples: [{value: 2}]}
+            END
+            """);
+    }
 
     [Fact]
     public async Task The_log_still_exports_its_legacy_metrics()

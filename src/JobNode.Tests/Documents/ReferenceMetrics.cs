@@ -47,8 +47,7 @@ internal static partial class ReferenceMetrics
             Every node serves these at `GET /metrics` in the Prometheus format. A histogram has the usual `_bucket`, `_sum` and
             `_count` series. A metric is absent while it has no value. Only the leader counts jobs and results, so the sum over
             all nodes is the cluster's figure. A change of leader may miss a few. A node shows `jobnode_job_duration_seconds` from
-            its first result on, so `rate` misses those before the next scrape. `enqueue --wait --pull` reads its results without
-            a pull, and counts no delivery.
+            its first result on, so `rate` misses those before the next scrape. The Grafana dashboard's query includes them.
             """);
         page.AddTable(["name", "type", "labels", "description"], instruments.Select(instrument => new[]
         {
