@@ -151,7 +151,7 @@ public sealed class CheapChainTests
         await cluster.StartAsync();
         await ClusterUnderTest.UntilAsync(
             () => cluster.Get<VoterSet>(0).Supports(LogProtocol.Current)
-                && cluster.Get<ClusterMonitor>(0).Report?.Members.Count(node => node.Version.Length > 0) == nodes,
+                && cluster.Get<ClusterView>(0).Report?.Members.Count(node => node.Version.Length > 0) == nodes,
             "node 0 knows all nodes");
         return cluster;
     }

@@ -54,7 +54,7 @@ public sealed class RunningListFailoverTests : IAsyncDisposable
         int first = await _cluster.WaitForLeaderAsync();
         string running = await _cluster.EnqueueAsync(first, Endless);
         await ClusterUnderTest.UntilAsync(
-            () => _cluster.Running.All(node => _cluster.Get<ClusterMonitor>(node).Report is { Running: 1, Totals.Workers: 1 }),
+            () => _cluster.Running.All(node => _cluster.Get<ClusterView>(node).Report is { Running: 1, Totals.Workers: 1 }),
             "all nodes know of the worker and its job");
         await _cluster.EnqueueAsync(first, 2 * Endless);
 

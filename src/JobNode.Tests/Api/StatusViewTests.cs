@@ -105,7 +105,7 @@ public sealed class StatusViewTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
-        var monitor = cluster.Get<ClusterMonitor>(0);
+        var reports = cluster.Get<ReportReceiver>(0);
         var view = cluster.Get<StatusView>(0);
         Assert.Equal("0", await ReadMetricAsync());
 
@@ -113,7 +113,8 @@ public sealed class StatusViewTests
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
-                monitor.OnReport($"{cluster.OptionsOf(0).ClusterListen}", new Report(monitor.Report) { FedShare = 0.25 });
+                var report = new Report(cluster.Get<ClusterView>(0).Report) { FedShare = 0.25 };
+                reports.OnReport($"{cluster.OptionsOf(0).ClusterListen}", report);
                 return view.Describe() is { Node.State: "ready", FedShare: > 0 } && await ReadMetricAsync() == "1";
             },
             () => "the leader is the limit");

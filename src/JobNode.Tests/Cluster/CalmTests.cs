@@ -26,7 +26,7 @@ public sealed class CalmTests
 
         Assert.False(leading.IsCancellationRequested);
         Assert.All(cluster.Running, node => Assert.Equal(cluster.Get<VoterSet>(leader).Self, cluster.Get<RaftNode>(node).Leader));
-        Assert.Equal(3, cluster.Get<ClusterMonitor>(leader).Nodes.Count(node => node.IsWillingToVote));
+        Assert.Equal(3, cluster.Get<ClusterView>(leader).Nodes.Count(node => node.IsWillingToVote));
 
         cluster.UseRealTimeouts();
         await ClusterUnderTest.UntilAsync(() => leading.IsCancellationRequested, "the leader steps down");

@@ -112,7 +112,7 @@ internal static class Configurations
 
     /// <summary>What the leader knows of the nodes; empty while there is none.</summary>
     private static List<NodeInfo> NodesOf(ClusterUnderTest cluster) =>
-        [.. cluster.Inspect(node => cluster.Get<ClusterMonitor>(node).Nodes).SelectMany(nodes => nodes)];
+        [.. cluster.Inspect(node => cluster.Get<ClusterView>(node).Nodes).SelectMany(nodes => nodes)];
 
     private static List<View> ViewsOf(ClusterUnderTest cluster) => cluster.Inspect(node =>
     {

@@ -115,7 +115,7 @@ public sealed class SecurityPageTests
         (int down, int needed) = ((leader + 1) % 3, (leader + 2) % 3);
         await cluster.Nodes.StopAsync(down);
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Nodes.Get<ClusterMonitor>(leader).Nodes.Any(node => node.IsUnreachable), "the leader misses it");
+            () => cluster.Nodes.Get<ClusterView>(leader).Nodes.Any(node => node.IsUnreachable), "the leader misses it");
 
         Assert.Contains("drain --leave", (await cluster.RunOnAsync(leader, $"members remove {cluster.ApiOf(needed)}")).Errors);
         Assert.Contains("is revoked", Succeed(await cluster.RunOnAsync(leader, $"members remove {cluster.ApiOf(down)}")));

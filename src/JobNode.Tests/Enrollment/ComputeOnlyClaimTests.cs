@@ -58,7 +58,7 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
 
         NodeInfo? known = null;
         await ClusterUnderTest.UntilAsync(
-            () => (known = Nodes.Get<ClusterMonitor>(Leader).Nodes.FirstOrDefault(node => node.Member.Zone == "second")) != null,
+            () => (known = Nodes.Get<ClusterView>(Leader).Nodes.FirstOrDefault(node => node.Member.Zone == "second")) != null,
             "the leader has both heartbeats");
         Assert.Equal(real.Names, Nodes.Get<VoterSet>(Leader).Names);
         Assert.True(

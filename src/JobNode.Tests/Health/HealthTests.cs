@@ -50,7 +50,7 @@ public sealed class HealthTests
             Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), $"the next leader sends no reports\n{cluster.Describe()}");
             foreach ((int node, HashSet<Report?> seen) in nodes.Zip(reports))
             {
-                seen.Add(cluster.Get<ClusterMonitor>(node).Report);
+                seen.Add(cluster.Get<ClusterView>(node).Report);
                 Assert.NotEqual(ClusterHealth.Well, (await cluster.StatusAsync(node)).Verdict.Health);
             }
         }

@@ -63,7 +63,7 @@ public sealed class StallTests
         long committed = cluster.Get<RaftLog>(leader).CommitIndex;
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterMonitor>((leader + 1) % 3).Report is { } report
+            () => cluster.Get<ClusterView>((leader + 1) % 3).Report is { } report
                 && CommitProber.LeaderIndexIn(report) >= committed,
             "a follower has seen the commit");
     }

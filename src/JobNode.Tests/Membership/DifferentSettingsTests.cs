@@ -48,7 +48,7 @@ public sealed class DifferentSettingsTests
         await Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
 
         await UntilResolvedAsync(cluster);
-        NodeInfo absent = cluster.Get<ClusterMonitor>(await cluster.WaitForLeaderAsync()).Nodes.MaxBy(node => node.Downtime)!;
+        NodeInfo absent = cluster.Get<ClusterView>(await cluster.WaitForLeaderAsync()).Nodes.MaxBy(node => node.Downtime)!;
         Assert.True(absent.Downtime > TimeSpan.FromSeconds(5), $"{absent.Downtime}");
     }
 

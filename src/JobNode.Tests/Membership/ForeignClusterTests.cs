@@ -62,7 +62,7 @@ public sealed class ForeignClusterTests
         await ClusterUnderTest.UntilAsync(
             () => cluster.HasGivenUpData(1)
                 || (cluster.Get<NodeConditions>(1).Has(ConditionKind.HoldsOwnJobs)
-                    && cluster.Get<ClusterMonitor>(1).Report is not null),
+                    && cluster.Get<ClusterView>(1).Report is not null),
             "it has found the other cluster");
 
         Assert.False(cluster.HasGivenUpData(1));
@@ -80,7 +80,7 @@ public sealed class ForeignClusterTests
         });
         await cluster.StartAsync();
         await cluster.EnqueueAsync(1);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterMonitor>(1).Report is not null, "it has joined");
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterView>(1).Report is not null, "it has joined");
 
         await cluster.StopAsync(0);
         cluster.Wipe(0);

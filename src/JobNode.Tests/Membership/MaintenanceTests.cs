@@ -38,7 +38,7 @@ public sealed class MaintenanceTests
         await cluster.StartAsync(1);
         await cluster.EnqueueAsync(1);
         await cluster.SkipUntilAsync(
-            () => Task.FromResult(cluster.Get<ClusterMonitor>(1).Report?.Members.Count(voter => voter.IsUnreachable) == 1),
+            () => Task.FromResult(cluster.Get<ClusterView>(1).Report?.Members.Count(voter => voter.IsUnreachable) == 1),
             () => "the leader misses the dead voter");
 
         (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{dead}"))).EnsureSuccessStatusCode();
@@ -49,7 +49,7 @@ public sealed class MaintenanceTests
         Task<HttpResponseMessage> LeaveAsync() => cluster.Http.PostAsync(cluster.Api(1, "/drain?leave=true"), null);
 
         Task UntilReportedAsync(Func<Report, bool> holds) => ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterMonitor>(1).Report is { } report && holds(report), "the voter has the leader's report");
+            () => cluster.Get<ClusterView>(1).Report is { } report && holds(report), "the voter has the leader's report");
     }
 
     [Fact]
@@ -108,7 +108,7 @@ public sealed class MaintenanceTests
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
         await cluster.EnqueueAsync(0);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterMonitor>(3).Report?.QueueBytes > 0, "it knows the queue");
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterView>(3).Report?.QueueBytes > 0, "it knows the queue");
 
         await OneNode.AssertProblemAsync(
             await cluster.Http.GetAsync(cluster.Api(3, "/readyz/voter")), 503, "not-ready", "Give it more memory");

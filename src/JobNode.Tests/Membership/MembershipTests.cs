@@ -84,7 +84,7 @@ public sealed class MembershipTests
         RaftLog log = cluster.Get<RaftLog>(leader);
         VoterSet voters = cluster.Get<VoterSet>(leader);
         await ClusterUnderTest.UntilAsync(
-            () => voters.Count == 3 && cluster.Get<ClusterMonitor>(worker).Report?.Members.Count(member => member.IsVoter) == 3,
+            () => voters.Count == 3 && cluster.Get<ClusterView>(worker).Report?.Members.Count(member => member.IsVoter) == 3,
             "the node has heard of all voters");
         Assert.Empty(cluster.Get<IRaftCluster>(worker).Members);
 

@@ -43,7 +43,7 @@ public sealed class OldNodeTests
 
         Assert.Contains(Advice, error.Status.Detail);
         Assert.Contains((await cluster.StatusAsync(0)).Node.Warnings, warning => warning.Contains(Advice));
-        Assert.DoesNotContain(cluster.Get<ClusterMonitor>(0).Nodes, node => node.Member.Id == "old");
+        Assert.DoesNotContain(cluster.Get<ClusterView>(0).Nodes, node => node.Member.Id == "old");
         await cluster.EnqueueAsync(0);
     }
 
@@ -53,7 +53,7 @@ public sealed class OldNodeTests
         await using var cluster = new ClusterUnderTest(2);
         await cluster.StartAsync(0);
 
-        cluster.Get<ClusterMonitor>(0).OnReport(
+        cluster.Get<ReportReceiver>(0).OnReport(
             "10.0.0.9:5001", new Report { Members = { new Member(OldNode()) { IsLeader = true } } });
 
         Assert.Contains(Advice, await cluster.WaitForExitAsync(0));

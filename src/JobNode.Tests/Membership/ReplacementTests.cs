@@ -86,7 +86,7 @@ public sealed class ReplacementTests
         // A voter whose writes fail keeps restarting, so it is connected only now and then.
         bool IsStalled(NodeInfo node) => node.Stall > ReplaceAfter && (node.IsConnected || defect == Defect.FailingWrites);
         await cluster.SkipUntilAsync(
-            () => Task.FromResult(cluster.Inspect(node => cluster.Get<ClusterMonitor>(node).Nodes.Any(IsStalled)).Contains(true)),
+            () => Task.FromResult(cluster.Inspect(node => cluster.Get<ClusterView>(node).Nodes.Any(IsStalled)).Contains(true)),
             () => $"the voter has stalled\n{cluster.Describe()}");
         Assert.NotEqual(ClusterHealth.Well, (await cluster.StatusAsync(leader)).Verdict.Health);
 

@@ -28,7 +28,7 @@ public sealed class RollingRestartTests
 
         await cluster.StartAsync(node);
         await UntilOkAsync(cluster, node, "/readyz");
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterMonitor>(node).Report is not null, "it has a report");
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterView>(node).Report is not null, "it has a report");
         using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(node, "/readyz/voter"));
         Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
 

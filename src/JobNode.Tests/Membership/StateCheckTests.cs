@@ -99,7 +99,7 @@ public sealed class StateCheckTests
                     await cluster.EnqueueAsync(node);
                 }
 
-                seen.Add(cluster.Get<ClusterMonitor>(node).Report);
+                seen.Add(cluster.Get<ClusterView>(node).Report);
                 return seen.Count > reports;
             },
             () => $"node {node} gets {reports} reports");

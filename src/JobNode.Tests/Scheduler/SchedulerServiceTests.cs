@@ -158,7 +158,7 @@ public sealed class SchedulerServiceTests
             () => "the worker is removed");
 
         // Check without polling, because the leader would evict the worker after a minute anyway.
-        Assert.DoesNotContain(cluster.Get<ClusterMonitor>(0).Nodes, node => node.Member.Id == id);
+        Assert.DoesNotContain(cluster.Get<ClusterView>(0).Nodes, node => node.Member.Id == id);
         await UntilAsync(worker => worker is null, "the status omits the worker");
     }
 

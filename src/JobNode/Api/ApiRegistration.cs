@@ -53,7 +53,7 @@ internal static class ApiRegistration
                 options,
                 provider.GetRequiredService<AcceptedTokens>(),
                 provider.GetRequiredService<ConfigSync>().TryRefreshAsync,
-                () => provider.GetRequiredService<ClusterMonitor>().Nodes,
+                () => provider.GetRequiredService<ClusterView>().Nodes,
                 provider.GetRequiredService<TimeProvider>()))
             .AddSingleton(provider =>
                 new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))

@@ -20,7 +20,7 @@ internal sealed class Backpressure(
     MemoryBudget memory,
     VoterSet voterSet,
     OwnAddresses self,
-    ClusterMonitor monitor,
+    ClusterView view,
     TimeProvider time)
 {
     /// <summary>The timestamp of the last single enqueue, plus one second.</summary>
@@ -29,7 +29,7 @@ internal sealed class Backpressure(
     /// <summary>True while this node is receiving single enqueues. Bulk enqueues back off in their favor.</summary>
     public bool HasSingleJobs => time.GetTimestamp() < Volatile.Read(ref _singleJobsUntil);
 
-    public bool IsOnlyNode => monitor.Report is { Members.Count: 1 };
+    public bool IsOnlyNode => view.Report is { Members.Count: 1 };
 
     public void CheckSingleJob()
     {
@@ -56,7 +56,7 @@ internal sealed class Backpressure(
     /// <summary>Returns the problem for a shortage, or null if there is none.</summary>
     public Problem? Explain(Shortage shortage)
     {
-        Report? cluster = monitor.Report;
+        Report? cluster = view.Report;
         return shortage switch
         {
             Shortage.None => null,
@@ -84,7 +84,7 @@ internal sealed class Backpressure(
 
     private Shortage FindShortage()
     {
-        Report? cluster = monitor.Report;
+        Report? cluster = view.Report;
         if (cluster is null && disk.IsLow)
         {
             return Shortage.Disk;

@@ -6,7 +6,7 @@ using JobNode.Runtime;
 namespace JobNode.Api;
 
 /// <summary>Rejects requests that need a <see cref="LogProtocol"/> feature which some voter lacks.</summary>
-internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, NodeConditions conditions, TimeProvider time)
+internal sealed class ProtocolGate(VoterSet voters, ClusterView view, NodeConditions conditions, TimeProvider time)
 {
     /// <summary>This is long enough for all nodes to connect to a new leader.</summary>
     private static readonly TimeSpan NegotiationTimeout = TimeSpan.FromSeconds(3);
@@ -44,7 +44,7 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Node
 
     private Problem ExplainRefusal()
     {
-        if (monitor.Report is not { } report)
+        if (view.Report is not { } report)
         {
             return Problems.NotReady(
                 conditions.NotReadyReason ?? "This node has not heard from the leader yet: try again, possibly on another node.");

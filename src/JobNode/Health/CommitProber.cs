@@ -7,7 +7,7 @@ namespace JobNode.Health;
 
 /// <summary>Samples this node's commands for a <see cref="ProbeSchedule"/>, and sends the probes that it asks for.</summary>
 internal sealed class CommitProber(
-    RaftLog log, StallTracker stalls, CommandRouter router, LeaderDiscovery discovery, ClusterMonitor monitor, TimeProvider time)
+    RaftLog log, StallTracker stalls, CommandRouter router, LeaderDiscovery discovery, ClusterView view, TimeProvider time)
     : BackgroundService
 {
     private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
@@ -28,7 +28,7 @@ internal sealed class CommitProber(
         while (await ticks.WaitForNextTickAsync(stoppingToken))
         {
             // A node that has never had a leader is still starting.
-            if (log is { IsOpen: true, Failure: null } && monitor.Report is { } report)
+            if (log is { IsOpen: true, Failure: null } && view.Report is { } report)
             {
                 await TickAsync(report, stoppingToken);
             }

@@ -13,7 +13,7 @@ internal sealed class DiskBudget(
     ReplicatedJobs jobs,
     SnapshotSchedule snapshots,
     VoterSet voters,
-    ClusterMonitor monitor,
+    ClusterView view,
     NodeOptions options,
     ObserverLoop loop) : BackgroundService, IFaultSource
 {
@@ -26,7 +26,7 @@ internal sealed class DiskBudget(
     public bool IsLow { get; private set; }
 
     /// <summary>Whether the disk is too full for new jobs, by this node's measurement or by the leader's.</summary>
-    public bool IsTooFull => IsLow || monitor.Report?.FindMember(directory.NodeId) is { DiskLow: true };
+    public bool IsTooFull => IsLow || view.Report?.FindMember(directory.NodeId) is { DiskLow: true };
 
     public void DeclareFaults(NodeConditions conditions)
     {

@@ -21,7 +21,7 @@ internal sealed class MemoryBudget(
     ReplicatedJobs jobs,
     FrozenStates frozen,
     VoterSet voters,
-    ClusterMonitor monitor,
+    ClusterView view,
     DataDirectory directory,
     NodeOptions options,
     TimeProvider time) : IFaultSource
@@ -83,7 +83,7 @@ internal sealed class MemoryBudget(
     /// </summary>
     private string? FindShortage()
     {
-        Member? reported = monitor.Report?.FindMember(directory.NodeId);
+        Member? reported = view.Report?.FindMember(directory.NodeId);
         return IsLow || reported is { MemoryLow: true }
             ? $"jobnode has reached its memory limit of {Limit >> 20} MiB (--max-memory), so {DescribeEffect(reported)}"
             : null;
@@ -101,7 +101,7 @@ internal sealed class MemoryBudget(
             return "the next job will evict the oldest pulled or cancelled jobs. To keep them, give it more memory.";
         }
 
-        return IsLow && monitor.Report is { Pulled: > 0 }
+        return IsLow && view.Report is { Pulled: > 0 }
             ? "new jobs are refused. Give it more memory, or shorten the retention. After ten minutes, a new job evicts pulled "
                 + "jobs if that makes room for it."
             : "new jobs are refused.";

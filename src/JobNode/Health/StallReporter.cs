@@ -9,7 +9,7 @@ namespace JobNode.Health;
 
 /// <summary>Reports a slow or hung disk, and commands that do not commit. The <see cref="Watchdog"/> measures both.</summary>
 internal sealed class StallReporter(
-    StallTracker stalls, VoterSet voters, LeaderDiscovery discovery, ClusterMonitor monitor, DataDirectory directory)
+    StallTracker stalls, VoterSet voters, LeaderDiscovery discovery, ClusterView view, DataDirectory directory)
     : IFaultSource
 {
     private const string CannotCommit = "The leader is not committing this node's commands, so it can neither accept jobs "
@@ -48,7 +48,7 @@ internal sealed class StallReporter(
             return stalls.IsDiskHung;
         }
 
-        Member? reportedLeader = monitor.Report?.Members.FirstOrDefault(member => member.IsLeader);
+        Member? reportedLeader = view.Report?.Members.FirstOrDefault(member => member.IsLeader);
         return reportedLeader is { IsStalled: true } && reportedLeader.Address == discovery.Current;
     }
 

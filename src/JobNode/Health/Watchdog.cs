@@ -26,7 +26,7 @@ internal sealed partial class Watchdog(
     CommitProber prober,
     LeaderDiscovery discovery,
     LeadershipTransfer transfer,
-    ClusterMonitor monitor,
+    ClusterView view,
     [FailureClock] TimeProvider time,
     ILogger<Watchdog> logger) : BackgroundService
 {
@@ -95,7 +95,7 @@ internal sealed partial class Watchdog(
     /// current.</summary>
     private async Task AdaptElectionTimeoutAsync(CancellationToken token)
     {
-        double slowest = monitor.Report?.Members.Where(member => !member.IsUnreachable)
+        double slowest = view.Report?.Members.Where(member => !member.IsUnreachable)
             .Max(member => (double?)member.WriteSeconds) ?? 0;
         raft.AdaptElectionTimeout(TimeSpan.FromSeconds(Math.Max(slowest, stalls.WriteLatency.TotalSeconds)));
 
@@ -117,7 +117,7 @@ internal sealed partial class Watchdog(
             && log.CommitIndex == log.LastIndex;
         _applied = log.AppliedIndex;
         _applyStall = isStuck ? _applyStall + TickInterval : TimeSpan.Zero;
-        _inboundStall = monitor.IsCutOffInbound ? _inboundStall + TickInterval : TimeSpan.Zero;
+        _inboundStall = view.IsCutOffInbound ? _inboundStall + TickInterval : TimeSpan.Zero;
         if (_futileHandovers > 0 && IsLeaderCallable())
         {
             _futileHandovers = 0;
@@ -148,7 +148,7 @@ internal sealed partial class Watchdog(
             return discovery.Current is not null;
         }
 
-        return monitor.Nodes.Count(node => node is { IsConnected: true, Member.IsVoter: true }) > voters.Count / 2;
+        return view.Nodes.Count(node => node is { IsConnected: true, Member.IsVoter: true }) > voters.Count / 2;
     }
 
     private string? FindReasonToStepDown()
@@ -177,9 +177,9 @@ internal sealed partial class Watchdog(
     /// </summary>
     private bool IsAloneWithFailingSnapshot()
     {
-        Member? self = monitor.Report?.Members.FirstOrDefault(node => VoterName.Of(node) == voters.Self);
+        Member? self = view.Report?.Members.FirstOrDefault(node => VoterName.Of(node) == voters.Self);
         return self?.SnapshotFailureSeconds > SnapshotGraceSeconds
-            && monitor.Nodes.Any(node => node is { IsUnreachable: false, HasUnhealthyDisk: false, Member.IsVoter: true });
+            && view.Nodes.Any(node => node is { IsUnreachable: false, HasUnhealthyDisk: false, Member.IsVoter: true });
     }
 
     private async Task SyncAsync()

@@ -26,7 +26,7 @@ internal static class NodeDrain
         var voters = node.GetRequiredService<VoterSet>();
         var discovery = node.GetRequiredService<LeaderDiscovery>();
         var runner = node.GetRequiredService<RunnerService>();
-        var monitor = node.GetRequiredService<ClusterMonitor>();
+        var view = node.GetRequiredService<ClusterView>();
         node.GetRequiredService<NodeConditions>().Set(ConditionKind.Draining, "This node is shutting down: use another node.");
         if (voters is { IsVoter: true, Count: > 1 } && lifetime.HaltReason is null)
         {
@@ -41,7 +41,7 @@ internal static class NodeDrain
                 // Once a report shows this voter as draining, every later leader knows that it may be removed in a scale-down.
                 string self = node.GetRequiredService<OwnAddresses>().Cluster;
                 await WaitAsync(
-                    () => monitor.Report?.Members.Any(member =>
+                    () => view.Report?.Members.Any(member =>
                         member.Address == self && member.IsVoter && (lifetime.IsLeaving || !member.Draining)) == false,
                     time,
                     timeout.Token);

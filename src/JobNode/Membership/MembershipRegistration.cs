@@ -32,7 +32,10 @@ internal static class MembershipRegistration
         .AddHostedSingleton<ConfigSync>()
         .AddSingleton<Registrar>()
         .AddHostedSingleton<CertificateRenewal>()
+        .AddSingleton<ClusterView>()
+        .AddSingleton<ReportReceiver>()
         .AddLeaderService<ClusterMonitor>()
+        .AddSingleton<FullReportReader>()
         .AddSingleton<StoppedPartner>()
         .AddLeaderService<VoterReconciler>()
         .AddSingleton<LeadershipTransfer>();

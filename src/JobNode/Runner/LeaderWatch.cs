@@ -7,9 +7,9 @@ namespace JobNode.Runner;
 /// Notices that a silent leader has been replaced. A frozen process closes no connection, and a keep-alive ping would take
 /// seconds longer than the election.
 /// </summary>
-internal sealed class LeaderWatch(LeaderDiscovery discovery, ClusterMonitor monitor, TimeProvider time)
+internal sealed class LeaderWatch(LeaderDiscovery discovery, ClusterView view, TimeProvider time)
 {
-    private static readonly TimeSpan MaxSilence = 1.25 * ClusterMonitor.ReportInterval;
+    private static readonly TimeSpan MaxSilence = 1.25 * ClusterView.ReportInterval;
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(500);
 
@@ -20,7 +20,7 @@ internal sealed class LeaderWatch(LeaderDiscovery discovery, ClusterMonitor moni
         long probedAt = 0;
         while (true)
         {
-            TimeSpan untilOverdue = MaxSilence - monitor.SinceReport;
+            TimeSpan untilOverdue = MaxSilence - view.SinceReport;
             if (untilOverdue <= TimeSpan.Zero)
             {
                 if (discovery.Current is { } current && current != leader.Address)

@@ -19,7 +19,8 @@ namespace JobNode.Runner;
 /// keep running, and their progress is reported to the next leader.
 /// </summary>
 internal sealed partial class RunnerService(
-    ClusterMonitor monitor,
+    ClusterView view,
+    ReportReceiver reports,
     LeaderClient leaderClient,
     LeaderWatch leaderWatch,
     SchedulerService scheduler,
@@ -53,7 +54,7 @@ internal sealed partial class RunnerService(
     /// Why this node gets no jobs, if the leader connection keeps failing and reports have stopped; otherwise null.
     /// </summary>
     private string? ConnectionProblem =>
-        _failure is { } failure && monitor.SinceReport > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
+        _failure is { } failure && view.SinceReport > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
             ? $"This node gets no jobs because its connection to the leader is failing: {failure.Reason}"
             : null;
 
@@ -102,7 +103,7 @@ internal sealed partial class RunnerService(
 
             // Two cases are not worth logging: a new leader that is not ready yet, and one that steps down (empty detail).
             bool isExpected = error is RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } };
-            bool isNewLoss = monitor.Report is not null && _lostLeader != leader.Address;
+            bool isNewLoss = view.Report is not null && _lostLeader != leader.Address;
             if (isNewLoss && !isExpected && !token.IsCancellationRequested)
             {
                 LogLeaderLost(logger, leader.Address, reason);
@@ -146,7 +147,7 @@ internal sealed partial class RunnerService(
 
     private void OnReport(string leader, Report report)
     {
-        monitor.OnReport(leader, report);
+        reports.OnReport(leader, report);
         _lostLeader = null;
         _failure = null;
     }

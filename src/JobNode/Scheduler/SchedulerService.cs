@@ -38,6 +38,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         VoterSet voters,
         ReplicatedJobs jobs,
         Proposer proposer,
+        ClusterView view,
         ClusterMonitor monitor,
         EffectiveSettings settings,
         TimeProvider time,
@@ -52,7 +53,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         _failureClock = failureClock;
         _createLoop = () => new DispatchLoop(
             new Dispatcher(() => settings.Current.VerifyShare, Random.Shared),
-            new ExpectedRunners(monitor.Report, raft.IsUnavailable),
+            new ExpectedRunners(view.Report, raft.IsUnavailable),
             jobs,
             proposer,
             time,

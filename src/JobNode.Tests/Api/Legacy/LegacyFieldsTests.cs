@@ -44,7 +44,7 @@ public sealed class LegacyFieldsTests : IDisposable
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataDirectory = _root });
         await cluster.StartAsync();
         await ClusterUnderTest.UntilAsync(
-            () => Task.FromResult(cluster.Get<ClusterMonitor>(0).Report?.Totals.HasNamedClients == true),
+            () => Task.FromResult(cluster.Get<ClusterView>(0).Report?.Totals.HasNamedClients == true),
             () => "the leader has reported the migration");
 
         Assert.Equal(4, (await ParseKeyedEnqueueAsync(cluster, 0)).Key!.OldForms.Length);

@@ -34,7 +34,7 @@ internal static class ConfigEndpoints
             .Produces<Done>();
     }
 
-    private static JsonResponse List(LeaderConfig config, EffectiveSettings settings, ClusterMonitor monitor)
+    private static JsonResponse List(LeaderConfig config, EffectiveSettings settings, ClusterView view)
     {
         config.AdoptIfCaughtUp();
         return new(ClusterSetting.All.Select(Describe).ToList());
@@ -42,7 +42,7 @@ internal static class ConfigEndpoints
         SettingView Describe(ClusterSetting setting)
         {
             string? stored = settings.Stored.FirstOrDefault(value => value.Flag == setting.Flag)?.Text;
-            Member[] overruled = [.. monitor.Nodes.Select(node => node.Member)
+            Member[] overruled = [.. view.Nodes.Select(node => node.Member)
                 .Where(node => stored is not null && node.OverruledFlags.Contains(setting.Flag))];
             return new SettingView(
                 setting.Flag,

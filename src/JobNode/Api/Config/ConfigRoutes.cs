@@ -27,9 +27,9 @@ internal static class ConfigRoutes
     }
 
     /// <summary>The API addresses of the voters that are up, the leader first.</summary>
-    public static string[] ListVoterApis(this ClusterMonitor monitor, string leader) =>
+    public static string[] ListVoterApis(this ClusterView view, string leader) =>
     [
-        .. (monitor.Report?.Members ?? []).Where(member => member is { IsVoter: true, IsUnreachable: false, ApiAddress: not "" })
+        .. (view.Report?.Members ?? []).Where(member => member is { IsVoter: true, IsUnreachable: false, ApiAddress: not "" })
             .Select(member => member.ApiAddress).Prepend(leader).Distinct(),
     ];
 

@@ -21,7 +21,7 @@ internal sealed class EnrollmentEndpoints(
     LeaderConfig config,
     GrantIssuer issuer,
     Registrar registrar,
-    ClusterMonitor monitor,
+    ClusterView clusterView,
     AddressBook addresses,
     ClusterIdentity cluster,
     OwnAddresses self,
@@ -125,7 +125,7 @@ internal sealed class EnrollmentEndpoints(
         {
             ClusterId = cluster.Id,
             Voters = ListVoters(),
-            IsConnected = monitor.Nodes.Any(node => node.IsConnected && node.Member.Id == enrolled?.Node),
+            IsConnected = clusterView.Nodes.Any(node => node.IsConnected && node.Member.Id == enrolled?.Node),
         };
     }
 
@@ -149,7 +149,7 @@ internal sealed class EnrollmentEndpoints(
                 log.Add(http, $"was admitted as {token.Name}, with the invitation {id}, and has the token {token.Id}");
             }
 
-            return new JsonResponse(new LoginView(token, monitor.ListVoterApis(self.Api)));
+            return new JsonResponse(new LoginView(token, clusterView.ListVoterApis(self.Api)));
         });
     }
 

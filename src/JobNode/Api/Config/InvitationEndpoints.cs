@@ -56,14 +56,14 @@ internal static class InvitationEndpoints
         LeaderConfig config,
         GrantIssuer issuer,
         AcceptedTokens accepted,
-        ClusterMonitor monitor,
+        ClusterView view,
         OwnAddresses self,
         NodeOptions options,
         EventLog log)
     {
         RequireCredentials(options);
         ClusterConfig stored = await config.ReadAsync(http.RequestAborted);
-        string[] apis = [.. monitor.ListVoterApis(self.Api).Union(self.ListApis()).Take(Invitation.MaxAddresses)];
+        string[] apis = [.. view.ListVoterApis(self.Api).Union(self.ListApis()).Take(Invitation.MaxAddresses)];
         var invitation = new Invitation(ParseKind(kind), stored.Authority, Secret: "", apis);
         Grant grant = invitation.ToGrant(http.Time.GetUtcNow(), ParseLifetime(expires));
         if (invitation.Kind == InvitationKind.Client)

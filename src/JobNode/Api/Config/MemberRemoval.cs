@@ -19,6 +19,7 @@ namespace JobNode.Api.Config;
 /// </summary>
 internal sealed class MemberRemoval(
     VoterReconciler reconciler,
+    ClusterView view,
     ClusterMonitor monitor,
     VoterSet voters,
     StoppedPartner partner,
@@ -94,7 +95,7 @@ internal sealed class MemberRemoval(
 
     private async Task<KnownNode[]> ListNodesAsync(CancellationToken token)
     {
-        IReadOnlyCollection<NodeInfo> members = monitor.Nodes;
+        IReadOnlyCollection<NodeInfo> members = view.Nodes;
         if (members.Count == 0 || (options.IsEnrolled && !voters.Supports(LogProtocol.Config)))
         {
             // A newly elected leader does not know its nodes or their protocols yet. This exception makes LeaderProxy retry.
@@ -109,7 +110,7 @@ internal sealed class MemberRemoval(
     private bool MayCutOff(NodeInfo target)
     {
         string name = VoterName.Of(target.Member);
-        int live = monitor.Nodes.Count(node => node is { IsConnected: true, Member.IsStalled: false }
+        int live = view.Nodes.Count(node => node is { IsConnected: true, Member.IsStalled: false }
             && VoterName.Of(node.Member) != name && voters.Contains(VoterName.Of(node.Member)));
         return name != voters.Self && (!voters.Contains(name) || RaftSettings.ToleranceOf(voters.Count, live) >= 0);
     }
@@ -126,7 +127,7 @@ internal sealed class MemberRemoval(
     private async Task WaitUntilCutOffAsync(string name, CancellationToken token)
     {
         long startedAt = time.GetTimestamp();
-        while (monitor.Nodes.Any(node => VoterName.Of(node.Member) == name && !node.IsUnreachable)
+        while (view.Nodes.Any(node => VoterName.Of(node.Member) == name && !node.IsUnreachable)
             && time.GetElapsedTime(startedAt) < CutOffTimeout)
         {
             await Task.Delay(PollInterval, time, token);

@@ -84,10 +84,10 @@ internal static class ClusterEndpoints
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
         routes.MapPost(
                 "/members/{id}/release",
-                (HttpContext http, string id, ChangeSequencer sequencer, ClusterMonitor monitor, EventLog log) =>
+                (HttpContext http, string id, ChangeSequencer sequencer, ClusterView clusterView, EventLog log) =>
                 {
                     // If no member matches, use the ID as given: a node stays quarantined after it has left the cluster.
-                    string node = KnownNode.FindMember(monitor.Nodes, id)?.Id ?? id;
+                    string node = KnownNode.FindMember(clusterView.Nodes, id)?.Id ?? id;
                     return sequencer.RunAsync(http, (propose, _) => ReleaseAsync(http, node, propose, log));
                 })
             .RequireScope("admin")
@@ -182,9 +182,9 @@ internal static class ClusterEndpoints
     }
 
     private static async Task<IResult> TransferAsync(
-        HttpContext http, string? to, StatusView view, ClusterMonitor monitor, LeadershipTransfer transfer, EventLog log)
+        HttpContext http, string? to, StatusView view, ClusterView clusterView, LeadershipTransfer transfer, EventLog log)
     {
-        Member? named = to is null ? null : KnownNode.FindMember(monitor.Nodes, to)?.Info?.Member;
+        Member? named = to is null ? null : KnownNode.FindMember(clusterView.Nodes, to)?.Info?.Member;
         IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
 
         // The status may predate the node's first heartbeat, and then lacks its ID.

@@ -15,7 +15,7 @@ namespace JobNode.Api.Enqueuing;
 /// and any result that it does not confirm becomes a <see cref="Dispute"/>.
 /// </summary>
 internal sealed partial class CheapChainChecks(
-    ClusterMonitor monitor,
+    ClusterView view,
     ClusterNetwork network,
     CommandRouter router,
     DataDirectory directory,
@@ -69,10 +69,10 @@ internal sealed partial class CheapChainChecks(
     /// </summary>
     private IEnumerable<Member> ChooseWitnesses()
     {
-        Member[] nodes = [.. monitor.Report?.Members.Where(IsWitness) ?? []];
+        Member[] nodes = [.. view.Report?.Members.Where(IsWitness) ?? []];
         if (nodes.Length == 0)
         {
-            nodes = [.. monitor.Nodes.Where(node => node.IsConnected).Select(node => node.Member).Where(IsWitness)];
+            nodes = [.. view.Nodes.Where(node => node.IsConnected).Select(node => node.Member).Where(IsWitness)];
         }
 
         Random.Shared.Shuffle(nodes);

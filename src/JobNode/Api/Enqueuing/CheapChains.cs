@@ -19,7 +19,7 @@ internal sealed class CheapChains(
     MessageLanes lanes,
     KernelCatalog kernel,
     VoterSet voters,
-    ClusterMonitor monitor,
+    ClusterView view,
     EffectiveSettings settings)
 {
     /// <summary>
@@ -54,7 +54,7 @@ internal sealed class CheapChains(
     /// <returns>Their chains and results; null if there are none.</returns>
     public List<Job>? Sample(ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows)
     {
-        if (monitor.Report?.Totals?.Alive == 1)
+        if (view.Report?.Totals?.Alive == 1)
         {
             return null;
         }

@@ -10,15 +10,15 @@ namespace JobNode.Api.Legacy;
 /// Fills in the fields of a command that only an old state reads. Each costs hashes, so it is left out once the leader reports
 /// that its state cannot need it, which is final. A leader of 0.14 reports nothing, and gets them all.
 /// </summary>
-internal sealed class LegacyFields(ClusterMonitor monitor)
+internal sealed class LegacyFields(ClusterView view)
 {
     /// <summary>Whether a key or a batch may be stored under one of the <see cref="LegacySpellings"/>.</summary>
-    public bool MayHaveOldKeys => monitor.Report?.Totals is not { LacksOldKeys: true };
+    public bool MayHaveOldKeys => view.Report?.Totals is not { LacksOldKeys: true };
 
     /// <summary>Returns the caller's hash bucket, or 0 once clients are told apart by name.</summary>
     public uint BucketOf(Caller caller)
     {
-        if (monitor.Report?.Totals is { HasNamedClients: true })
+        if (view.Report?.Totals is { HasNamedClients: true })
         {
             return 0;
         }

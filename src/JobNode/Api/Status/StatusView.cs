@@ -31,35 +31,36 @@ internal sealed class StatusView(
     AbsentPeers absentPeers,
     ClusterIdentity identity,
     NodeConditions conditions,
-    ClusterMonitor monitor,
+    ClusterView clusterView,
+    FullReportReader reports,
     Backpressure backpressure,
     KernelCatalog kernel,
     EffectiveSettings settings)
 {
     /// <summary>See <see cref="ScaleTarget.Workers"/>. Null until the leader's first report.</summary>
     public int? WorkersWanted =>
-        monitor.Report is { } report ? ScaleTarget.Of(report, settings.Current.DrainTarget).Workers : null;
+        clusterView.Report is { } report ? ScaleTarget.Of(report, settings.Current.DrainTarget).Workers : null;
 
-    public bool IsLeaderSaturated => monitor.Report is { FedShare: > 0 } && IsInTouchWith(discovery.Current);
+    public bool IsLeaderSaturated => clusterView.Report is { FedShare: > 0 } && IsInTouchWith(discovery.Current);
 
     /// <summary>Cluster-wide totals from the leader's last report, or null if there has been none.</summary>
-    public Totals? Totals => monitor.Report?.Totals;
+    public Totals? Totals => clusterView.Report?.Totals;
 
     /// <summary>The verdict, without a call to the leader. Only a voter keeps track of the workers (<see cref="EventLog"/>).
     /// </summary>
-    public Verdict Verdict => Describe(voters.IsVoter ? monitor.ReadReportWithWorkers() : monitor.Report).Verdict;
+    public Verdict Verdict => Describe(voters.IsVoter ? reports.ReadCached() : clusterView.Report).Verdict;
 
     /// <summary>Returns the status with all nodes, fetching a full report from the leader.</summary>
     public async Task<ClusterStatus> DescribeAllAsync(CancellationToken token) =>
-        Describe(await monitor.FetchFullReportAsync(token));
+        Describe(await reports.FetchAsync(token));
 
     /// <summary>Returns the status from the cached report, which has all voters but may omit workers.</summary>
-    public ClusterStatus Describe() => Describe(monitor.Report);
+    public ClusterStatus Describe() => Describe(clusterView.Report);
 
     /// <summary>Returns only the job counts and the iterations left of <see cref="Describe()"/>.</summary>
     public (QueueStatus Queue, double Iterations) DescribeWork()
     {
-        Report? report = monitor.Report;
+        Report? report = clusterView.Report;
         return FindWork(report, isCurrent: report is not null && IsInTouchWith(discovery.Current));
     }
 

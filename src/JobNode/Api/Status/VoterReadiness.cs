@@ -14,7 +14,7 @@ namespace JobNode.Api.Status;
 /// leader. If the opposite direction fails, as it does with stale DNS, this node adds nothing to the quorum.
 /// </summary>
 internal sealed class VoterReadiness(
-    NodeConditions conditions, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeDescription description)
+    NodeConditions conditions, RaftNode raft, RaftLog log, VoterSet voters, ClusterView view, NodeDescription description)
 {
     /// <summary>Whether this voter's log has ever reached the leader's reported index. It stays set, because under load a healthy
     /// follower is often a few entries behind, and its readiness would flap.</summary>
@@ -28,7 +28,7 @@ internal sealed class VoterReadiness(
             return reason;
         }
 
-        Member[] members = [.. monitor.Report?.Members.Where(member => member.IsVoter) ?? []];
+        Member[] members = [.. view.Report?.Members.Where(member => member.IsVoter) ?? []];
         if (members.FirstOrDefault(member => member.IsLeader) is not { } leader)
         {
             return "This node has not heard from the leader yet.";
@@ -64,7 +64,7 @@ internal sealed class VoterReadiness(
             return null;
         }
 
-        if (Candidates.FindDisqualification(self, monitor.Report!) is { } reason)
+        if (Candidates.FindDisqualification(self, view.Report!) is { } reason)
         {
             return $"This node cannot become a voter: {reason}";
         }

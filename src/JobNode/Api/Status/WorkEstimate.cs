@@ -41,7 +41,7 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
     }
 
     private static async Task<IResult> RespondAsync(
-        HttpContext http, string? iterations, string? hash, string? jobs, ClusterMonitor monitor, EffectiveSettings settings)
+        HttpContext http, string? iterations, string? hash, string? jobs, FullReportReader reports, EffectiveSettings settings)
     {
         NodeOptions options = settings.Current;
         bool isCount = InputParser.TryParseCount(iterations ?? "", out ulong count, out string? hint);
@@ -53,7 +53,7 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
             return Problems.IterationsInvalid(detail);
         }
 
-        Report report = await monitor.FetchFullReportAsync(http.RequestAborted) ?? new Report();
+        Report report = await reports.FetchAsync(http.RequestAborted) ?? new Report();
         return new JsonResponse(Of(report, Query.ParseHash(hash), Query.ParseFiles(jobs), count));
     }
 }

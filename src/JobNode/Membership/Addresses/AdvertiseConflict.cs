@@ -18,7 +18,7 @@ namespace JobNode.Membership.Addresses;
 /// </remarks>
 internal sealed class AdvertiseConflict(
     Greeter greeter,
-    ClusterMonitor monitor,
+    ClusterView view,
     DataDirectory directory,
     OwnAddresses self,
     NodeOptions options,
@@ -30,7 +30,7 @@ internal sealed class AdvertiseConflict(
     /// <summary>Says that the address leads to another node, with the remedy; null if it does not.</summary>
     private volatile string? _problem;
 
-    private bool HasLeader => monitor.SinceReport < Interval;
+    private bool HasLeader => view.SinceReport < Interval;
 
     /// <summary>No other node can have an address that this one has bound, so only a different one needs the check.</summary>
     private bool IsNeeded => options.Advertise is not null && self.Cluster != self.Listening;

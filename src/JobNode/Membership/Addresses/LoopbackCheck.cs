@@ -20,7 +20,7 @@ namespace JobNode.Membership.Addresses;
 internal sealed class LoopbackCheck(
     RaftNode raft,
     VoterSet voters,
-    ClusterMonitor monitor,
+    ClusterView view,
     AbsentPeers absent,
     StoppedPartner partner,
     AddressBook addresses,
@@ -55,7 +55,7 @@ internal sealed class LoopbackCheck(
     /// the lack of calls proves nothing there, and the leader's <see cref="ReachabilityCheck"/> decides instead.</summary>
     public void DeclareFaults(NodeConditions conditions) => conditions.AddWarning(
         WarningKind.LoopbackPort,
-        () => (voters.IsVoter || monitor.Report is null) && !conditions.Has(ConditionKind.Loading) ? Problem : null);
+        () => (voters.IsVoter || view.Report is null) && !conditions.Has(ConditionKind.Loading) ? Problem : null);
 
     /// <summary>Records that another node has reached this port. Only a greeting that names another node as its sender counts,
     /// because an anonymous one may be this node's own probe.</summary>
@@ -108,7 +108,7 @@ internal sealed class LoopbackCheck(
     /// <summary>Whether another node has evidently called this one. Raft learns of another leader only from incoming messages,
     /// and a session with this node as the leader is always opened by the other side.</summary>
     private bool HasCallers() => (raft.Leader is { } leader && leader != voters.Self)
-        || monitor.Nodes.Any(node => node.IsConnected && VoterName.Of(node.Member) != voters.Self);
+        || view.Nodes.Any(node => node.IsConnected && VoterName.Of(node.Member) != voters.Self);
 
     private async Task<bool> IsForwardedAsync(CancellationToken token) =>
         !OwnAddresses.IsLoopback(self.Cluster) && (await greeter.ProbeAsync(self.Cluster, token))?.Address == self.Cluster;

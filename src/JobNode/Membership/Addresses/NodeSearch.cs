@@ -14,7 +14,7 @@ namespace JobNode.Membership.Addresses;
 /// </summary>
 internal sealed class NodeSearch(
     LeaderDiscovery discovery,
-    ClusterMonitor monitor,
+    ClusterView view,
     VoterSet voters,
     RaftLog log,
     ReplicatedJobs jobs,
@@ -42,7 +42,7 @@ internal sealed class NodeSearch(
             // moved too, a worker knows no address at which to ask.
             await GreetSomeAsync(ListAbsent().Select(node => node.Address), token);
         }
-        else if (!voters.IsSoleVoter && monitor.SinceReport > RoundInterval)
+        else if (!voters.IsSoleVoter && view.SinceReport > RoundInterval)
         {
             await SearchVotersAsync(token);
         }
@@ -66,7 +66,7 @@ internal sealed class NodeSearch(
 
     private IEnumerable<EnrolledNode> ListAbsent()
     {
-        HashSet<string> connected = [.. monitor.Nodes.Where(node => node.IsConnected).Select(node => node.Member.Id)];
+        HashSet<string> connected = [.. view.Nodes.Where(node => node.IsConnected).Select(node => node.Member.Id)];
         return jobs.Read(tables => tables.Config.Current).Nodes.Where(node => !node.IsRevoked && !connected.Contains(node.Node));
     }
 

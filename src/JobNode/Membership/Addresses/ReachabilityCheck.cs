@@ -16,7 +16,8 @@ namespace JobNode.Membership.Addresses;
 /// worker is needed as a voter.
 /// </summary>
 internal sealed class ReachabilityCheck(
-    ClusterMonitor monitor, VoterSet voters, Greeter greeter, NameLookups names, ObserverLoop loop) : ILeaderService
+    ClusterView view, ClusterMonitor monitor, VoterSet voters, Greeter greeter, NameLookups names, ObserverLoop loop)
+    : ILeaderService
 {
     /// <summary>Bounds the load that the probes put on the leader. A large cluster takes more rounds to check instead.</summary>
     private const int ProbesPerRound = 8;
@@ -40,7 +41,7 @@ internal sealed class ReachabilityCheck(
         async Task CheckAsync(CancellationToken token)
         {
             round++;
-            targets = monitor.Nodes.Where(NeedsCheck)
+            targets = view.Nodes.Where(NeedsCheck)
                 .Select(node => targets.GetValueOrDefault((node.Member.Id, node.Member.Address)) ?? new Target(node.Member))
                 .DistinctBy(target => target.Key)
                 .ToDictionary(target => target.Key);

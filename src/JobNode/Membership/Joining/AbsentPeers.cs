@@ -14,6 +14,7 @@ namespace JobNode.Membership.Joining;
 /// </summary>
 internal sealed class AbsentPeers(
     VoterSet voters,
+    FullReportReader reports,
     ClusterMonitor monitor,
     Greeter greeter,
     NameLookups names,
@@ -146,7 +147,7 @@ internal sealed class AbsentPeers(
     /// the leader lists it, because the status already reports it as unreachable.</summary>
     private string[] FindAbsent()
     {
-        Member[] members = [.. (monitor.ReadFullReport() ?? monitor.ReadReportWithWorkers())?.Members ?? []];
+        Member[] members = [.. (monitor.ReadFullReport() ?? reports.ReadCached())?.Members ?? []];
         HashSet<string> ids = [directory.NodeId, .. members.Select(member => member.Id)];
         HashSet<string> addresses = [self.Cluster, .. members.Select(member => member.Address)];
         string[] absent = [.. self.Peers.Except(addresses).Where(peer => !IsAlias(peer))];

@@ -21,7 +21,7 @@ internal sealed class GreetingHandler(
     VoterSet voters,
     RaftLog log,
     AddressBook addresses,
-    ClusterMonitor monitor,
+    ClusterView view,
     ClusterIdentity identity,
     DataDirectory directory,
     OwnAddresses self,
@@ -33,7 +33,7 @@ internal sealed class GreetingHandler(
         string? duplicate = await duplicates.CheckAsync(request);
         bool isAlone = voters.IsSoleVoter;
         string? leader = isAlone ? singleNode.FindLeaderToAnnounce(callerClusterId) : discovery.Current;
-        if (!isAlone && monitor.SinceReport > 2 * ClusterMonitor.ReportInterval)
+        if (!isAlone && view.SinceReport > 2 * ClusterView.ReportInterval)
         {
             // A voter that hears its leader but cannot call it suspects it all the time. The caller must still learn of it.
             leader ??= discovery.RaftLeaderAddress;
@@ -63,8 +63,8 @@ internal sealed class GreetingHandler(
             LastIndex = lastIndex,
             LastTerm = lastTerm,
             IsHalted = condition.Traits.IsHalted,
-            HoldsNothing = monitor.Report is { HasHoldings: true, Holdings: 0 },
-            Holdings = monitor.Report?.Holdings ?? 0,
+            HoldsNothing = view.Report is { HasHoldings: true, Holdings: 0 },
+            Holdings = view.Report?.Holdings ?? 0,
         };
     }
 }

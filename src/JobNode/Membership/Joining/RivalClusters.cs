@@ -23,7 +23,7 @@ internal sealed class RivalClusters(
     RaftLog log,
     OwnHoldings holdings,
     LeaderDiscovery discovery,
-    ClusterMonitor monitor,
+    ClusterView view,
     VoterReconciler reconciler,
     AddressBook addresses,
     ClusterIdentity identity,
@@ -91,7 +91,7 @@ internal sealed class RivalClusters(
 
     private string? FindReportedConflict()
     {
-        Report? report = monitor.Report;
+        Report? report = view.Report;
         for (int i = 0; i < report?.Members.Count; i++)
         {
             if (report.Members[i] is { IsUnreachable: false, Conflict.Length: > 0 } voter)
@@ -111,7 +111,7 @@ internal sealed class RivalClusters(
             return;
         }
 
-        IEnumerable<string> connected = monitor.Nodes.Where(node => node.IsConnected).Select(node => node.Member.Address);
+        IEnumerable<string> connected = view.Nodes.Where(node => node.IsConnected).Select(node => node.Member.Address);
         string[] absent =
         [
             .. self.Peers.Except(connected.Append(self.Cluster))

@@ -18,81 +18,44 @@ using JobNode.Transport;
 namespace JobNode.Membership.Reports;
 
 /// <summary>
-/// Owns node liveness and the cluster report. The leader tracks heartbeats (<see cref="LivenessTracker"/>), and once a second
-/// builds a report, publishes it locally and sends it to the other nodes. A published report is never modified.
+/// On the leader: admits nodes, tracks their heartbeats (<see cref="LivenessTracker"/>), and sends them a report once a second.
 /// </summary>
 internal sealed partial class ClusterMonitor(
+    ClusterView view,
+    ReportReceiver receiver,
     RaftNode raft,
     RaftLog log,
     VoterSet voters,
     VoterStorage voterStorage,
     ReplicatedJobs jobs,
     AdmissionControl admission,
-    DowngradeGuard downgrades,
-    LeaderClient leader,
     LeaderDiscovery discovery,
     AddressBook addresses,
     MoveVerifier moves,
-    NameLookups names,
     PeerAuthFailures authFailures,
     OwnAddresses self,
-    NodeLifetime lifetime,
     EffectiveSettings settings,
     LeaderConfig config,
-    ConfigSync configSync,
     TimeProvider time,
-    ILogger<ClusterMonitor> logger) : ILeaderService, IFaultSource
+    ILogger<ClusterMonitor> logger) : ILeaderService
 {
-    public static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
-
-    private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(1);
-
     private readonly RejectionLog _rejections = new(logger, time);
-
-    /// <summary>The tracker of the current term; null unless this node leads.</summary>
-    private volatile LivenessTracker? _tracker;
 
     /// <summary>On the leader, the last report with all nodes; otherwise null.</summary>
     private volatile Report? _fullReport;
 
-    private volatile Report? _report;
-    private long _reportAt = time.GetTimestamp();
-
-    /// <summary>The workers in the last full report that this node has seen.</summary>
-    private volatile IReadOnlyList<Member> _workers = [];
-
     private IWorkload? _workload;
     private string _diverged = "";
 
-    /// <summary>The leader's last report, or null before the first. It lists only the voters, so that the cost per node does not
-    /// grow with the cluster.</summary>
-    public Report? Report => _report;
-
-    /// <summary>The time since the last report, or since the start.</summary>
-    public TimeSpan SinceReport => time.GetElapsedTime(Volatile.Read(ref _reportAt));
-
-    /// <summary>On the leader, all nodes, including unreachable ones; otherwise empty.</summary>
-    public IReadOnlyCollection<NodeInfo> Nodes => [.. _tracker?.Nodes ?? []];
-
-    /// <summary>Whether this node leads, and a majority of the voters stores its entries but cannot call it. Those are enough to
-    /// elect another leader.</summary>
-    public bool IsCutOffInbound => _tracker?.OneWayVoters > voters.Count / 2;
-
-    /// <summary>On the leader: the workers whose promotion has failed, by node ID. <see cref="VoterReconciler"/> sets them.
-    /// </summary>
+    /// <summary>The workers whose promotion has failed, by node ID. <see cref="VoterReconciler"/> sets them.</summary>
     public ImmutableDictionary<string, FailedPromotion> FailedPromotions { get; set; } = [];
 
-    /// <summary>On the leader: why an address does not lead back to its node (<see cref="ReachabilityCheck"/>).</summary>
+    /// <summary>Why an address does not lead back to its node (<see cref="ReachabilityCheck"/>).</summary>
     public ImmutableDictionary<(string Id, string Address), string> AddressProblems { get; set; } = [];
-
-    private bool IsConnecting => voters.IsEmpty && Report is null && discovery.Current is null;
-
-    public void DeclareFaults(NodeConditions conditions) =>
-        conditions.Measure(ConditionKind.Connecting, () => IsConnecting ? "This node has not heard from a leader yet." : null);
 
     public void ReportOn(IWorkload workload) => _workload = workload;
 
-    /// <summary>On the leader: opens the session of a node.</summary>
+    /// <summary>Opens the session of a node.</summary>
     /// <returns>The session, or null if the node is a voter that the cluster has removed.</returns>
     /// <exception cref="RpcException">This node is not the leader, or the other one is too old.</exception>
     public async Task<NodeSession?> ConnectAsync(Member node, CancellationToken token)
@@ -117,57 +80,11 @@ internal sealed partial class ClusterMonitor(
             return null;
         }
 
-        return _tracker?.Connect(node) ?? throw NotLeader();
+        return view.Tracker?.Connect(node) ?? throw NotLeader();
     }
 
-    /// <summary>On the leader: forgets a node that will not come back, unless it is connected.</summary>
-    public void Forget(string name) => _tracker?.Forget(name);
-
-    /// <summary>Handles a report from the leader at this cluster address.</summary>
-    public void OnReport(string address, Report report)
-    {
-        if (report.Members.FirstOrDefault(member => member.IsLeader) is { } sender
-            && LogProtocol.FindIncompatibility(sender) is { } reason)
-        {
-            lifetime.Fail($"This node cannot follow the leader {address}: {reason}");
-            return;
-        }
-
-        voters.SetProtocol(report.Totals?.Protocol ?? 0);
-        if (downgrades.IsMarkerDue)
-        {
-            // The last voter has been upgraded, so the version marker is due, which keeps older versions from opening the data.
-            // The loop that applies entries writes it. Wake that loop now, because an idle cluster may not commit another entry
-            // soon.
-            log.OnCommitted?.Invoke();
-        }
-
-        if (_tracker is null)
-        {
-            // A follower also tracks how large a queue the voters can hold, so that it enforces that limit at once if it is
-            // elected.
-            admission.Room = QueueRoom.Of(report) ?? admission.Room;
-        }
-
-        _report = report;
-        Volatile.Write(ref _reportAt, time.GetTimestamp());
-        discovery.OnReport(address);
-        configSync.OnReport(report);
-
-        Member[] reported = [.. report.Members.Where(member => member.IsVoter)];
-        moves.MarkExplained([.. reported.Where(voter => !voter.IsUnreachable && HasAddressWarning(voter)).Select(VoterName.Of)]);
-        foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
-        {
-            moves.Add(VoterName.Of(voter), voter.Address);
-            if (self.IsLearned && voters.IsVoter && voter.Address != self.Cluster)
-            {
-                moves.Verify(VoterName.Of(voter), voter.Address);
-            }
-        }
-
-        addresses.LearnVoters([.. reported.Select(VoterName.Of).Order(StringComparer.Ordinal)]);
-        addresses.LearnProtocols(reported);
-    }
+    /// <summary>Forgets a node that will not come back, unless it is connected.</summary>
+    public void Forget(string name) => view.Tracker?.Forget(name);
 
     /// <summary>On the leader: returns the last report with all nodes, and with current job counts, because clients expect
     /// <c>GET /status</c> to reflect their own writes. Null on other nodes.</summary>
@@ -183,57 +100,19 @@ internal sealed partial class ClusterMonitor(
         return report;
     }
 
-    /// <summary>Gets the full report from the leader. If that fails, returns the last report with the last known workers.
-    /// </summary>
-    public async Task<Report?> FetchFullReportAsync(CancellationToken token)
-    {
-        Report? full;
-        if (leader.IsSelf)
-        {
-            full = ReadFullReport();
-        }
-        else
-        {
-            full = await leader.TryCallAsync(
-                (rpc, abort) => rpc.ReadReportAsync(new ReportRequest(), cancellationToken: abort), FetchTimeout, token);
-        }
-
-        if (full is not null)
-        {
-            _workers = [.. full.Members.Where(member => !member.IsVoter)];
-            return full;
-        }
-
-        return ReadReportWithWorkers();
-    }
-
-    /// <summary>Returns the last report, with the workers as of the last <see cref="FetchFullReportAsync"/>.</summary>
-    public Report? ReadReportWithWorkers()
-    {
-        if (Report is not { } last)
-        {
-            return null;
-        }
-
-        return new Report(last)
-        {
-            Members = { _workers.ExceptBy(last.Members.Select(member => member.Address), member => member.Address) },
-        };
-    }
-
     public async Task RunAsync(CancellationToken leading)
     {
         using var tracker = new LivenessTracker(raft, log, voters, discovery, addresses, moves, time);
-        using var timer = new PeriodicTimer(ReportInterval, time);
-        var settingsCheck = new SettingsCheck(ReportInterval);
-        tracker.ExpectVoters(Report);
-        _tracker = tracker;
+        using var timer = new PeriodicTimer(ClusterView.ReportInterval, time);
+        var settingsCheck = new SettingsCheck(ClusterView.ReportInterval);
+        tracker.ExpectVoters(view.Report);
+        view.Tracker = tracker;
         try
         {
             do
             {
                 Report full = await BuildReportAsync(tracker, leading);
-                full.Differences.Add(settingsCheck.Compare(full.Members, _fullReport ?? Report, settings.Stored));
+                full.Differences.Add(settingsCheck.Compare(full.Members, _fullReport ?? view.Report, settings.Stored));
                 if (config.AdoptIfCaughtUp() is { } inEffect)
                 {
                     full.ConfigDigest = inEffect.Digest;
@@ -248,17 +127,12 @@ internal sealed partial class ClusterMonitor(
         }
         finally
         {
-            _tracker = null;
+            view.Tracker = null;
             _fullReport = null;
             _diverged = "";
             settings.Reset();
         }
     }
-
-    /// <summary>Whether a voter's warnings already have the reason why this node cannot call it.</summary>
-    private bool HasAddressWarning(Member voter) =>
-        voter.IsOnLoopback() || (voter.AddressProblem.Length > 0 && names.FindProblem(voter.Address) is { } problem
-            && voter.AddressProblem.Contains(problem, StringComparison.Ordinal));
 
     private static RpcException NotLeader() => new(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
 
@@ -282,7 +156,7 @@ internal sealed partial class ClusterMonitor(
         {
             if (session.Name == voters.Self)
             {
-                OnReport(self.Cluster, report);
+                receiver.OnReport(self.Cluster, report);
             }
             else
             {
@@ -294,7 +168,7 @@ internal sealed partial class ClusterMonitor(
     private async Task<Report> BuildReportAsync(LivenessTracker tracker, CancellationToken token)
     {
         AssignedWork? work = _workload is null ? null : await _workload.ReadAssignedAsync(token);
-        List<Member> members = tracker.Describe(ReportInterval, AddressProblems);
+        List<Member> members = tracker.Describe(ClusterView.ReportInterval, AddressProblems);
         var report = new Report { Members = { members }, FedShare = work?.FedShare ?? 0 };
         SetWork(report, running: (ulong)(work?.JobsByNode.Values.Sum() ?? 0));
         Dictionary<string, Quarantine> quarantined = jobs.Read(tables => tables.Quarantines.All.ToDictionary(node => node.Node));
@@ -318,7 +192,7 @@ internal sealed partial class ClusterMonitor(
         CheckDivergence(report);
         report.Totals = report.Members.ToTotals();
         report.Totals.LastQuarantineMs = quarantined.Values.Select(node => node.SinceMs).DefaultIfEmpty().Max();
-        report.SetFedRate(Report, SinceReport);
+        report.SetFedRate(view.Report, view.SinceReport);
         (report.Totals.HasNamedClients, report.Totals.LacksOldKeys) =
             jobs.Read(tables => (tables.LegacyRules.HasNamedClients, !tables.LegacyRules.MayHaveOldKeys));
         LogProtocol.Negotiate(report, voters.Learner, jobs.Read(LogProtocol.RequiredBy));

@@ -18,7 +18,7 @@ internal sealed class LeadershipTransfer(
     VoterSet voters,
     ClusterNetwork network,
     AddressBook addresses,
-    ClusterMonitor monitor,
+    ClusterView view,
     OwnAddresses self,
     NodeLifetime lifetime,
     TimeProvider time,
@@ -52,7 +52,7 @@ internal sealed class LeadershipTransfer(
     /// <summary>Like <see cref="TransferAsync"/>, but does not wait for the next leader.</summary>
     public async Task StepDownAsync(IEnumerable<string>? excluded = null)
     {
-        await Task.WhenAll((excluded ?? FindUnfit(monitor.Nodes, self.Cluster)).Select(RequestStandbyAsync));
+        await Task.WhenAll((excluded ?? FindUnfit(view.Nodes, self.Cluster)).Select(RequestStandbyAsync));
         await StandByAsync(LeaderStandby);
     }
 
@@ -60,7 +60,7 @@ internal sealed class LeadershipTransfer(
     public async Task StandByAsync()
     {
         // A leader first asks the voters with unhealthy disks not to campaign. A follower tracks no nodes, so it asks nobody.
-        await Task.WhenAll(FindUnfit(monitor.Nodes, self.Cluster).Select(RequestStandbyAsync));
+        await Task.WhenAll(FindUnfit(view.Nodes, self.Cluster).Select(RequestStandbyAsync));
         await StandByAsync(PeerStandby);
     }
 

@@ -26,6 +26,7 @@ internal sealed partial class VoterReconciler(
     ReplicatedJobs jobs,
     ClusterNetwork network,
     LeaderDiscovery discovery,
+    ClusterView view,
     ClusterMonitor monitor,
     StoppedPartner partner,
     NameLookups names,
@@ -56,7 +57,7 @@ internal sealed partial class VoterReconciler(
         while (true)
         {
             await Task.Delay(ReconcileInterval, time, leading);
-            partner.ForgetIfBack(monitor.Nodes);
+            partner.ForgetIfBack(view.Nodes);
             await WaitForPreviousChangeAsync(leading);
             if (await ReconcileAsync(superseded: null, leading) is { } superseded)
             {
@@ -94,7 +95,7 @@ internal sealed partial class VoterReconciler(
     }
 
     private VoterPlanner CreatePlanner(string? superseded) => new(
-        voters.Names, monitor.Nodes, voters.Self, settings.Current.ReplaceAfter)
+        voters.Names, view.Nodes, voters.Self, settings.Current.ReplaceAfter)
     {
         Superseded = superseded,
         BootstrapIds = [.. directory.BootstrapIds],
@@ -268,7 +269,7 @@ internal sealed partial class VoterReconciler(
     /// that voter was partitioned, it cannot call them, and learns the leader's new address from this greeting.</summary>
     private async Task GreetIfVoterUnreachableAsync()
     {
-        if (monitor.Nodes.Any(node => node.IsUnreachable && node.Member.IsVoter))
+        if (view.Nodes.Any(node => node.IsUnreachable && node.Member.IsVoter))
         {
             await discovery.GreetOthersAsync(CancellationToken.None);
         }
