@@ -154,7 +154,7 @@ public sealed class LeadershipTests : IDisposable
     [Fact]
     public async Task Closing_the_stream_to_the_previous_leader_does_not_block_on_cancellation()
     {
-        var stream = new CommandStreamClient(new Nodes.NodesClient(new SlowToCancel(_release)));
+        var stream = new CommandStreamClient(new Nodes.NodesClient(new SlowToCancel(_release)), onBug: _ => { });
         await Task.Run(stream.Dispose).WaitAsync(TestTimeout);
         Assert.True(stream.IsClosed);
         _release.Set();

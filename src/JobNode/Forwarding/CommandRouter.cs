@@ -4,6 +4,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
+using JobNode.Runtime;
 
 namespace JobNode.Forwarding;
 
@@ -21,6 +22,7 @@ internal sealed class CommandRouter : IDisposable
     private readonly LeaderClient _leader;
     private readonly Proposer _proposer;
     private readonly StallTracker _stalls;
+    private readonly ObserverLoop _observers;
     private readonly SharedTimeout _timeout;
     private readonly TimeProvider _time;
     private readonly ConcurrentDictionary<string, CommandStreamClient> _streams = new();
@@ -33,12 +35,14 @@ internal sealed class CommandRouter : IDisposable
         LeaderClient leader,
         Proposer proposer,
         StallTracker stalls,
+        ObserverLoop observers,
         IHostApplicationLifetime host,
         TimeProvider time)
     {
         _leader = leader;
         _proposer = proposer;
         _stalls = stalls;
+        _observers = observers;
         _time = time;
         _timeout = new SharedTimeout(CommandTimeout, time, host.ApplicationStopping);
 
@@ -161,7 +165,7 @@ internal sealed class CommandRouter : IDisposable
         using Lock.Scope scope = _lock.EnterScope();
         if (!_streams.TryGetValue(leader.Address, out CommandStreamClient? stream) || stream.IsClosed)
         {
-            stream = new CommandStreamClient(leader.Rpc);
+            stream = new CommandStreamClient(leader.Rpc, bug => _observers.LogFailure("forward commands to the leader", bug));
             _streams[leader.Address] = stream;
         }
 

@@ -2,6 +2,7 @@ using System.Threading.Channels;
 using Grpc.Core;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
+using JobNode.Transport;
 
 namespace JobNode.Forwarding;
 
@@ -20,7 +21,7 @@ internal sealed class CommandStreamClient : IDisposable
     private readonly TaskCompletionSource _established = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _closed = new();
 
-    public CommandStreamClient(Nodes.NodesClient leader) => _ = RunAsync(leader);
+    public CommandStreamClient(Nodes.NodesClient leader, Action<Exception> onBug) => _ = RunAsync(leader, onBug);
 
     public bool IsClosed => _closed.IsCancellationRequested;
 
@@ -54,13 +55,18 @@ internal sealed class CommandStreamClient : IDisposable
         return await waiter.Task.WaitAsync(token);
     }
 
-    private async Task RunAsync(Nodes.NodesClient leader)
+    private async Task RunAsync(Nodes.NodesClient leader, Action<Exception> onBug)
     {
         try
         {
             using AsyncDuplexStreamingCall<Proposals, Outcomes> call = leader.Propose(cancellationToken: _closed.Token);
             Task[] both = [WriteAsync(call.RequestStream), ReadAsync(call.ResponseStream)];
-            await Task.WhenAny(both);
+            Task first = await Task.WhenAny(both);
+            if (first.Exception?.InnerException is { } error && !ClusterNetwork.IsTransportError(error))
+            {
+                onBug(error);
+            }
+
             await _closed.CancelAsync();
 
             // Whatever the cause, the remaining callers get a LeaderLostException.

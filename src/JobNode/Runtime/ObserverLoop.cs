@@ -54,11 +54,17 @@ internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLo
         catch (Exception error) when (!token.IsCancellationRequested)
         {
             _failing[activity] = (_failing.GetValueOrDefault(activity).Count + 1, error.Message.TrimEnd('.'));
-            if (!_loggedAt.TryGetValue(activity, out long loggedAt) || time.GetElapsedTime(loggedAt) >= LogInterval)
-            {
-                _loggedAt[activity] = time.GetTimestamp();
-                LogObserverFailed(logger, error, activity);
-            }
+            LogFailure(activity, error);
+        }
+    }
+
+    /// <summary>Logs at most once per <see cref="LogInterval"/>. Work that has retries of its own calls this directly.</summary>
+    public void LogFailure(string activity, Exception error)
+    {
+        if (!_loggedAt.TryGetValue(activity, out long loggedAt) || time.GetElapsedTime(loggedAt) >= LogInterval)
+        {
+            _loggedAt[activity] = time.GetTimestamp();
+            LogObserverFailed(logger, error, activity);
         }
     }
 

@@ -8,6 +8,7 @@ using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Legacy;
 using JobNode.Raft.Replication;
+using JobNode.Runtime;
 using JobNode.Storage;
 
 namespace JobNode.Raft.Proposing;
@@ -25,6 +26,7 @@ internal sealed class Proposer(
     AdmissionControl admission,
     EvictionNotices notices,
     DataMigrations migrations,
+    ObserverLoop observers,
     TimeProvider time)
 {
     private const int MaxCommandsPerEntry = 4_096;
@@ -221,9 +223,17 @@ internal sealed class Proposer(
         int weight = 0;
         while (weight < limit && queue.TryDequeue(out Proposal? next))
         {
-            _inFlight.Add(next);
-            _commands.AddRange(next.Commands);
-            weight += Command.WeightOf(next.Commands);
+            try
+            {
+                weight += Command.WeightOf(next.Commands);
+                _commands.AddRange(next.Commands);
+                _inFlight.Add(next);
+            }
+            catch (Exception error)
+            {
+                // Enumerating the commands runs the caller's code. If that ended the loop, nothing would start it again.
+                next.TrySetException(ReportFailure(error, mayBeLogged: false));
+            }
         }
 
         return weight;
@@ -257,9 +267,23 @@ internal sealed class Proposer(
         }
         catch (Exception error)
         {
-            var lost = error as LeaderLostException ?? new LeaderLostException(mayBeLogged, error);
+            LeaderLostException lost = ReportFailure(error, mayBeLogged);
             _inFlight.ForEach(proposal => proposal.TrySetException(lost));
         }
+    }
+
+    /// <summary>Logs the error if it is a bug, and returns the exception that makes the callers retry.</summary>
+    private LeaderLostException ReportFailure(Exception error, bool mayBeLogged)
+    {
+        // DotNext disposes of its queues on stepping down. A failed log is reported when it restarts the node.
+        bool isExpected = RaftNode.IsRaftError(error)
+            || error is LeaderLostException or OperationCanceledException or ObjectDisposedException or LogFailedException;
+        if (!isExpected)
+        {
+            observers.LogFailure("propose a log entry", error);
+        }
+
+        return error as LeaderLostException ?? new LeaderLostException(mayBeLogged, error);
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
