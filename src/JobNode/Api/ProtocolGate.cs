@@ -1,5 +1,6 @@
 using JobNode.Api.Proxying;
 using JobNode.Membership.Reports;
+using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 
@@ -26,6 +27,24 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterView view, NodeCondit
     /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
     public Task RequireAsync(uint feature, CancellationToken token) =>
         voters.Supports(feature) ? Task.CompletedTask : AwaitNegotiationAsync(feature, token);
+
+    /// <summary>Requires every feature that the commands use. Unless a voter is older than this node, it reads none of them.
+    /// </summary>
+    public Task RequireAsync(Command[] commands, CancellationToken token)
+    {
+        if (voters.Supports(LogProtocol.Current))
+        {
+            return Task.CompletedTask;
+        }
+
+        uint required = 0;
+        foreach (Command command in commands)
+        {
+            required = Math.Max(required, LogProtocol.RequiredBy(command));
+        }
+
+        return RequireAsync(required, token);
+    }
 
     private async Task AwaitNegotiationAsync(uint feature, CancellationToken token)
     {

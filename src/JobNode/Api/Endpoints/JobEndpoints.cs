@@ -137,11 +137,10 @@ internal static class JobEndpoints
         return Results.Text(id + "\n");
     }
 
-    private static async Task<IResult> CancelAsync(HttpContext http, string id, CommandRouter router, ProtocolGate gate)
+    private static async Task<IResult> CancelAsync(HttpContext http, string id, CommandRouter router)
     {
         JobId job = Query.ParseJobId(id);
         Command command = Caller.Of(http).Sign(new Command { Cancel = job.ToBytes() });
-        await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
         Outcome outcome = await router.SendAsync(command, http);
         return outcome.Code switch
         {

@@ -103,6 +103,8 @@ internal static class ResultEndpoints
 
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
+
+            // The gate may wait, so pass it before checking that the client is still there to receive the results.
             await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
             http.ThrowIfDisconnected();
             Outcome outcome = await router.SendAsync(command, http);
@@ -167,7 +169,6 @@ internal static class ResultEndpoints
         HttpContext http,
         [FromHeader(Name = ApiHeaders.IdempotencyKey)] string? key,
         CommandRouter router,
-        ProtocolGate gate,
         LegacyFields legacy,
         NodeOptions options)
     {
@@ -185,7 +186,7 @@ internal static class ResultEndpoints
             Jobs = { ids },
             Client = new ClientName { Name = caller.Name, Client = legacy.BucketOf(caller) },
         };
-        return await SettleAsync(caller.Sign(new Command { Acknowledgement = ack }), router, gate, http);
+        return await SettleAsync(caller.Sign(new Command { Acknowledgement = ack }), router, http);
     }
 
     private static async Task<IResult> NackAsync(
@@ -230,15 +231,14 @@ internal static class ResultEndpoints
         if (hasFailed && Ownership.Prefers(http.Request, ApiHeaders.FirstRetryAhead) && gate.Allows(LogProtocol.RetriesAhead))
         {
             http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.FirstRetryAhead;
-            return await SettleAsync(new Command { NackAhead = nack }, router, gate, http);
+            return await SettleAsync(new Command { NackAhead = nack }, router, http);
         }
 
-        return await SettleAsync(new Command { Nack = nack }, router, gate, http);
+        return await SettleAsync(new Command { Nack = nack }, router, http);
     }
 
-    private static async Task<IResult> SettleAsync(Command command, CommandRouter router, ProtocolGate gate, HttpContext http)
+    private static async Task<IResult> SettleAsync(Command command, CommandRouter router, HttpContext http)
     {
-        await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
         Outcome outcome = await router.SendAsync(command, http);
         return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
     }

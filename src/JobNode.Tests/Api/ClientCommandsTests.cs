@@ -1,0 +1,45 @@
+using JobNode.Api;
+using JobNode.Forwarding;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace JobNode.Tests.Api;
+
+public sealed class ClientCommandsTests
+{
+    [Fact]
+    public async Task Commands_are_sent_only_if_the_voters_support_them_all()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+
+        // The gate gets a view of the voters that no report overwrites.
+        var voters = new VoterSet(cluster.Get<DataDirectory>(0));
+        await using ServiceProvider services = new ServiceCollection()
+            .AddSingleton(ActivatorUtilities.CreateInstance<ProtocolGate>(cluster.Get<IServiceProvider>(0), voters))
+            .AddSingleton(cluster.Get<ConfigGate>(0))
+            .BuildServiceProvider();
+        var http = new DefaultHttpContext { RequestServices = services };
+        var old = new Command { Release = "nobody" };
+        var nack = new Command { Nack = new Nack { Key = UInt128.One.ToBytes(), Jobs = { UInt128.One.ToBytes() } } };
+
+        // Until the protocol is known, only the commands that depend on it wait.
+        Assert.Single(await SendAsync(old));
+        Task<IReadOnlyList<Outcome>> waiting = SendAsync(old, nack);
+        voters.SetProtocol(LogProtocol.Nacks);
+        Assert.Equal(2, (await waiting).Count);
+
+        voters.SetProtocol(LogProtocol.Nacks - 1);
+        ProblemException refusal = await Assert.ThrowsAsync<ProblemException>(() => SendAsync(old, nack, old));
+        Assert.Equal(StatusCodes.Status501NotImplemented, refusal.Problem.Status);
+
+        Task<IReadOnlyList<Outcome>> SendAsync(params Command[] commands) =>
+            cluster.Get<CommandRouter>(0).SendAsync(commands, http).AsTask();
+    }
+}
