@@ -3,7 +3,7 @@ Description: >-
   A jobnode cluster across three availability zones, with a load balancer and spot workers that scale with the queue.
   Created by deploy/deploy.sh, removed by deploy/teardown.sh, and documented in docs/ec2.md.
 
-# deploy/checks.sh also reads the constraints, so each takes one line, and patterns are POSIX extended regular expressions.
+# deploy/lib/checks.sh also reads the constraints, so each takes one line, and patterns are POSIX extended regular expressions.
 Parameters:
   VpcId:
     Type: AWS::EC2::VPC::Id
@@ -397,7 +397,7 @@ Resources:
         Count: !Ref CoreNodes
         Timeout: PT30M
     # Launches an extra node, and terminates an old one only after each new one has signaled success. Anything else rolls back.
-    # The timeouts nest: the node gives up after 20 minutes (deploy/ec2.sh), then the lifecycle hook, then CloudFormation.
+    # The timeouts nest: the node gives up after 20 minutes (ec2.sh), then the lifecycle hook, then CloudFormation.
     UpdatePolicy:
       AutoScalingRollingUpdate:
         MaxBatchSize: 1
@@ -426,7 +426,7 @@ Resources:
       Tags:
         - {Key: Name, Value: !Sub "${AWS::StackName}-core", PropagateAtLaunch: true}
 
-  # The leader sets the desired capacity (deploy/ec2.sh). An AWS scaling policy reacts minutes later and cannot scale from zero.
+  # The leader sets the desired capacity (ec2.sh). An AWS scaling policy reacts minutes later and cannot scale from zero.
   # Its update waits for no instance: workers store nothing, and a lack of spot capacity must not roll back the core nodes.
   WorkerGroup:
     Type: AWS::AutoScaling::AutoScalingGroup
@@ -506,7 +506,7 @@ Resources:
       Subscription:
         - {Protocol: email, Endpoint: !Ref AlarmEmail}
 
-  # Only a leader that is ready publishes this metric (deploy/ec2.sh). Its absence also shows a cluster that has no node left.
+  # Only a leader that is ready publishes this metric (ec2.sh). Its absence also shows a cluster that has no node left.
   StoppedAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: HasAlarm
@@ -529,7 +529,7 @@ Resources:
       AlarmActions: !If [HasAlarmEmail, [!Ref AlarmTopic], !Ref AWS::NoValue]
       OKActions: !If [HasAlarmEmail, [!Ref AlarmTopic], !Ref AWS::NoValue]
 
-  # The leader publishes 0 or 1 every minute (deploy/ec2-backup.sh). A new cluster reports 1 until its first backup is saved,
+  # The leader publishes 0 or 1 every minute (ec2-backup.sh). A new cluster reports 1 until its first backup is saved,
   # which is too short for this alarm. Missing data means that the stack is new, or that StoppedAlarm applies.
   BackupAlarm:
     Type: AWS::CloudWatch::Alarm

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
 # Writes the client credentials of an existing cluster to this machine, and prints its addresses. Changes nothing on AWS.
-# Usage: deploy/connect.sh     Environment: TOKEN (default: the first admin token), and the variables of deploy/account.sh
+# Usage: deploy/connect.sh     Environment: TOKEN (default: the first admin token), and the variables of deploy/lib/account.sh
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
 artifacts=$(dirname "$folder")/artifacts
-# shellcheck source=deploy/account.sh
-. "$folder/account.sh"
-# shellcheck source=deploy/parameters.sh
-. "$folder/parameters.sh"
-# shellcheck source=deploy/secrets.sh
-. "$folder/secrets.sh"
-# shellcheck source=deploy/client.sh
-. "$folder/client.sh"
+# shellcheck source=deploy/lib/account.sh
+. "$folder/lib/account.sh"
+# shellcheck source=deploy/lib/parameters.sh
+. "$folder/lib/parameters.sh"
+# shellcheck source=deploy/lib/secrets.sh
+. "$folder/lib/secrets.sh"
+# shellcheck source=deploy/lib/client.sh
+. "$folder/lib/client.sh"
 
 [ $# = 0 ] || fail "unexpected argument: $1. To change a setting, use deploy/deploy.sh."
 read_stack

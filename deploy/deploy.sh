@@ -5,35 +5,35 @@
 # Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz; 'deployed' keeps the cluster's), TOKEN (API token; default:
 # the first admin token in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions, quotas,
 # routes and version), BACKUP=no (create a stack without any backups, or skip the one before this update), BACKUP=yes (save that
-# one on any stack), REQUIRE_TOKEN=yes (refuse every request without a token, from now on), and those of deploy/account.sh.
+# one on any stack), REQUIRE_TOKEN=yes (refuse every request without a token, from now on), and those of deploy/lib/account.sh.
 # See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
 artifacts=$(dirname "$folder")/artifacts
 template=$folder/cloudformation.yaml
-# shellcheck source=deploy/account.sh
-. "$folder/account.sh"
-# shellcheck source=deploy/parameters.sh
-. "$folder/parameters.sh"
-# shellcheck source=deploy/checks.sh
-. "$folder/checks.sh"
-# shellcheck source=deploy/network.sh
-. "$folder/network.sh"
-# shellcheck source=deploy/hostnames.sh
-. "$folder/hostnames.sh"
-# shellcheck source=deploy/instances.sh
-. "$folder/instances.sh"
-# shellcheck source=deploy/bucket.sh
-. "$folder/bucket.sh"
-# shellcheck source=deploy/secrets.sh
-. "$folder/secrets.sh"
-# shellcheck source=deploy/nodes.sh
-. "$folder/nodes.sh"
-# shellcheck source=deploy/schedule.sh
-. "$folder/schedule.sh"
-# shellcheck source=deploy/client.sh
-. "$folder/client.sh"
+# shellcheck source=deploy/lib/account.sh
+. "$folder/lib/account.sh"
+# shellcheck source=deploy/lib/parameters.sh
+. "$folder/lib/parameters.sh"
+# shellcheck source=deploy/lib/checks.sh
+. "$folder/lib/checks.sh"
+# shellcheck source=deploy/lib/network.sh
+. "$folder/lib/network.sh"
+# shellcheck source=deploy/lib/hostnames.sh
+. "$folder/lib/hostnames.sh"
+# shellcheck source=deploy/lib/instances.sh
+. "$folder/lib/instances.sh"
+# shellcheck source=deploy/lib/bucket.sh
+. "$folder/lib/bucket.sh"
+# shellcheck source=deploy/lib/secrets.sh
+. "$folder/lib/secrets.sh"
+# shellcheck source=deploy/lib/nodes.sh
+. "$folder/lib/nodes.sh"
+# shellcheck source=deploy/lib/schedule.sh
+. "$folder/lib/schedule.sh"
+# shellcheck source=deploy/lib/client.sh
+. "$folder/lib/client.sh"
 
 # teardown.sh deletes by the prefix and by UnprefixedObjects, so only this script sets them. BACKUP sets BackupBeforeUpdate.
 names=$(sed -n '/^Parameters:/,/^Conditions:/s/^  \([A-Za-z0-9]*\):$/\1/p' "$template" |
@@ -220,7 +220,7 @@ explain_removal() {
     [ -n "$existing" ] || printf '\nAWS bills for the cluster until you remove it: %s\n' "$(command_for teardown.sh)"
 }
 
-# An instance is in service once its node reports that it is ready and, if it must vote, has caught up (deploy/ec2.sh).
+# An instance is in service once its node reports that it is ready and, if it must vote, has caught up (deploy/instance/ec2.sh).
 wait_until "the nodes to be in service" are_in_service
 # The stack does not wait for its workers.
 failed_launches workers >&2

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Renews the certificate of a cluster's nodes, also after it has expired, and prints every operation. No node restarts.
-# Usage: deploy/renew.sh     Environment: see deploy/account.sh
+# Usage: deploy/renew.sh     Environment: see deploy/lib/account.sh
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
-# shellcheck source=deploy/account.sh
-. "$folder/account.sh"
-# shellcheck source=deploy/parameters.sh
-. "$folder/parameters.sh"
-# shellcheck source=deploy/secrets.sh
-. "$folder/secrets.sh"
-# shellcheck source=deploy/nodes.sh
-. "$folder/nodes.sh"
+# shellcheck source=deploy/lib/account.sh
+. "$folder/lib/account.sh"
+# shellcheck source=deploy/lib/parameters.sh
+. "$folder/lib/parameters.sh"
+# shellcheck source=deploy/lib/secrets.sh
+. "$folder/lib/secrets.sh"
+# shellcheck source=deploy/lib/nodes.sh
+. "$folder/lib/nodes.sh"
 
 # Whether the newest CA outlives a new certificate, and its key was kept.
 can_sign() {

@@ -3,20 +3,20 @@
 # a quorum. Its address, CA and token file stay. After an interruption, run it again.
 # Usage: deploy/restore.sh                  lists the stack's backups
 #        deploy/restore.sh [--yes] BACKUP   restores one of those, a local file, or an s3:// address
-# Environment: BACKUP=no (do not save the cluster's present state first), and the variables of deploy/account.sh
+# Environment: BACKUP=no (do not save the cluster's present state first), and the variables of deploy/lib/account.sh
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
-# shellcheck source=deploy/account.sh
-. "$folder/account.sh"
-# shellcheck source=deploy/parameters.sh
-. "$folder/parameters.sh"
-# shellcheck source=deploy/bucket.sh
-. "$folder/bucket.sh"
-# shellcheck source=deploy/secrets.sh
-. "$folder/secrets.sh"
-# shellcheck source=deploy/nodes.sh
-. "$folder/nodes.sh"
+# shellcheck source=deploy/lib/account.sh
+. "$folder/lib/account.sh"
+# shellcheck source=deploy/lib/parameters.sh
+. "$folder/lib/parameters.sh"
+# shellcheck source=deploy/lib/bucket.sh
+. "$folder/lib/bucket.sh"
+# shellcheck source=deploy/lib/secrets.sh
+. "$folder/lib/secrets.sh"
+# shellcheck source=deploy/lib/nodes.sh
+. "$folder/lib/nodes.sh"
 
 # cluster_of NAME: a scheduled backup has its cluster's ID in its name, and one from save_backup in its metadata.
 cluster_of() {
@@ -159,7 +159,7 @@ fi
 source=$chosen
 [[ -f $chosen || $chosen = s3://* ]] || source=s3://$bucket/$prefix$chosen
 run_id=$(openssl rand -hex 32)
-script_checksum=$(sha256 "$folder/restore-node.sh")
+script_checksum=$(sha256 "$folder/instance/restore-node.sh")
 staged_backup=s3://$bucket/${prefix}restore-$run_id
 # The name is this run's own, so a command that is delivered after the run has ended finds no script.
 staged_script=s3://$bucket/${prefix}restore-$(openssl rand -hex 32)
@@ -167,7 +167,7 @@ run aws s3 cp --only-show-errors "$source" "$staged_backup" ||
     fail "$chosen could not be copied, see above. Name a local file, or a backup from this list: $(command_for restore.sh)"
 phase=checking first='' backup='' held='' command_ids=''
 trap finish EXIT
-run aws s3 cp --only-show-errors "$folder/restore-node.sh" "$staged_script"
+run aws s3 cp --only-show-errors "$folder/instance/restore-node.sh" "$staged_script"
 
 survey_instances
 # An instance that is in service comes first, because the hook of any other may time out while the user decides.

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
 # Removes what deploy/deploy.sh created, and prints every operation. This deletes the queue and all results, so download a
-# backup first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: see deploy/account.sh
+# backup first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: see deploy/lib/account.sh
 # --secrets also deletes the certificates and tokens. They cost nothing, and the next cluster of this name reuses them.
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
-# shellcheck source=deploy/account.sh
-. "$folder/account.sh"
-# shellcheck source=deploy/parameters.sh
-. "$folder/parameters.sh"
-# shellcheck source=deploy/bucket.sh
-. "$folder/bucket.sh"
-# shellcheck source=deploy/secrets.sh
-. "$folder/secrets.sh"
+# shellcheck source=deploy/lib/account.sh
+. "$folder/lib/account.sh"
+# shellcheck source=deploy/lib/parameters.sh
+. "$folder/lib/parameters.sh"
+# shellcheck source=deploy/lib/bucket.sh
+. "$folder/lib/bucket.sh"
+# shellcheck source=deploy/lib/secrets.sh
+. "$folder/lib/secrets.sh"
 
 sure='' with_secrets=''
 for flag in "$@"; do

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The scheduled backups of an EC2 cluster. Installed as /usr/lib/jobnode/ec2-backup, and run on the leader (deploy/ec2.sh). The
+# The scheduled backups of an EC2 cluster. Installed as /usr/lib/jobnode/ec2-backup, and run on the leader (ec2.sh). The
 # objects in S3 are the schedule's only state, so a new leader continues where the last one stopped.
 # Usage: ec2-backup check CLUSTER-ID   starts a backup if one is due, and publishes the metric BackupOverdue
 #        ec2-backup save               saves a backup, and deletes old ones

@@ -1,4 +1,4 @@
-# Sourced by the scripts beside it. Resolves the stack name, region, bucket, and local secrets directory.
+# Sourced by several scripts. Resolves the stack name, region, bucket, and local secrets directory.
 # Environment: STACK (default jobnode), BUCKET, and the variables of the AWS CLI, such as AWS_PROFILE and AWS_REGION.
 # shellcheck shell=bash disable=SC2034
 

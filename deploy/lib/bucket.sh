@@ -1,4 +1,4 @@
-# Sourced by the scripts beside it. The stack's objects in S3. The bucket may also hold other stacks and the user's files.
+# Sourced by several scripts. The stack's objects in S3. The bucket may also hold other stacks and the user's files.
 # shellcheck shell=bash disable=SC2154
 
 # Stack names are unique only within an account and a region. The last slash keeps "queue" apart from "queue-2".

@@ -1,9 +1,9 @@
-# Sourced by the scripts beside it. Runs commands on the nodes through Systems Manager, which works from any address.
+# Sourced by several scripts. Runs commands on the nodes through Systems Manager, which works from any address.
 # shellcheck shell=bash disable=SC2154
 
 command_seconds=900
 
-# run_command COMMAND TARGET-OPTION...: runs a command as root, with the settings of deploy/ec2.sh, and waits for it. The command
+# run_command COMMAND TARGET-OPTION...: runs a command as root, with the settings of ec2.sh, and waits for it. The command
 # must not contain double quotes or backslashes. Waits up to $command_seconds, and succeeds only if every invocation has. Sets
 # $command_id, and $missed to the instances whose invocation has not.
 run_command() {

@@ -1,4 +1,4 @@
-# Sourced by deploy.sh. Decides which backups the stack gets: scheduled ones (deploy/ec2-backup.sh), and one before an update.
+# Sourced by deploy.sh. Decides which backups the stack gets: scheduled ones (ec2-backup.sh), and one before an update.
 # shellcheck shell=bash disable=SC2154
 
 has_schedule() { [ "$(effective BackupInterval)" != off ]; }

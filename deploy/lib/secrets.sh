@@ -1,4 +1,4 @@
-# Sourced by the scripts beside it. Manages the certificates and tokens, which nodes read from Parameter Store.
+# Sourced by several scripts. Manages the certificates and tokens, which nodes read from Parameter Store.
 # shellcheck shell=bash disable=SC2154,SC2034
 
 # What the nodes need. Beside them is ca-key.pem, which only renew.sh reads.
@@ -8,7 +8,7 @@ secret_names=(ca.pem node.pem node-key.pem join-token api-tokens)
 node_days=824
 
 anonymous='^[[:space:]]*\*'
-# For grep -Ei: a line of api-tokens whose scopes include admin. deploy/ec2.sh has a copy, for the instances.
+# For grep -Ei: a line of api-tokens whose scopes include admin. deploy/instance/ec2.sh has a copy, for the instances.
 admin_line='^[^[:alnum:]#*]*[[:alnum:]._~+/=-]{16,}[^[:space:]]?[[:space:]]+'
 admin_line+='([a-z]+[[:space:]]*[,;][[:space:]]*)*admin([^[:alnum:]]|$)'
 

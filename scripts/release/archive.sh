@@ -19,8 +19,8 @@ time=$(git log -1 --format=%ct 2>/dev/null || stat -c %Y CHANGELOG.md)
 rm -rf "$tree"
 umask 022
 install -D -m 755 "$binary$([ "$machine" = "$own" ] || echo "-$machine")" "$tree/usr/bin/jobnode"
-install -D -m 755 deploy/ec2.sh "$tree/usr/lib/jobnode/ec2"
-install -D -m 755 deploy/ec2-backup.sh "$tree/usr/lib/jobnode/ec2-backup"
+install -D -m 755 deploy/instance/ec2.sh "$tree/usr/lib/jobnode/ec2"
+install -D -m 755 deploy/instance/ec2-backup.sh "$tree/usr/lib/jobnode/ec2-backup"
 install -D -m 755 deploy/systemd/backup.sh "$tree/usr/lib/jobnode/backup"
 install -D -m 644 deploy/systemd/jobnode.env "$tree/usr/lib/jobnode/jobnode.env"
 install -D -m 644 -t "$tree/usr/lib/systemd/system" deploy/systemd/*.{service,timer}

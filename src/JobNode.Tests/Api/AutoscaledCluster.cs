@@ -8,7 +8,7 @@ namespace JobNode.Tests.Api;
 
 /// <summary>
 /// The closed loop of autoscaling on EC2, in simulated time. The queue, the demand and the scale target are the real code. The
-/// lanes, the Auto Scaling group and <c>publish</c> in deploy/ec2.sh are models. All times are in seconds.
+/// lanes, the Auto Scaling group and <c>publish</c> in deploy/instance/ec2.sh are models. All times are in seconds.
 /// </summary>
 internal sealed class AutoscaledCluster
 {

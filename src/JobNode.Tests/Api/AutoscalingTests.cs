@@ -8,7 +8,7 @@ public sealed class AutoscalingTests(ITestOutputHelper output)
     [Fact]
     public void The_model_has_the_policy_and_the_defaults_of_the_deployment()
     {
-        string agent = File.ReadAllText(Repository.PathOf("deploy/ec2.sh"));
+        string agent = File.ReadAllText(Repository.PathOf("deploy/instance/ec2.sh"));
         Assert.Contains("OnCalendar=minutely", agent);
         Assert.Contains($"[ \"$times\" -ge {AutoscaledCluster.ChecksBeforeScaleIn} ]", agent);
 

@@ -15,7 +15,7 @@ namespace JobNode.Tests.Deploy;
 public sealed class Ec2Tests : IDisposable
 {
     private static readonly string s_userData = File.ReadAllText(Repository.PathOf("deploy/ec2-userdata.sh"));
-    private static readonly string s_agent = File.ReadAllText(Repository.PathOf("deploy/ec2.sh"));
+    private static readonly string s_agent = File.ReadAllText(Repository.PathOf("deploy/instance/ec2.sh"));
     private static readonly string s_template = File.ReadAllText(Repository.PathOf("deploy/cloudformation.yaml"));
 
     /// <summary>The AWS CLI's description of a cluster that has the default package.</summary>
@@ -44,7 +44,7 @@ public sealed class Ec2Tests : IDisposable
 
     private const string WithPrefix = $"export {Deployed}; STACK_HAS+=' KeyPrefix={Prefix}';";
     private const string WithoutBackups = $"{WithPrefix} STACK_HAS+=' BackupInterval=off BackupBeforeUpdate=no';";
-    private const string BackupAgent = "BACKUP_URL=s3://mine/scheduled/ CLUSTER_NAME=jobnode deploy/ec2-backup.sh";
+    private const string BackupAgent = "BACKUP_URL=s3://mine/scheduled/ CLUSTER_NAME=jobnode deploy/instance/ec2-backup.sh";
 
     private const string VerifyStrictly = "openssl verify -x509_strict -CAfile ~/.aws/jobnode-eu-central-1/ca.pem ~/node.pem";
 
@@ -166,8 +166,8 @@ public sealed class Ec2Tests : IDisposable
     [Fact]
     public void Instances_have_exactly_the_permissions_that_the_user_data_needs()
     {
-        string scripts = s_userData + s_agent + s_template + File.ReadAllText(Repository.PathOf("deploy/ec2-backup.sh"))
-            + File.ReadAllText(Repository.PathOf("deploy/restore-node.sh"));
+        string scripts = s_userData + s_agent + s_template + File.ReadAllText(Repository.PathOf("deploy/instance/ec2-backup.sh"))
+            + File.ReadAllText(Repository.PathOf("deploy/instance/restore-node.sh"));
         IEnumerable<string> called = Regex.Matches(scripts, @"\baws ([a-z0-9]+) ([a-z0-9-]+) ")
             .Select(call => $"{call.Groups[1]} {call.Groups[2]}")
             .SelectMany<string, string>(call => call switch
@@ -312,7 +312,7 @@ public sealed class Ec2Tests : IDisposable
     {
         CreateStub("curl", $"[[ $* = */readyz/voter ]] && echo why {voter} || echo why {ready}");
 
-        Assert.Equal($"why {expected}", (await RunAsync("bash deploy/ec2.sh probe")).Output.Trim());
+        Assert.Equal($"why {expected}", (await RunAsync("bash deploy/instance/ec2.sh probe")).Output.Trim());
     }
 
     [Fact]
@@ -333,7 +333,8 @@ public sealed class Ec2Tests : IDisposable
     public async Task The_script_accepts_the_same_values_as_a_node(string check, string values)
     {
         Shell run = await Shell.TryAsync(
-            $"set -f; . deploy/checks.sh; for value in $VALUES; do ! {check} $value || echo $value; done", ("VALUES", values));
+            $"set -f; . deploy/lib/checks.sh; for value in $VALUES; do ! {check} $value || echo $value; done",
+            ("VALUES", values));
 
         Assert.Equal(
             values.Split(' ').Where(value => check == "is_host"
@@ -416,7 +417,7 @@ public sealed class Ec2Tests : IDisposable
             """);
         CreateStub("sleep", "");
 
-        Shell run = await RunAsync($"{clock} bash deploy/ec2.sh report_when_ready");
+        Shell run = await RunAsync($"{clock} bash deploy/instance/ec2.sh report_when_ready");
 
         // The exit code is the signal for CloudFormation, which only an update waits for.
         Assert.True(run.Code == code, run.Output);
@@ -438,7 +439,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Equal(Admin, new TokenFile(file, hasScopes: true).Tokens.First(token => token.HasScope("admin")).Secret);
 
         Shell run = await RunAsync($"""
-            bash deploy/ec2.sh select_admin_tokens <~/api-tokens >~/admin-token
+            bash deploy/instance/ec2.sh select_admin_tokens <~/api-tokens >~/admin-token
             {Deployed} TOKEN=the-token-that-was-revoked JOBNODE_TOKEN=the-token-that-was-revoked deploy/deploy.sh
             """);
 

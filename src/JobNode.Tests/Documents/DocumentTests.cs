@@ -17,6 +17,7 @@ public sealed partial class DocumentTests
         .GetFiles(Repository.PathOf("."), "*.md")
         .Concat(Directory.GetFiles(Repository.PathOf("docs"), "*.md"))
         .Concat(Directory.GetFiles(Repository.PathOf("clients"), "*.md"))
+        .Concat(Directory.GetFiles(Repository.PathOf("deploy"), "*.md"))
         .Concat(Directory.GetFiles(Repository.PathOf("src/JobNode"), "README.md", SearchOption.AllDirectories))
         .Concat(Directory.GetFiles(Repository.PathOf("src/JobNode.Client"), "README.md", SearchOption.AllDirectories))
         .Where(path => !path.EndsWith("CHANGELOG.md", StringComparison.Ordinal))
