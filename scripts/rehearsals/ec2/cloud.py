@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 import account
+import log
 import stacks
 from moto.autoscaling.responses import AutoScalingResponse
 from moto.core.responses import EmptyResult
@@ -126,7 +127,7 @@ class Cloud:
             if action := re.search(rb"(?:^|&)Action=(\w+)", body):
                 call = action[1].decode() + (" by filter" if b"&Filter.1" in body else "")
         fault = self.choose_fault(request.remote_addr or "", service, call)
-        print(request.remote_addr, service, call, "failed" if fault else "answered", flush=True)
+        log.write(f"{request.remote_addr} {service} {call} {'failed' if fault else 'answered'}")
         answer: Iterable[bytes] = (fault or self.choose_handler(service, call, environ))(environ, start_response)
         return answer
 

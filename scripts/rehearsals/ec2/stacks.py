@@ -10,6 +10,7 @@ import time
 from typing import Any
 
 import account
+import log
 from moto.cloudformation import parsing
 from moto.cloudformation.models import ChangeSet, CloudFormationBackend, Stack
 from moto.cloudformation.responses import CloudFormationResponse
@@ -101,7 +102,7 @@ def apply_resource(stack: Stack, name: str, resource: dict[str, Any], properties
         resources._parsed_resources[name] = parsing.parse_and_update_resource(
             name, resource, resources, stack.account_id, stack.region_name)
         if name == "NodeTemplate":
-            print("replacing the nodes", flush=True)
+            log.write("replacing the nodes")
 
 
 def roll(group: Any, policy: dict[str, Any], size: int) -> None:
@@ -126,7 +127,7 @@ def wait_for_signal(instance: str) -> None:
 
 def signal_resource(response: CloudFormationResponse) -> ActionResult:
     signals[response._get_param("UniqueId")] = response._get_param("Status")
-    print("signal for", response._get_param("LogicalResourceId"), response._get_param("Status"), flush=True)
+    log.write(f"signal for {response._get_param('LogicalResourceId')} {response._get_param('Status')}")
     return EmptyResult()
 
 
