@@ -77,7 +77,10 @@ public sealed class BackupServiceTests : IDisposable
         const string Script = """
             service=$PWD/deploy/systemd/backup.sh
             HOME=$(mktemp -d) && cd && trap 'kill $(jobs -p) || true; wait; umount disk small; rm -r "$HOME"' EXIT
-            mkdir disk small && mount -t tmpfs -o size=24m none disk && mount -t tmpfs -o size=8m none small && ip link set lo up
+            mkdir disk small
+            mount -t tmpfs -o size=24m none disk
+            mount -t tmpfs -o size=8m none small
+            ip link set lo up
             export PATH=${JOBNODE%/*}:$PATH JOBNODE_DATA_DIR=$HOME/disk/data JOBNODE_MIN_FREE_DISK=4MiB BACKUP_KEEP=24
             jobnode serve --threads 0 >log 2>&1 &
             curl -fs --noproxy '*' --retry 60 --retry-delay 1 --retry-all-errors -o /dev/null 127.0.0.1:5000/readyz

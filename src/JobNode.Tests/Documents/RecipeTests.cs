@@ -41,7 +41,7 @@ public sealed partial class RecipeTests : IDisposable
             {{Refused(create, "already exists")}}
             nohup {{open.TrimEnd()}} >nohup.out 2>&1 & command=$!
             until [ -s lock.json.place ]; do kill -0 $command; sleep 0.01; done
-            kill -9 $command && ! wait $command
+            kill -9 $command && ! wait $command || exit 1
             nohup {{open.TrimEnd()}} >nohup.out 2>&1
             {{Refused(open, "already exists")}}
             cat unlocked-key.txt
@@ -64,10 +64,10 @@ public sealed partial class RecipeTests : IDisposable
             kill -STOP $command
             {{Refused(create.Replace("lock.json", "link/lock.json"), "another command is using")}}
             trap - EXIT
-            kill -9 $command && ! wait $command
+            kill -9 $command && ! wait $command || exit 1
             jobnode lock key.txt --for 1h -o other.json 2>other.log & command=$!
             until grep -qs 'takes about' other.log; do kill -0 $command; sleep 0.01; done
-            kill $command && ! wait $command
+            kill $command && ! wait $command || exit 1
             grep -q "from the beginning.*$progress" other.log
             rm "$(sed -n 's/.*saving progress in \(.*\) until.*/\1/p' other.log)"
             start=$(sed -n '2s/ .*//p' "$progress")

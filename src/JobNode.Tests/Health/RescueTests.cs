@@ -136,14 +136,18 @@ public sealed class RescueTests
         const string Script = """
             HOME=$(mktemp -d) && cd && trap 'kill $(jobs -p) || true; wait; rm -r "$HOME"' EXIT
             unset XDG_STATE_HOME XDG_CONFIG_HOME
-            mount -t tmpfs none /var/lib && ip link set lo up
+            mount -t tmpfs none /var/lib
+            ip link set lo up
             retry() { for _ in $(seq 300); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done; cat log; return 1; }
             "$JOBNODE" init >/dev/null
             "$JOBNODE" serve --threads 0 >log 2>&1 &
             retry "$JOBNODE" enqueue /etc/passwd --iterations 1
-            mv jobnode-data moved && retry grep 'has saved' log && mv moved jobnode-data
+            mv jobnode-data moved
+            retry grep 'has saved' log
+            mv moved jobnode-data
             retry "$JOBNODE" enqueue /etc/group --iterations 1
-            kill $! && wait
+            kill $!
+            wait
             rm -r jobnode-data/*
             "$JOBNODE" status
             """;
