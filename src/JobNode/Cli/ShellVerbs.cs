@@ -90,7 +90,8 @@ internal static class ShellVerbs
     private static string ManPage(Command root)
     {
         var page = new StringBuilder(
-            $".TH JOBNODE 1 \"\" \"jobnode {BuildInfo.Version}\"\n.SH NAME\njobnode \\- iterated SHA\\-512 on a cluster\n");
+            $".TH JOBNODE 1 \"\" \"jobnode {BuildInfo.Version}\"\n.SH NAME\n"
+            + "jobnode \\- iterated SHA\\-512 and SHA\\-256 on a cluster\n");
         ((Help)root.Options.OfType<HelpOption>().Single().Action!).Width = 72;
         Append(root);
         return page.ToString();
