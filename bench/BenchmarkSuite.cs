@@ -2,6 +2,7 @@ using JobNode.Bench.Fleet;
 using JobNode.Bench.Growth;
 using JobNode.Bench.Micro;
 using JobNode.Bench.Peers;
+using JobNode.Harness;
 
 namespace JobNode.Bench;
 
@@ -70,7 +71,7 @@ internal static class BenchmarkSuite
         var binaries = new Dictionary<string, string> { [versus is null ? "jobnode" : "this build"] = binary };
         if (versus is not null)
         {
-            binaries.Add($"{Path.GetFileName(versus)} {await Machine.RunAsync(versus, "--version")}", versus);
+            binaries.Add($"{Path.GetFileName(versus)} {await Subprocess.RunAsync(versus, "--version")}", versus);
         }
 
         string environment = await Machine.DescribeAsync(page);
@@ -109,7 +110,7 @@ internal static class BenchmarkSuite
         OpenSSL's version is {PeerVersions.OfOpenSsl()}.
 
         ```
-        {await Machine.RunAsync(run.Binary, "bench", "hash")}
+        {await Subprocess.RunAsync(run.Binary, "bench", "hash")}
         ```
         """;
 

@@ -129,7 +129,7 @@ internal sealed class ClusterBenchmarks(BenchRun run)
     private static async Task<double> KernelRateAsync(string binary)
     {
         int threads = Environment.ProcessorCount;
-        string report = await Machine.RunAsync(
+        string report = await Subprocess.RunAsync(
             binary, "bench", "hash", "--json", "--seconds", "1", "--threads", $"{threads}");
         return threads * JsonSerializer
             .Deserialize<HashBenchmarkReport>(report, JsonSerializerOptions.Web)!.Rows

@@ -22,8 +22,8 @@ internal static class LibraryCalls
     private static async Task MeasureAsync(BenchRun run, string target, string runDir, Action<string, double> emit)
     {
         string binary = run.Binaries[target];
-        await Machine.RunAsync(binary, "certs", "init", "--dir", runDir);
-        await Machine.RunAsync(binary, "certs", "node", "a", "--dir", runDir, "--address", "127.0.0.1");
+        await Subprocess.RunAsync(binary, "certs", "init", "--dir", runDir);
+        await Subprocess.RunAsync(binary, "certs", "node", "a", "--dir", runDir, "--address", "127.0.0.1");
         int[] ports = FreePorts.Take(2);
         string[] addresses = [$"--listen=127.0.0.1:{ports[0]}", $"--cluster-listen=127.0.0.1:{ports[1]}"];
         _ = new ServerProcess(
@@ -32,9 +32,9 @@ internal static class LibraryCalls
         string[] server = [$"{ports[0]}", Path.Combine(runDir, "ca.pem")];
         string[] python = ["PYTHONPATH=clients/python", "/usr/bin/python3", "-B", "bench/python_calls.py", .. server];
         string[] javaScript = ["bench/javascript-calls.mjs", .. server, run.IsQuick ? "1" : "10"];
-        EmitRates("Python", await Machine.RunAsync("env", [.. python, run.IsQuick ? "2" : "20"]));
-        EmitRates("JavaScript", await Machine.RunAsync("node", [.. javaScript, "1"]));
-        EmitRates("JavaScript with 64 calls at a time", await Machine.RunAsync("node", [.. javaScript, "64"]));
+        EmitRates("Python", await Subprocess.RunAsync("env", [.. python, run.IsQuick ? "2" : "20"]));
+        EmitRates("JavaScript", await Subprocess.RunAsync("node", [.. javaScript, "1"]));
+        EmitRates("JavaScript with 64 calls at a time", await Subprocess.RunAsync("node", [.. javaScript, "64"]));
 
         void EmitRates(string name, string output)
         {

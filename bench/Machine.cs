@@ -1,14 +1,14 @@
 using System.ComponentModel;
-using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.Arm;
 using System.Runtime.Intrinsics.X86;
+using JobNode.Harness;
 using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Bench;
 
-/// <summary>Describes the host, measures its disk, and runs programs on it.</summary>
+/// <summary>Describes the host, and measures its disk.</summary>
 internal static partial class Machine
 {
     /// <summary>The widest vector extension for which jobnode has kernels.</summary>
@@ -24,8 +24,8 @@ internal static partial class Machine
     {
         try
         {
-            string commit = await RunAsync("git", "rev-parse", "--short", "HEAD");
-            string changed = await RunAsync("git", "diff", "--name-only", "HEAD");
+            string commit = await Subprocess.RunAsync("git", "rev-parse", "--short", "HEAD");
+            string changed = await Subprocess.RunAsync("git", "diff", "--name-only", "HEAD");
             return changed.Length == 0 || changed == page ? $"commit {commit}" : $"commit {commit}-dirty";
         }
         catch (Exception error) when (error is Win32Exception or InvalidOperationException)
@@ -85,24 +85,6 @@ internal static partial class Machine
             return Fdatasync(file) == 0 ? Task.CompletedTask : throw new IOException("fdatasync failed");
         });
         return report.MedianMs;
-    }
-
-    /// <summary>Runs a program and returns its standard output. Throws if it exits with a nonzero code.</summary>
-    public static async Task<string> RunAsync(string program, params string[] arguments)
-    {
-        var startInfo = new ProcessStartInfo(program, arguments)
-        {
-            UseShellExecute = false,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using Process process = Process.Start(startInfo)!;
-        Task<string> errors = process.StandardError.ReadToEndAsync();
-        string output = await process.StandardOutput.ReadToEndAsync();
-        await process.WaitForExitAsync();
-        return process.ExitCode == 0
-            ? output.Trim()
-            : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {await errors}");
     }
 
     [LibraryImport("libc", EntryPoint = "fdatasync")]

@@ -4,11 +4,8 @@ using System.Net;
 using System.Runtime.InteropServices;
 using JobNode.Bench;
 using JobNode.Bench.Micro;
-using JobNode.Bench.Soak;
-using JobNode.Harness;
-using JobNode.Settings;
 
-if (args is not ["run" or "load" or "soak", ..])
+if (args is not ["run" or "load", ..])
 {
     // Everything else is BenchmarkDotNet's command line: --list flat, --filter '*Kernel*', --exporters json.
     return MicroBenchmarks.RunCommandLine(args) ? 0 : 1;
@@ -17,7 +14,7 @@ if (args is not ["run" or "load" or "soak", ..])
 // .NET would send even requests for loopback to the proxy that http_proxy names.
 HttpClient.DefaultProxy = new WebProxy();
 
-var root = new RootCommand("Benchmarks for jobnode.") { CreateRunCommand(), CreateLoadCommand(), CreateSoakCommand() };
+var root = new RootCommand("Benchmarks for jobnode.") { CreateRunCommand(), CreateLoadCommand() };
 
 // Environment.Exit raises ProcessExit, whose handler kills the servers.
 using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => Environment.Exit(130));
@@ -83,35 +80,6 @@ static Command CreateLoadCommand()
         Console.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"{report.Rate:N0} per second, median {report.MedianMs:0.00} ms, p99 {report.P99Ms:0.00} ms"));
-    });
-    return command;
-}
-
-static Command CreateSoakCommand()
-{
-    var binary = Option("--binary", "artifacts/jobnode", "The binary to test.");
-    var time = Option("--time", "20m", "How long to run, such as 20m or 2h.");
-    var seed = Option("--seed", 1, "Chooses the load.");
-    var memory = Option("--memory", SoakPlan.Voter.ContainerBytes >> 20, "The size of each voter's container, in MiB.");
-    var directory = new Option<string>("--directory") { Description = "Where the voters' disks are mounted.", Required = true };
-    var command = new Command("soak", "Keep three small voters at their limits. Start it with scripts/soak.sh.")
-    {
-        binary, time, seed, memory, directory,
-    };
-    command.SetAction(async parsed =>
-    {
-        if (!InputParser.TryParseDuration(parsed.GetRequiredValue(time), needsUnit: true, out TimeSpan duration, out _)
-            || duration.TotalMinutes < 1)
-        {
-            await Console.Error.WriteLineAsync("soak: the time must be at least a minute, such as 10m or 2h.");
-            return 2;
-        }
-
-        return await SoakRun.RunAsync(
-            Path.GetFullPath(parsed.GetRequiredValue(binary)),
-            Path.GetFullPath(parsed.GetRequiredValue(directory)),
-            new Sizing(parsed.GetValue(memory) << 20),
-            new SoakPlan(parsed.GetValue(seed), (int)duration.TotalMinutes));
     });
     return command;
 }

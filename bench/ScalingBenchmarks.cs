@@ -1,7 +1,7 @@
 using System.Globalization;
 using JobNode.Client.Api;
 using JobNode.Harness;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Bench;
 

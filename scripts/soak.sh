@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the soak test (bench/Soak). Each voter gets a small tmpfs as its disk, in a mount namespace that ends with the run.
+# Runs the soak test (src/JobNode.Soak). Each voter gets a small tmpfs as its disk, in a mount namespace that ends with the run.
 # Usage: scripts/soak.sh TIME        (20m or 2h)
-# Environment: SEED, JOBNODE_BINARY, HARNESS (a JobNode.Bench.dll that is already built), and MEMORY and DISK, in MiB for each
+# Environment: SEED, JOBNODE_BINARY, HARNESS (a JobNode.Soak.dll that is already built), and MEMORY and DISK, in MiB for each
 # voter. The load is the same for any size.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -16,14 +16,15 @@ if [ "${2:-}" != inside ]; then
         exit 1
     fi
 
-    [ -n "${HARNESS:-}" ] || dotnet build bench -c Release -p:RunAnalyzers=false --disable-build-servers -v quiet --nologo >&2
+    [ -n "${HARNESS:-}" ] ||
+        dotnet build src/JobNode.Soak -c Release -p:RunAnalyzers=false --disable-build-servers -v quiet --nologo >&2
     exec "${unshare[@]}" bash scripts/soak.sh "$time" inside
 fi
 
 seed=${SEED:-$RANDOM}
 mkdir -p artifacts/soak
 run=$(mktemp -d "artifacts/soak/$seed-XXXX")
-gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o "$run/slow-disk.so" bench/Soak/slow-disk.c
+gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o "$run/slow-disk.so" src/JobNode.Soak/slow-disk.c
 for node in "$run"/node{0,1,2}; do
     mkdir -p "$node/data"
     mount -t tmpfs -o "size=${DISK:-288}m,mode=700" none "$node/data"
@@ -34,8 +35,9 @@ export XDG_STATE_HOME=$PWD/$run/state
 
 # The harness stops its nodes when it is terminated, also by the end of this script.
 status=0
-setpriv --pdeathsig TERM dotnet "${HARNESS:-bench/bin/Release/net10.0/JobNode.Bench.dll}" soak --time "$time" --seed "$seed" \
-    --binary "${JOBNODE_BINARY:-artifacts/jobnode}" --directory "$run" ${MEMORY:+--memory "$MEMORY"} || status=$?
+setpriv --pdeathsig TERM dotnet "${HARNESS:-src/JobNode.Soak/bin/Release/net10.0/JobNode.Soak.dll}" \
+    --time "$time" --seed "$seed" --binary "${JOBNODE_BINARY:-artifacts/jobnode}" --directory "$run" \
+    ${MEMORY:+--memory "$MEMORY"} || status=$?
 
 for node in "$run"/node{0,1,2}; do
     [ "$status" -ne 1 ] || cp -a "$node/data" "$node/last-data"

@@ -105,7 +105,7 @@ internal static class EndToEndJobs
             end
             """);
         long begin = Stopwatch.GetTimestamp();
-        string report = await Machine.RunAsync(
+        string report = await Subprocess.RunAsync(
             "wrk", "--threads", "1", "--connections", $"{Connections}", "--duration", $"{seconds}", "--script", script,
             "--timeout", "30", $"{server}enqueue?iterations={Iterations}");
         int accepted = int.Parse(report.Split(' ')[^1], CultureInfo.InvariantCulture);

@@ -28,7 +28,7 @@ internal static class FolderRace
         Folder photos = MakeFolder($"{run.Directory}/photos", 6_000 / scale, 100_000, "100 KB");
         Folder tiny = MakeFolder($"{run.Directory}/tiny", 100_000 / scale, 100, "100 bytes");
         Folder large = MakeFolder($"{run.Directory}/large", 100 / scale, 10_000_000, "10 MB");
-        await Machine.RunAsync("sync");
+        await Subprocess.RunAsync("sync");
         Case[] cases =
         [
             new(photos),
@@ -105,15 +105,15 @@ internal static class FolderRace
         PublishedCluster cluster = await PublishedCluster.StartAsync(binary, directory, nodes);
 
         // A node is ready for jobs up to a second before it computes them.
-        await Machine.RunAsync(binary, "enqueue", anyFile, "-i", "1000", "-w", "-n", $"{cluster.Api(0)}");
+        await Subprocess.RunAsync(binary, "enqueue", anyFile, "-i", "1000", "-w", "-n", $"{cluster.Api(0)}");
         return cluster;
     }
 
     private static async Task<(string Sums, double Seconds)> TimeAsync(Case timed, string output, string command)
     {
-        await Machine.RunAsync("/usr/bin/python3", "-c", PrepareCache, timed.Folder.Path, timed.IsCold ? "cold" : "warm");
+        await Subprocess.RunAsync("/usr/bin/python3", "-c", PrepareCache, timed.Folder.Path, timed.IsCold ? "cold" : "warm");
         long startedAt = Stopwatch.GetTimestamp();
-        await Machine.RunAsync("sh", "-c", $"{command} >'{output}'");
+        await Subprocess.RunAsync("sh", "-c", $"{command} >'{output}'");
         double seconds = Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
         return (await File.ReadAllTextAsync(output), seconds);
     }

@@ -99,7 +99,7 @@ internal sealed class JobLengths(BenchRun run)
     {
         foreach (int length in Lengths)
         {
-            string rate = await Machine.RunAsync(
+            string rate = await Subprocess.RunAsync(
                 "/usr/bin/python3", "bench/Peers/chains_script.py", $"{CountJobs(length, ScriptIterationsPerCore)}", $"{length}");
             foreach (int nodes in ClusterSizes)
             {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using JobNode.Harness;
 using JobNode.Hashing;
 using JobNode.Hashing.Diagnostics;
 
@@ -77,7 +78,7 @@ internal static class MultiBuffer
     }
 
     private static async Task<T> ReadAsync<T>(string program, params string[] arguments) =>
-        JsonSerializer.Deserialize<T>(await Machine.RunAsync(program, arguments), JsonSerializerOptions.Web)!;
+        JsonSerializer.Deserialize<T>(await Subprocess.RunAsync(program, arguments), JsonSerializerOptions.Web)!;
 
     private sealed record DriverReport(
         string Version, string Architecture, double IterationsPerSecond, double BytesPerSecond, double OneLaneBytesPerSecond);

@@ -18,7 +18,7 @@ internal static class PeerComparison
         string nats = await PeerVersions.OfProgramAsync("nats-server");
         string etcd = await PeerVersions.OfProgramAsync("etcd");
         string redis = await PeerVersions.OfProgramAsync("redis-server");
-        string rabbit = PeerVersions.Parse(await Machine.RunAsync("rabbitmqctl", "version"));
+        string rabbit = PeerVersions.Parse(await Subprocess.RunAsync("rabbitmqctl", "version"));
         bool canSync = Version.Parse(nats) >= NatsQueue.MinSyncVersion;
         (string Name, string Description, Func<string, Task<IQueue>>? Start)[] queues =
         [

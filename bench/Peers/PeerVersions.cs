@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
+using JobNode.Harness;
 using JobNode.Hashing.Diagnostics;
 
 namespace JobNode.Bench.Peers;
@@ -16,12 +17,12 @@ internal static partial class PeerVersions
             : "unknown";
     }
 
-    public static async Task<string> OfProgramAsync(string program) => Parse(await Machine.RunAsync(program, "--version"));
+    public static async Task<string> OfProgramAsync(string program) => Parse(await Subprocess.RunAsync(program, "--version"));
 
     public static Task<string> OfPythonAsync() => OfProgramAsync("/usr/bin/python3");
 
     public static Task<string> OfPythonPackageAsync(string name) =>
-        Machine.RunAsync("/usr/bin/python3", "-c", $"from importlib.metadata import version; print(version('{name}'))");
+        Subprocess.RunAsync("/usr/bin/python3", "-c", $"from importlib.metadata import version; print(version('{name}'))");
 
     /// <summary>Returns the first dotted number in a text such as "nats-server: v2.10.27".</summary>
     public static string Parse(string text) => DottedNumber().Match(text) is { Success: true } match

@@ -1,4 +1,4 @@
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>Another program on a voter's disk, which slowly uses it up. Its file has no name, so no node sees it.</summary>
 internal sealed class Ballast : IDisposable

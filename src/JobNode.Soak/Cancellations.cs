@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>Cancels jobs, and then sends some of them again, as a late retry would. None may become a second job.</summary>
 internal sealed class Cancellations(SoakClient client, Ledger ledger, TimeSpan history)

@@ -1,4 +1,4 @@
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>A folder that is sent again and again. Its jobs never finish, so each repeat changes all of their labels.</summary>
 internal sealed class Folder(Voters voters, SoakClient client)

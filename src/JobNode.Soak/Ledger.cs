@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using JobNode.Client.Api;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>
 /// Checks that each accepted job has one right result, and a cancelled job none. A result may arrive before its job's ID does.

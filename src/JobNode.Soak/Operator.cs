@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>
 /// Watches the voters. Once a minute, it prints their figures and backs them up. On slow disks, one backup follows another, and

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>Sends the jobs of the plan, one request at a time. Refused jobs are dropped.</summary>
 internal sealed class Producer(SoakPlan plan, Voters voters, SoakClient client, Ledger ledger, Cancellations cancellations)

@@ -6,7 +6,7 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Client.Api;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>The response to a bulk request.</summary>
 /// <param name="Ids">The ID of each job, or null if it got none.</param>

@@ -1,4 +1,4 @@
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>A finding of the soak test.</summary>
 internal sealed class SoakException(string finding) : Exception(finding)

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 internal enum JobKind
 {

@@ -1,6 +1,6 @@
 using JobNode.Harness;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 internal enum Trouble
 {

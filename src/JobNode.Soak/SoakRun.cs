@@ -2,7 +2,7 @@ using System.Diagnostics;
 using JobNode.Client.Api;
 using JobNode.Harness;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>
 /// <c>make soak</c>: three small voters get more work than they have memory and disk for. They may refuse it, but whatever they

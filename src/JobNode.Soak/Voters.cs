@@ -3,7 +3,7 @@ using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Harness;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>The most that any voter uses. Memory is what a container could not reclaim, and the disk includes ballast.</summary>
 internal sealed record Usage(long MemoryBytes, long DiskBytes, int Descriptors);
@@ -77,7 +77,7 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
 
     /// <summary>Runs the CLI against any voter, and returns its output.</summary>
     public Task<string> RunCommandAsync(params string[] arguments) =>
-        Machine.RunAsync(binary, [.. arguments, "--node", $"{cluster.Api(Random.Shared.Next(Count))}"]);
+        Subprocess.RunAsync(binary, [.. arguments, "--node", $"{cluster.Api(Random.Shared.Next(Count))}"]);
 
     public bool WereRestartedSince(long timestamp) => Volatile.Read(ref _restartedAt) > timestamp;
 
@@ -86,7 +86,7 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
         Volatile.Write(ref _restartedAt, long.MaxValue);
         for (int node = 0; node < Count; node++)
         {
-            await Machine.RunAsync(binary, "drain", "--node", $"{cluster.Api(node)}");
+            await Subprocess.RunAsync(binary, "drain", "--node", $"{cluster.Api(node)}");
             await cluster.Servers[node].WaitForExitAsync();
             cluster.Restart(node);
             await cluster.ReadAsync(node, "/readyz/voter");
@@ -115,7 +115,7 @@ internal sealed class Voters(string binary, string directory, Sizing size, Publi
             return;
         }
 
-        await Machine.RunAsync(binary, "restore", directory, "--data-dir", PathOf("restored"));
+        await Subprocess.RunAsync(binary, "restore", directory, "--data-dir", PathOf("restored"));
         Directory.Delete(PathOf("restored"), recursive: true);
     }
 

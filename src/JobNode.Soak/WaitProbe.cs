@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace JobNode.Bench.Soak;
+namespace JobNode.Soak;
 
 /// <summary>Another client, which enqueues single jobs and fails the run if one has to wait.</summary>
 internal sealed class WaitProbe(Voters voters, SoakClient client)

@@ -26,18 +26,18 @@ public sealed class BackpressureTests
 
         // The disk is measured with a short delay.
         HttpResponseMessage response = null!;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => !(response = await SendAsync()).IsSuccessStatusCode, () => "a job is rejected");
 
         await OneNode.AssertProblemAsync(response, status, type, hint);
         string headline = flag == "--max-jobs-per-client" ? "Some work is refused" : "New jobs are refused";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.StatusAsync(0)).Verdict.Headline.StartsWith(headline, StringComparison.Ordinal),
             () => $"the status says '{headline}'");
         Assert.Equal(HttpStatusCode.OK, (await cluster.Http.PostAsync(cluster.Api(0, "/pullCompleted?top=1"), null)).StatusCode);
 
         // Otherwise, a load balancer would have no node to send that pull to.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => await IsOkAsync("/readyz") && await IsOkAsync("/readyz/voter"), () => "the voter is ready");
 
         async Task<bool> IsOkAsync(string path) => (await cluster.Http.GetAsync(cluster.Api(0, path))).IsSuccessStatusCode;

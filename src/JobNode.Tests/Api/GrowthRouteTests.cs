@@ -1,4 +1,5 @@
 using JobNode.Harness;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 

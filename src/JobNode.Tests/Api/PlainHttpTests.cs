@@ -1,6 +1,6 @@
 using System.Net;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Enrollment;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 

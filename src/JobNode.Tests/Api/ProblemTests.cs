@@ -3,7 +3,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Protocol;
 using JobNode.Storage;
-using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 

@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 

@@ -2,8 +2,8 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Hosting.Telemetry;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -45,7 +45,7 @@ public sealed class RequestMetricsTests(OneNode node) : IClassFixture<OneNode>
         }
 
         await node.EnqueueAsync("served");
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => series.Any(tags => tags.Contains("/enqueue") && tags.Contains("status_code, 2")), "the enqueue is measured");
         Assert.InRange(series.Distinct().Count(tags => tags.Contains("status_code, 4")), 1, RefusalSeries.Max);
     }

@@ -74,7 +74,7 @@ public sealed partial class RestoredAnswerTests : IDisposable
     private static async Task<List<string>> ReadAllAsync(ClusterUnderTest cluster)
     {
         await cluster.WaitForLeaderAsync();
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => !(await cluster.StatusAsync(0)).Queue.LastKnown, () => "the leader has made a report");
         JsonNode description = JsonNode.Parse(await cluster.Http.GetStringAsync(cluster.Api(0, "/openapi.json")))!;
         string[] ids = cluster.JobsOf(0).Read(

@@ -39,7 +39,7 @@ internal sealed class SharedCluster : IAsyncDisposable
         await shared.Cluster.StartAsync();
         shared._node = (await shared.Cluster.WaitForLeaderAsync() + 1) % nodes;
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => shared.Cluster.Running.All(node => shared.Cluster.Get<VoterSet>(node).Supports(LogProtocol.Current)),
             "the voters have agreed on the protocol");
         return shared;

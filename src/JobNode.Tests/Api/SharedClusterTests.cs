@@ -3,7 +3,7 @@ using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Tests.Support;
-using static JobNode.Tests.Api.OneNode;
+using static JobNode.Tests.Support.OneNode;
 
 namespace JobNode.Tests.Api;
 

@@ -5,8 +5,6 @@ using JobNode.Cli;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 
@@ -78,9 +76,9 @@ public sealed class ClientVerbTests
         using TextWriter locked = TextWriter.Synchronized(errors);
         var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = TextWriter.Null, Error = locked, Time = time };
         Task<int> run = cli.RunAsync(["cancel", Id, "--node", node.Address]);
-        await ClusterUnderTest.UntilAsync(() => node.Calls.Count > 0, "the node has received the request");
+        await Wait.UntilAsync(() => node.Calls.Count > 0, "the node has received the request");
         await time.FireAsync(TimeSpan.FromSeconds(1));
-        await ClusterUnderTest.UntilAsync(() => errors.GetStringBuilder().Length > 0, "the wait is explained");
+        await Wait.UntilAsync(() => errors.GetStringBuilder().Length > 0, "the wait is explained");
 
         mayRespond.Set();
         Assert.Equal(4, await run);

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 

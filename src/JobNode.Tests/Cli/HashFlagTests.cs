@@ -1,6 +1,6 @@
 using JobNode.Hashing;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Hashing;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 

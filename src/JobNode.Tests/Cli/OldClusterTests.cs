@@ -1,5 +1,4 @@
 using JobNode.Api.Legacy;
-using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;

@@ -1,7 +1,5 @@
 using System.Text.Json.Nodes;
 using JobNode.Harness;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 

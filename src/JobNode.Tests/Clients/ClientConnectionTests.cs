@@ -1,6 +1,5 @@
 using System.Text;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 

@@ -1,9 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Net.Http.Json;
 using System.Text.Json.Nodes;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Clients.ClientProgram;
 

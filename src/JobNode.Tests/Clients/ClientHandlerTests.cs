@@ -1,5 +1,3 @@
-using JobNode.Tests.Cli;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Clients.ClientProgram;
 
@@ -344,7 +342,7 @@ public sealed class ClientHandlerTests
               while (id === "6" && fs.existsSync("{{file}}")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
             }, { count: 8, onFailure() {} });
             """);
-        await ClusterUnderTest.UntilAsync(() => results.Nacks == 3, "the other three are handed back");
+        await Wait.UntilAsync(() => results.Nacks == 3, "the other three are handed back");
         Assert.Equal("7", Assert.Single(results.Pull(1, "another", lease: null)).Id);
 
         File.Delete(file);

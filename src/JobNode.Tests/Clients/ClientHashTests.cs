@@ -1,5 +1,4 @@
 using JobNode.Hashing;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Clients.ClientProgram;

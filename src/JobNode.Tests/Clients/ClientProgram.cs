@@ -1,4 +1,4 @@
-using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 

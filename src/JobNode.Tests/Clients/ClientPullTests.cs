@@ -1,5 +1,3 @@
-using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;

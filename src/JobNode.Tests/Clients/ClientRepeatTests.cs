@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Text;
-using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Clients.ClientProgram;
 

@@ -1,8 +1,6 @@
 using System.Text.Json;
 using JobNode.Client.Api;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Clients.ClientProgram;
 

@@ -4,8 +4,6 @@ using System.Security.Cryptography;
 using System.Xml.Linq;
 using JobNode.Api;
 using JobNode.Harness;
-using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
@@ -48,7 +46,7 @@ public sealed class ClientTests
         })!;
         Task<string> output = client.StandardOutput.ReadToEndAsync();
         using var http = new HttpClient();
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => client.HasExited
                 || (await http.GetFromJsonAsync($"http://{cluster.Api(1)}/status", ApiJson.Default.ClusterStatus))!
                     .Queue.Completed >= 100,

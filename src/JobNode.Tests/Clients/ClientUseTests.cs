@@ -4,8 +4,6 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
 using JobNode.Harness;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;

@@ -1,5 +1,3 @@
-using JobNode.Tests.Api;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Clients.ClientProgram;
 

@@ -3,10 +3,6 @@ using System.Diagnostics;
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Harness;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 
@@ -202,7 +198,7 @@ public sealed class ConsumerTests
         for (int turn = 0; turn < 3; turn++)
         {
             int renewals = results.Renewals;
-            await ClusterUnderTest.UntilAsync(() => results.Renewals > renewals || run.IsFaulted, "the lease is renewed");
+            await Wait.UntilAsync(() => results.Renewals > renewals || run.IsFaulted, "the lease is renewed");
             Assert.False(run.IsCompleted, run.Exception?.Message);
             results.Time.Advance(TimeSpan.FromSeconds(0.9));
             Assert.Empty(results.Pull(1, $"{turn}", lease: null));
@@ -229,7 +225,7 @@ public sealed class ConsumerTests
         string body = $"while (existsSync(\"{file}\")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)";
 
         Task run = Shell.RunAsync(Fill(JavaScript, given, "1, { lease: 1 }", body));
-        await ClusterUnderTest.UntilAsync(() => results.Renewals > 0 || run.IsCompleted, "the lease is renewed");
+        await Wait.UntilAsync(() => results.Renewals > 0 || run.IsCompleted, "the lease is renewed");
 
         File.Delete(file);
         await run;
@@ -302,7 +298,7 @@ public sealed class ConsumerTests
             (await http.GetFromJsonAsync($"http://{cluster.Api(node)}/status", ApiJson.Default.ClusterStatus))!;
 
         Task UntilAsync(Func<Task<bool>> condition) =>
-            ClusterUnderTest.UntilAsync(condition, () => $"the next step, after {acknowledged.Count} lines; {status.Queue}");
+            Wait.UntilAsync(condition, () => $"the next step, after {acknowledged.Count} lines; {status.Queue}");
     }
 
     private static string Fill(string program, FakeNode node, string arguments, string body) => program

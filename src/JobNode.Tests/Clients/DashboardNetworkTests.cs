@@ -1,4 +1,3 @@
-using JobNode.Tests.Api;
 using JobNode.Tests.Api.Dashboard;
 using JobNode.Tests.Support;
 

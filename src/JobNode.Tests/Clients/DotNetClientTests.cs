@@ -6,9 +6,6 @@ using System.Text;
 using JobNode.Client;
 using JobNode.Client.Http;
 using JobNode.Harness;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
@@ -79,7 +76,7 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
 
         Task<Job> wait = client.WaitAsync(await client.EnqueueAsync("b"u8.ToArray(), 1, InBatch));
 
-        await ClusterUnderTest.UntilAsync(() => wait.IsCompletedSuccessfully, "the wait has ended");
+        await Wait.UntilAsync(() => wait.IsCompletedSuccessfully, "the wait has ended");
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => others);
     }
@@ -269,7 +266,7 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
         using var stop = new CancellationTokenSource();
 
         Task[] waits = [_client.WaitAsync(id, stop.Token), _client.WaitForBatchAsync(_batch, stop.Token)];
-        await ClusterUnderTest.UntilAsync(() => _warnings.Count(text => text.Contains("is paused")) == 2, "both waits warn");
+        await Wait.UntilAsync(() => _warnings.Count(text => text.Contains("is paused")) == 2, "both waits warn");
         await stop.CancelAsync();
 
         await Assert.AllAsync(waits, wait => Assert.ThrowsAnyAsync<OperationCanceledException>(() => wait));

@@ -97,7 +97,7 @@ public sealed partial class DotNetExampleTests : IAsyncLifetime
         string id = await client.EnqueueAsync("some bytes"u8.ToArray(), 1);
 
         Task worker = RunAsync(program, arguments);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => worker.IsCompleted || (await client.GetAsync(id)).State == JobStatus.Pulled, () => "the result is taken");
         await stop.CancelAsync();
         await worker;

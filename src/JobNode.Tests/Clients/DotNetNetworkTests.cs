@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using JobNode.Client;
-using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;

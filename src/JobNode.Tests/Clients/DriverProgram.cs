@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 

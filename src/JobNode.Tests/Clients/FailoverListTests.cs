@@ -1,7 +1,6 @@
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Client.Http;
-using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using JobNode.Client.Api;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 
@@ -60,7 +59,7 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
         Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(2, Batch, handler.Url, LeaseSeconds));
         for (int delivery = 1; delivery <= delays.Length; delivery++)
         {
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () => (await Node.Http.GetStringAsync($"/jobs/{ids[0]}/history")).Contains($"{delivery} has failed"),
                 () => "the first result is handed back");
             Node.Cluster.Clock.Skip(delivery * FirstBackoff);
@@ -147,7 +146,7 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
         Clock.Skip(2);
         string[] behind = ids[(Hung + 1)..];
         List<PulledJob> others = [];
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 others.AddRange(await Node.PullAsync($"top=100&lease=1h&batch={Batch}"));
@@ -183,7 +182,7 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
 
     private protected Task<string> EnqueueToBatchAsync() => Node.EnqueueAsync("x", $"iterations=1&batch={Batch}");
 
-    private protected Task UntilBatchHasAsync(string figure, int count) => ClusterUnderTest.UntilAsync(
+    private protected Task UntilBatchHasAsync(string figure, int count) => Wait.UntilAsync(
         async () => (int?)(await ReadBatchAsync())[figure] == count, () => $"the batch's {figure} is {count}");
 
     private async Task<string[]> EnqueueToBatchAsync(int count)

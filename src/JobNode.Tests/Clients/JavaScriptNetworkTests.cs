@@ -1,4 +1,3 @@
-using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;

@@ -1,5 +1,5 @@
 using JobNode.Harness;
-using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 

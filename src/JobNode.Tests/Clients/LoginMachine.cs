@@ -13,14 +13,12 @@ using JobNode.Harness;
 using JobNode.Platform;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Shell = JobNode.Tests.Deploy.Shell;
+using Shell = JobNode.Tests.Support.Shell;
 
 namespace JobNode.Tests.Clients;
 

@@ -4,8 +4,6 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Client;
 using JobNode.Client.Api;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
@@ -122,7 +120,7 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
         {
             calls.AddRange(EnqueueAsync("held a"), EnqueueAsync("held b"));
             Assert.InRange(_clock.ExpireOldestSlot().TotalMilliseconds, 0, 5);
-            await ClusterUnderTest.UntilAsync(() => Sizes.Sum() == 2 + (2 * request), "both jobs have arrived");
+            await Wait.UntilAsync(() => Sizes.Sum() == 2 + (2 * request), "both jobs have arrived");
         }
 
         _release.SetResult();
@@ -147,7 +145,7 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
 
         await cancel.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);
-        await ClusterUnderTest.UntilAsync(() => shared.IsCanceled == cancelsBoth, "the request is aborted");
+        await Wait.UntilAsync(() => shared.IsCanceled == cancelsBoth, "the request is aborted");
         _release.SetResult();
         await Task.WhenAll(holding, second).ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
@@ -178,7 +176,7 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
         _proxy.Script = request => SizeOf(request) switch { 2 => refuse, 1 => refuseLate, _ => null };
         Task[] calls = [EnqueueAsync("a"), EnqueueAsync("b")];
         _clock.ExpireOldestSlot();
-        await ClusterUnderTest.UntilAsync(() => Sizes.Length == 5, "each call sends its job alone");
+        await Wait.UntilAsync(() => Sizes.Length == 5, "each call sends its job alone");
         _proxy.Script = _ => null;
         _clock.Skipped = TimeSpan.FromHours(1);
         _release.SetResult();
@@ -271,7 +269,7 @@ public sealed class MergedEnqueueTests(OneNode node) : IClassFixture<OneNode>, I
     {
         _proxy.Script = request => request.Body.Contains("held") ? Faults.HeldUntil(_release.Task) : null;
         Task holding = Task.WhenAll(EnqueueAsync("held 1"), EnqueueAsync("held 2"));
-        await ClusterUnderTest.UntilAsync(() => Sizes.Length == 2, "both requests have arrived");
+        await Wait.UntilAsync(() => Sizes.Length == 2, "both requests have arrived");
         return holding;
     }
 

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
 

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Consuming;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
@@ -299,7 +298,7 @@ public sealed class ProcessorTests : IDisposable
 
     private static Task Fail() => Task.FromException(new InvalidDataException());
 
-    private static Task UntilAsync(Func<bool> condition) => ClusterUnderTest.UntilAsync(condition, "the consumer has acted");
+    private static Task UntilAsync(Func<bool> condition) => Wait.UntilAsync(condition, "the consumer has acted");
 
     private Consumer CreateConsumer(TimeSpan? retryDelay = null) =>
         new(_queue, _time, _reports.Enqueue) { Lease = Lease, RetryDelay = retryDelay ?? TimeSpan.FromSeconds(1) };

@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
 using JobNode.Harness;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Clients;
@@ -174,7 +172,7 @@ public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, I
     /// <summary>Waits for something that a running client should do, and fails if it ends instead.</summary>
     private protected static async Task UntilAsync(Task<ClientOutcome> run, Func<bool> condition, string expectation)
     {
-        await ClusterUnderTest.UntilAsync(() => condition() || run.IsCompleted, expectation);
+        await Wait.UntilAsync(() => condition() || run.IsCompleted, expectation);
         if (run.IsCompleted && !condition())
         {
             Assert.Fail($"The client ended before {expectation}: {(await run).Messages}");

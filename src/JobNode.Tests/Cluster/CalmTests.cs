@@ -2,6 +2,7 @@ using JobNode.Harness;
 using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -29,6 +30,6 @@ public sealed class CalmTests
         Assert.Equal(3, cluster.Get<ClusterView>(leader).Nodes.Count(node => node.IsWillingToVote));
 
         cluster.UseRealTimeouts();
-        await ClusterUnderTest.UntilAsync(() => leading.IsCancellationRequested, "the leader steps down");
+        await Wait.UntilAsync(() => leading.IsCancellationRequested, "the leader steps down");
     }
 }

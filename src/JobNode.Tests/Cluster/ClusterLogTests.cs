@@ -9,7 +9,7 @@ public sealed class ClusterLogTests
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
-        await ClusterUnderTest.UntilAsync(() => cluster.Log.Lines.Any(line => line.Text.Contains("has started")), "it logs");
+        await Wait.UntilAsync(() => cluster.Log.Lines.Any(line => line.Text.Contains("has started")), "it logs");
         await cluster.CrashAsync(0);
 
         string message = cluster.Log.SaveFailure("example", seed: 7, "a job is lost");

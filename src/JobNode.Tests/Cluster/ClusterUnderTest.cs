@@ -34,7 +34,6 @@ namespace JobNode.Tests.Cluster;
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
     private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly TempPath _root = TempPath.CreateDirectory();
     private readonly NodeOptions[] _options;
@@ -151,7 +150,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public async Task UntilVotersAsync(params int[] nodes)
     {
         string[] expected = [.. nodes.Select(node => _options[node].ClusterListen.ToString()).Order()];
-        await UntilAsync(
+        await Wait.UntilAsync(
             () => nodes.All(node => VotersOf(node).SequenceEqual(expected)),
             () => $"the voters are {string.Join(", ", expected)}\n{Describe()}");
     }
@@ -190,7 +189,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <summary>Waits until a node has restarted by itself, and serves requests again.</summary>
     public async Task UntilRestartedAsync(int node)
     {
-        await UntilAsync(
+        await Wait.UntilAsync(
             () =>
             {
                 AssertNoneHasExited();
@@ -270,7 +269,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public async Task<int> WaitForLeaderAsync()
     {
         int leader = -1;
-        await UntilAsync(() => (leader = Leader()) >= 0 && !_calm.IsChallenged(leader), () => $"a node leads\n{Describe()}");
+        await Wait.UntilAsync(() => (leader = Leader()) >= 0 && !_calm.IsChallenged(leader), () => $"a node leads\n{Describe()}");
         return leader;
     }
 
@@ -279,7 +278,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         foreach (int node in Running)
         {
-            await UntilAsync(() => IsHealthyAsync(node), () => $"all is well\n{Describe()}");
+            await Wait.UntilAsync(() => IsHealthyAsync(node), () => $"all is well\n{Describe()}");
         }
 
         async Task<bool> IsHealthyAsync(int node)
@@ -301,7 +300,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public Task UntilSaysAsync(int node, string text)
     {
         string said = "";
-        return UntilAsync(
+        return Wait.UntilAsync(
             async () => (said = $"{(await StatusAsync(node)).Verdict}").Contains(text, StringComparison.Ordinal),
             () => $"node {node} says '{text}', and not '{said}'");
     }
@@ -324,24 +323,24 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     /// <summary>Waits until this many long polls are waiting for results.</summary>
     public Task UntilPullsWaitAsync(int count) =>
-        UntilAsync(() => Running.Sum(node => Get<ResultWaiters>(node).Count) == count, $"{count} pulls are waiting");
+        Wait.UntilAsync(() => Running.Sum(node => Get<ResultWaiters>(node).Count) == count, $"{count} pulls are waiting");
 
     /// <summary>Waits until a node has begun this many more elections, as seen by another node.</summary>
     public Task UntilCampaignedAsync(int candidate, int voter, int elections)
     {
         int Asked() => Network.CountPreVotes(PortOf(candidate), PortOf(voter));
         int before = Asked();
-        return UntilAsync(() => Asked() >= before + elections, () => $"node {candidate} begins elections\n{Describe()}");
+        return Wait.UntilAsync(() => Asked() >= before + elections, () => $"node {candidate} begins elections\n{Describe()}");
     }
 
     /// <summary>
     /// Waits for something that the nodes do on a timer, with their clock at up to five times the normal speed. Each skip is
     /// shorter than any timeout between nodes, and a busy machine delays the next one as it delays their messages.
     /// </summary>
-    public Task SkipUntilAsync(Func<Task<bool>> condition, Func<string> expectation) => UntilAsync(
+    public Task SkipUntilAsync(Func<Task<bool>> condition, Func<string> expectation) => Wait.UntilAsync(
         () =>
         {
-            Clock.Skip(4 * PollInterval);
+            Clock.Skip(4 * Wait.PollInterval);
             return condition();
         },
         expectation);
@@ -350,7 +349,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public async Task AssertConvergedAsync()
     {
         string seen = "";
-        await UntilAsync(
+        await Wait.UntilAsync(
             () =>
             {
                 (long, UInt128)[] states = [.. Running.Select(node => JobsOf(node))
@@ -359,33 +358,6 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
                 return states.Distinct().Count() == 1;
             },
             () => $"all nodes have the same state ({seen})\n{Describe()}");
-    }
-
-    public static Task UntilAsync(Func<bool> condition, string expectation) => UntilAsync(condition, () => expectation);
-
-    public static async Task UntilAsync(Func<Task<bool>> condition, Func<string> expectation)
-    {
-        for (int left = 2400; ; left--)
-        {
-            try
-            {
-                if (await condition())
-                {
-                    return;
-                }
-            }
-            catch (ObjectDisposedException) when (left > 0)
-            {
-                // A node is between two instances. If it never returns, the last attempt throws.
-            }
-
-            if (left == 0)
-            {
-                Assert.Fail($"within two minutes: {expectation()}");
-            }
-
-            await RealTime.DelayAsync(PollInterval);
-        }
     }
 
     /// <summary>Each node's view of the cluster, for failure messages.</summary>
@@ -439,9 +411,6 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     private NodeUnderTest NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");
-
-    private static Task UntilAsync(Func<bool> condition, Func<string> expectation) =>
-        UntilAsync(() => Task.FromResult(condition()), expectation);
 
     /// <summary>Sends a request like a well-behaved client: on 503, it retries with the same idempotency key.</summary>
     public async Task<T> RequestAsync<T>(

@@ -27,7 +27,7 @@ public sealed class CommandTests
         cluster.Network.DelayMs = 1_000_000;
         using var body = new StringContent("x");
         Task<HttpResponseMessage> request = cluster.Http.PutAsync(cluster.Api(leader, "/enqueue?iterations=1"), body);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => (leader = cluster.Running.FirstOrDefault(node => LastEntry(node) > before, -1)) >= 0,
             "the job is in the leader's log");
         cluster.Network.Cut(cluster.PortOf(leader));

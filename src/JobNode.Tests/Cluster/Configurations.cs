@@ -5,6 +5,7 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -41,7 +42,7 @@ internal static class Configurations
     {
         int[] voters = [];
         long last = 0;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () =>
             {
                 voters = [.. cluster.Running.Where(node => cluster.Get<VoterSet>(node).IsVoter)];
@@ -98,7 +99,7 @@ internal static class Configurations
 
     /// <summary>Waits until exactly these nodes vote, under one configuration that DotNext has adopted.</summary>
     public static Task UntilOneConfigurationAsync(this ClusterUnderTest cluster, params int[] voters) =>
-        ClusterUnderTest.UntilAsync(
+        Wait.UntilAsync(
             () =>
             {
                 cluster.AssertOneListPerVersion();

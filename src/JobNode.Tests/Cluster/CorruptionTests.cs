@@ -50,7 +50,7 @@ public sealed class CorruptionTests : IDisposable
         journal.Add(entry);
         _disk.Hang();
         Task acknowledged = Task.Run(() => journal.Sync(entry.Offset));
-        await ClusterUnderTest.UntilAsync(() => _disk.HungSyncs == 1, "the entry is being synced");
+        await Wait.UntilAsync(() => _disk.HungSyncs == 1, "the entry is being synced");
         if (isNextWaiting)
         {
             journal.Add(new JournalEntry(2, 1, isConfiguration: false, new byte[100]));
@@ -119,7 +119,7 @@ public sealed class CorruptionTests : IDisposable
         await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath, entriesPerSnapshot: Entries);
         await log.AppendAsync(1, [.. Enumerable.Repeat(1L, Entries)]);
         await log.CommitAsync(Entries);
-        await ClusterUnderTest.UntilAsync(() => log.Jobs.Snapshot is not null, "there is a snapshot");
+        await Wait.UntilAsync(() => log.Jobs.Snapshot is not null, "there is a snapshot");
         SnapshotFile first = log.Jobs.Snapshot!;
         await using (FileStream file = first.File.Open(FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite))
         {
@@ -132,7 +132,7 @@ public sealed class CorruptionTests : IDisposable
             async () => await first.WriteToAsync(DotNext.IO.IAsyncBinaryWriter.Create(Stream.Null, new byte[100]), default));
 
         // No new snapshot starts until the previous one's thread has exited, so keep appending.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 await log.AppendAsync(log.Log.LastIndex + 1, 1);

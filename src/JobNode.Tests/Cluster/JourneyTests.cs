@@ -199,7 +199,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
         await cluster.EnqueueAsync(0, iterations: 3);
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.JobsOf(0).Read(tables => tables.Queues.Completed.Count) == 1, "the job is done");
     }
 
@@ -281,11 +281,11 @@ public sealed class JourneyTests(ITestOutputHelper output)
         cluster.Wipe(2);
         await cluster.StartAsync();
         string command = $"jobnode recover --data-dir {cluster.OptionsOf(1).DataDirectory}";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.All(
                 node => cluster.Get<NodeConditions>(node).NotReadyReason?.Contains(command, StringComparison.Ordinal) == true),
             "all nodes give the same advice");
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await Task.WhenAll(cluster.Running.Select(cluster.StatusAsync)))
                 .All(status => status is { Node.Condition: "quorum_lost", Verdict.Health: ClusterHealth.Down }),
             () => "all nodes say that the cluster is down");
@@ -313,7 +313,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(0);
         await cluster.StartAsync(1);
         await cluster.StartAsync(2);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.All(
                 node => cluster.Get<NodeConditions>(node).NotReadyReason
                     ?.Contains("jobnode recover", StringComparison.Ordinal) == true),
@@ -334,7 +334,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
     /// <summary>Gives stopped nodes new addresses and updates <c>--peers</c> on all nodes, as an operator would.</summary>
     /// <summary>A node that searches for the leader would reveal its new address to a partitioned voter.</summary>
-    private static Task UntilSearchesEndAsync(ClusterUnderTest cluster, params int[] nodes) => ClusterUnderTest.UntilAsync(
+    private static Task UntilSearchesEndAsync(ClusterUnderTest cluster, params int[] nodes) => Wait.UntilAsync(
         () => nodes.Select(node => cluster.Get<LeaderDiscovery>(node).Current).Distinct().ToArray() is [not null],
         "they agree on the leader");
 
@@ -386,7 +386,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
             await EnqueueAsync(voters[^1]);
             foreach (int voter in voters)
             {
-                await ClusterUnderTest.UntilAsync(
+                await Wait.UntilAsync(
                     () => cluster.JobsOf(voter).Read(tables => tables.Jobs.Count) == _accepted.Count,
                     $"node {voter} has all {_accepted.Count} jobs");
             }

@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Raft;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -82,7 +83,7 @@ internal abstract class MembershipChange(int nodes, int subject, params int[] vo
             return jobs;
         }
 
-        public override Task BeginAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+        public override Task BeginAsync(ClusterUnderTest cluster) => Wait.UntilAsync(
             async () =>
             {
                 try
@@ -119,7 +120,7 @@ internal abstract class MembershipChange(int nodes, int subject, params int[] vo
             cluster.Change(3, options => options with { Zone = "b" });
             cluster.Change(4, options => options with { Zone = "c" });
             await Task.WhenAll(Enumerable.Range(3, 3).Select(cluster.StartAsync));
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () => cluster.Running.Take(4).All(node => cluster.Get<VoterSet>(node) is { IsVoter: true, Count: 5 }),
                 "there are five voters");
             await cluster.StopAsync(5);

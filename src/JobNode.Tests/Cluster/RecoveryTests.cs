@@ -24,7 +24,7 @@ public sealed class RecoveryTests : IDisposable
         cluster.UseRealTimeouts();
 
         // With real timeouts, the first winner may lose the next election.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => cluster.Leader() is >= 0 and int leader && leader != stuck
                 && await cluster.StatusAsync(stuck) is { Node.IsLeader: false } status
                 && status.Leader == $"{cluster.OptionsOf(leader).Listen}",
@@ -36,7 +36,7 @@ public sealed class RecoveryTests : IDisposable
         }
 
         await Task.WhenAll(cluster.StartAsync(3), cluster.StartAsync(4));
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.Count(node => cluster.VotersOf(node).Length == 5) == 4,
             "two more nodes are promoted");
         await cluster.StopAsync(await cluster.WaitForLeaderAsync());
@@ -51,7 +51,7 @@ public sealed class RecoveryTests : IDisposable
         int lagging = await StopVoterAsync(cluster);
         cluster.Network.VanishesWithSnapshot = true;
         await cluster.StartAsync(lagging);
-        await ClusterUnderTest.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
+        await Wait.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
 
         cluster.UseRealTimeouts();
         await cluster.EnqueueAsync(lagging);
@@ -64,12 +64,12 @@ public sealed class RecoveryTests : IDisposable
         int lagging = await StopVoterAsync(cluster);
         cluster.Network.HangOnSnapshotPort = cluster.PortOf(lagging);
         await cluster.StartAsync(lagging);
-        await ClusterUnderTest.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
+        await Wait.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
 
         int leader = await cluster.WaitForLeaderAsync();
         await cluster.StopAsync(3 - lagging - leader);
         cluster.UseRealTimeouts();
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => await cluster.StatusAsync(leader) is { Leader: null, Node.Role: Roles.Voter },
             () => "the leader knows that it lost its majority");
         using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(leader, "/jobs"));

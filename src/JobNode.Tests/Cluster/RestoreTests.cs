@@ -41,13 +41,13 @@ public sealed class RestoreTests : IDisposable
 
         await cluster.StartAsync(0);
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<NodeConditions>(0).NotReadyReason
                 ?.Contains("already have another cluster", StringComparison.Ordinal) == true,
             "it reports the other cluster");
         await cluster.EnqueueAsync(2);
         Assert.Equal(3, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.JobsOf(1).Read(tables => tables.Jobs.Count) == 5, "the old cluster works without it");
         Assert.NotEqual(cluster.Get<RaftLog>(0).ClusterId, cluster.Get<RaftLog>(1).ClusterId);
         Assert.Equal(cluster.Get<RaftLog>(2).ClusterId, cluster.Get<RaftLog>(1).ClusterId);

@@ -6,6 +6,7 @@ using JobNode.Membership.Config;
 using JobNode.Membership.Voters;
 using JobNode.Raft;
 using JobNode.Runtime;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -265,7 +266,7 @@ internal sealed class Schedule : IAsyncDisposable
         {
             if (IsHeads())
             {
-                await ClusterUnderTest.UntilAsync(() => !_cluster.Get<VoterSet>(node).IsEmpty, "it is prepared");
+                await Wait.UntilAsync(() => !_cluster.Get<VoterSet>(node).IsEmpty, "it is prepared");
             }
 
             await RealTime.DelayAsync(_random.Next(1 << _random.Next(10)));
@@ -286,7 +287,7 @@ internal sealed class Schedule : IAsyncDisposable
         Log.Note($"lets node {leaving} leave");
         _cluster.Get<NodeLifetime>(leaving).IsLeaving = true;
         await _cluster.Get<LeadershipTransfer>(leaving).StandByAsync();
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => _cluster.Running.All(node => node == leaving || _cluster.Get<VoterSet>(node).Count == 4),
             "four voters are left");
         await _cluster.StopAsync(leaving);

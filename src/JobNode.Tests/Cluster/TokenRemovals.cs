@@ -6,6 +6,7 @@ using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Security;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -89,13 +90,13 @@ internal sealed class TokenRemovals(ClusterUnderTest cluster)
         }
     }
 
-    private Task UntilAllAgreeAsync(string token, bool isValid, int absent) => ClusterUnderTest.UntilAsync(
+    private Task UntilAllAgreeAsync(string token, bool isValid, int absent) => Wait.UntilAsync(
         () => !cluster.Inspect(node => node == absent || Accepts(node, token) == isValid).Contains(false),
         "the nodes have the new config");
 
     private bool Accepts(int node, string token) => cluster.Get<AcceptedTokens>(node).Find(token) is not null;
 
-    private Task ChangeAsync(ConfigChange change, int absent) => ClusterUnderTest.UntilAsync(
+    private Task ChangeAsync(ConfigChange change, int absent) => Wait.UntilAsync(
         async () =>
         {
             int leader = cluster.Leader();

@@ -10,7 +10,6 @@ using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Storage;
-using JobNode.Tests.Api;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Raft;
 using JobNode.Tests.Support;
@@ -78,7 +77,7 @@ public sealed class UnreadableDataTests
 
         await cluster.UntilSaysAsync(2, "are not in the cluster, so only this node's disk holds the jobs");
         await cluster.EnqueueAsync(2);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<PeerAuthFailures>(0).Current.Values.Any(reason => reason.Contains("another cluster")),
             "a damaged voter has met the new cluster");
         Assert.False(cluster.HasGivenUpData(0));
@@ -151,7 +150,7 @@ public sealed class UnreadableDataTests
 
             // The original may greet the copy by itself, even before the copy has finished starting.
             Task<string> exit = cluster.RunUntilExitAsync(1);
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () =>
                 {
                     await cluster.Get<LeaderDiscovery>(0).GreetAsync($"{cluster.OptionsOf(1).ClusterListen}", default);
@@ -192,11 +191,11 @@ public sealed class UnreadableDataTests
         await using ClusterUnderTest cluster = await ClusterWithTwoOldCopiesAsync();
 
         // This voter would otherwise win some of the elections by chance. In standby, it would never forget its last leader.
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<RaftNode>(2).Leader is null, "it has lost its leader");
+        await Wait.UntilAsync(() => cluster.Get<RaftNode>(2).Leader is null, "it has lost its leader");
         await cluster.Get<RaftNode>(2).EnterStandbyAsync(default);
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
         long committed = cluster.Get<RaftLog>(2).CommitIndex;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => Enumerable.Range(0, 2).All(node => cluster.Get<RaftLog>(node).ProbedCommitIndex == committed),
             "they have probed the third");
         await cluster.SkipUntilAsync(
@@ -317,17 +316,17 @@ public sealed class UnreadableDataTests
 
         await cluster.StartAsync(0);
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => await cluster.StatusAsync(0) is { Nodes: [{ SetAside: [var path] }] } && path == folder,
             () => "the status names the folder");
         await cluster.UntilSaysAsync(0, byOlderVersion ? "may hold the only copy" : "All is well");
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<EventHistory>(0).Read().Events.Any(entry => entry.Text.Contains(folder, StringComparison.Ordinal)),
             "an event names the folder");
     }
 
     private static Task UntilHaltedAsync(ClusterUnderTest cluster, int node) =>
-        ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(node).HaltReason is not null, "it halts");
+        Wait.UntilAsync(() => cluster.Get<NodeLifetime>(node).HaltReason is not null, "it halts");
 
     /// <summary>Returns three stopped voters with one job.</summary>
     private static async Task<ClusterUnderTest> StoppedClusterAsync()

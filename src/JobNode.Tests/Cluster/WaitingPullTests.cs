@@ -1,6 +1,6 @@
 using JobNode.Api;
 using JobNode.Client.Api;
-using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -55,14 +55,14 @@ public sealed class WaitingPullTests
         await cluster.UntilPullsWaitAsync(6);
         await cluster.Http.PostAsync(cluster.Api(0, "/jobs"), new StringContent(
             string.Concat(Enumerable.Range(0, 20).Select(i => $"{{\"text\":\"{i}\",\"iterations\":1}}\n"))));
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => waiting.Where(pull => pull.IsCompleted).Sum(pull => pull.Result.Count) == 20, "the results are taken");
 
         for (int left = waiting.Count(pull => !pull.IsCompleted); left > 0; left--)
         {
             await cluster.UntilPullsWaitAsync(left);
             string id = await cluster.EnqueueAsync(left % 3);
-            await ClusterUnderTest.UntilAsync(() => waiting.Count(pull => !pull.IsCompleted) == left - 1, "one pull gets it");
+            await Wait.UntilAsync(() => waiting.Count(pull => !pull.IsCompleted) == left - 1, "one pull gets it");
             Assert.Contains(waiting, pull => pull.IsCompleted && pull.Result.Any(job => job.Id == id));
         }
     }

@@ -2,7 +2,6 @@ using System.Text;
 using JobNode.Client.Settings;
 using JobNode.Settings;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;

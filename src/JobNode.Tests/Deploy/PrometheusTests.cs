@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -49,7 +48,7 @@ public sealed class PrometheusTests
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
         string metrics = "";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 // Tests of the legacy log, running in this process, emit the same metrics under DotNext's scope.
@@ -70,7 +69,7 @@ public sealed class PrometheusTests
         cluster.Network.Heal();
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
         int leader = await cluster.WaitForLeaderAsync();
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.StatusAsync(leader)).Nodes.Any(node => node is { Alive: false, EntriesBehind: > 0 }),
             () => "the third voter lacks entries");
         string metrics = await cluster.Http.GetStringAsync(cluster.Api(leader, "/metrics"));
@@ -100,7 +99,7 @@ public sealed class PrometheusTests
         async Task UntilHealthAsync(string state)
         {
             string active = "";
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () =>
                 {
                     string metrics = await cluster.Http.GetStringAsync(cluster.Api(leader, "/metrics"));
@@ -129,7 +128,7 @@ public sealed class PrometheusTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 string metrics = await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics"));

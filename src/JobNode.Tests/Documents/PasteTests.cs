@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Documents;

@@ -8,7 +8,6 @@ using JobNode.Api;
 using JobNode.Cli;
 using JobNode.Cli.Output;
 using JobNode.Harness;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Routing;

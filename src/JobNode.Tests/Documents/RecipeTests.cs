@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
 using JobNode.Harness;
 using JobNode.Hashing.Kernels;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Processes;
 using JobNode.Tests.Support;
 

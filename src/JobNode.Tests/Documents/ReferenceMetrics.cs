@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using System.Text.RegularExpressions;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Documents.ReferencePage;
 
 namespace JobNode.Tests.Documents;
@@ -34,7 +35,7 @@ internal static partial class ReferenceMetrics
         Assert.Empty(Successors.Keys.Concat(Successors.Values).Except(instruments.Select(NameOf)));
 
         string[] Missing() => [.. instruments.Select(NameOf).Except(WithoutSamples).Where(name => !samples.Contains(name))];
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 samples = await ScrapeAsync(cluster);

@@ -1,4 +1,3 @@
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;

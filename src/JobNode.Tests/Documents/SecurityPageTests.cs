@@ -4,7 +4,6 @@ using JobNode.Membership.Config;
 using JobNode.Membership.Reports;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
@@ -114,7 +113,7 @@ public sealed class SecurityPageTests
         int leader = await cluster.Nodes.WaitForLeaderAsync();
         (int down, int needed) = ((leader + 1) % 3, (leader + 2) % 3);
         await cluster.Nodes.StopAsync(down);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Nodes.Get<ClusterView>(leader).Nodes.Any(node => node.IsUnreachable), "the leader misses it");
 
         Assert.Contains("drain --leave", (await cluster.RunOnAsync(leader, $"members remove {cluster.ApiOf(needed)}")).Errors);

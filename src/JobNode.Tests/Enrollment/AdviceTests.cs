@@ -1,6 +1,5 @@
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;
@@ -73,7 +72,7 @@ public sealed class AdviceTests
     private static async Task UntilDownAsync(SecureCluster cluster, int node, string remedy)
     {
         ClusterStatus? status = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => (status = cluster.Nodes.Get<StatusView>(node).Describe()).Node.Condition == "no_quorum", "it has no quorum");
         Assert.Equal(ClusterHealth.Down, status!.Verdict.Health);
         Assert.Contains(remedy, status.Node.Reason);

@@ -10,6 +10,7 @@ using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
@@ -57,7 +58,7 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
         await work.RequestStream.WriteAsync(new FromRunner { Node = new Member(liar) { IsVoter = true, Zone = "second" } });
 
         NodeInfo? known = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => (known = Nodes.Get<ClusterView>(Leader).Nodes.FirstOrDefault(node => node.Member.Zone == "second")) != null,
             "the leader has both heartbeats");
         Assert.Equal(real.Names, Nodes.Get<VoterSet>(Leader).Names);
@@ -158,7 +159,7 @@ public sealed class ComputeOnlyClaimTests(ComputeOnlyClaimTests.Fixture fixture)
         var discovery = ActivatorUtilities.CreateInstance<LeaderDiscovery>(
             Nodes.Get<IServiceProvider>(Worker), self, new AddressBook(empty, self), empty);
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 await discovery.ProbeAsync(except: null, default);

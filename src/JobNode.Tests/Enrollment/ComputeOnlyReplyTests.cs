@@ -12,7 +12,6 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Builder;
@@ -166,7 +165,7 @@ public sealed class ComputeOnlyReplyTests : IAsyncLifetime
     {
         int before = _received.Count;
         T reply = default!;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 reply = await call();

@@ -38,7 +38,7 @@ public sealed class CurrentConfigTests : IAsyncDisposable
 
         token = await Removals.AddAsync();
         fetches = HoldFetches();
-        await ClusterUnderTest.UntilAsync(() => _isFetchHeld, "no earlier fetch is under way");
+        await Wait.UntilAsync(() => _isFetchHeld, "no earlier fetch is under way");
         await Removals.RemoveAsync(token, absent: 1);
         _cluster.Clock.Skip(ConfigSync.Lease);
         await AssertRefusedOnceFetchedAsync(fetches);
@@ -57,7 +57,7 @@ public sealed class CurrentConfigTests : IAsyncDisposable
         Task<HttpResponseMessage> read = anonymous.GetAsync(_cluster.Api(1, $"/jobs/{job}?wait=60"));
         await using Stream stream = await anonymous.GetStreamAsync(_cluster.Api(1, "/events"));
         await _cluster.UntilPullsWaitAsync(1);
-        await ClusterUnderTest.UntilAsync(() => _cluster.Get<JobWaiters>(0).Count == 1, "the read waits");
+        await Wait.UntilAsync(() => _cluster.Get<JobWaiters>(0).Count == 1, "the read waits");
 
         await Removals.CloseClusterAsync();
         string finished = await _cluster.EnqueueAsync(0);
@@ -118,7 +118,7 @@ public sealed class CurrentConfigTests : IAsyncDisposable
     private async Task StartWorkerAsync()
     {
         await _cluster.StartAsync(1);
-        await ClusterUnderTest.UntilAsync(() => _cluster.Get<VoterSet>(1).Supports(LogProtocol.Config), "it has a report");
+        await Wait.UntilAsync(() => _cluster.Get<VoterSet>(1).Supports(LogProtocol.Config), "it has a report");
     }
 
     /// <summary>Commands still reach the leader.</summary>
@@ -143,7 +143,7 @@ public sealed class CurrentConfigTests : IAsyncDisposable
     {
         Task<string> valid = _cluster.EnqueueAsync(1);
         Task refused = Removals.AssertRefusedAsync(1, CancellationToken.None);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => refused.IsCompleted || _cluster.Get<StallTracker>(1).PendingCommands >= 5, "the commands are held");
         fetches.SetResult();
         await Task.WhenAll(valid, refused);

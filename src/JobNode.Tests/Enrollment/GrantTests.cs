@@ -10,7 +10,6 @@ using JobNode.Raft;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;
@@ -180,7 +179,7 @@ public sealed class GrantTests
             1, adapt: (options, _) => options with { ApiTokenFile = $"{options.DataDirectory}.tokens" });
         await File.WriteAllTextAsync(cluster.OptionsOf(0).ApiTokenFile!, $"{Listed} admin the-operator-of-the-file");
         await cluster.StartAsync();
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(0).Supports(LogProtocol.Config), "it has a report");
+        await Wait.UntilAsync(() => cluster.Get<VoterSet>(0).Supports(LogProtocol.Config), "it has a report");
         string stored = Succeed(await RunAsync("tokens add ana --scopes admin", Listed));
 
         foreach (string text in (string[])[Listed, "the-operator-of-the-file"])
@@ -270,7 +269,7 @@ public sealed class GrantTests
         client.DefaultRequestHeaders.Add(ApiHeaders.IdempotencyKey, key);
         string[] words = line.Split(' ');
         string text = "";
-        await ClusterUnderTest.UntilAsync(TrySendAsync, () => $"{line} is answered: {text}");
+        await Wait.UntilAsync(TrySendAsync, () => $"{line} is answered: {text}");
         return JsonNode.Parse(text)!;
 
         async Task<bool> TrySendAsync()

@@ -8,7 +8,6 @@ using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;

@@ -3,7 +3,6 @@ using JobNode.Client.Settings;
 using JobNode.Harness;
 using JobNode.Security.Enrollment;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
@@ -130,7 +129,7 @@ public sealed class JoinAddressTests
         await cluster.SucceedAsync($"members remove {cluster.ApiOf(1)}");
         await cluster.ServeAsync(1);
         await cluster.ServeAsync(2);
-        await ClusterUnderTest.UntilAsync(() => cluster.Nodes.Get<Revocation>(1).IsRevoked, "it learns of its removal");
+        await Wait.UntilAsync(() => cluster.Nodes.Get<Revocation>(1).IsRevoked, "it learns of its removal");
         string via = $"--via {_closed},{cluster.ApiOf(1)},{cluster.ApiOf(2)},{cluster.ApiOf(0)}";
 
         Assert.Contains($"at {cluster.ApiOf(0)}", await cluster.SucceedAsync($"login {cluster.ClientInvitation} {via}"));

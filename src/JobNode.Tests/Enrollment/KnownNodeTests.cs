@@ -5,7 +5,6 @@ using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;
 

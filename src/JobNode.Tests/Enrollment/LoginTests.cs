@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using JobNode.Tests.Cli;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Enrollment;

@@ -13,7 +13,6 @@ using JobNode.Raft;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using JobNode.Client.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -91,7 +90,7 @@ internal sealed class SecureCluster(int nodes) : IAsyncDisposable
     public async Task UntilPrintedAsync(string line, string text)
     {
         CliRun? run = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (run = await RunAsync(line)).Output.Contains(text, StringComparison.Ordinal),
             () => $"'{line}' prints '{text}': {run?.Output}{run?.Errors}");
     }

@@ -6,7 +6,6 @@ using JobNode.Client.Http;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
@@ -42,7 +41,7 @@ public sealed class SecureClusterTests
         await cluster.SucceedAsync("tokens remove shop");
         foreach (int node in cluster.Nodes.Running)
         {
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () => (await cluster.RunAsync($"status --node {cluster.ApiOf(node)}", token)).Errors.Contains("removed"),
                 () => $"node {node} refuses the token");
         }
@@ -88,7 +87,7 @@ public sealed class SecureClusterTests
         await cluster.Nodes.StopAsync(1);
         Assert.False(cluster.CertificateOf(1).MatchesHostname("moved.example"));
         await cluster.ServeAsync(1, "--allow-host moved.example");
-        await ClusterUnderTest.UntilAsync(() => cluster.CertificateOf(1).MatchesHostname("moved.example"), "it has the new name");
+        await Wait.UntilAsync(() => cluster.CertificateOf(1).MatchesHostname("moved.example"), "it has the new name");
         await cluster.UntilPrintedAsync("status", "All is well");
     }
 
@@ -109,7 +108,7 @@ public sealed class SecureClusterTests
 
         Assert.Contains("is revoked", await cluster.SucceedAsync($"members remove {cluster.ApiOf(removed)}"));
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Nodes.Get<NodeLifetime>(removed).HaltReason is not null, "it halts");
+        await Wait.UntilAsync(() => cluster.Nodes.Get<NodeLifetime>(removed).HaltReason is not null, "it halts");
         Assert.Contains("jobnode join", (await cluster.RunOnAsync(removed, "status")).Output);
         File.WriteAllLines(list, removedFirst);
         await cluster.SucceedAsync("config set retention 2d");
@@ -128,7 +127,7 @@ public sealed class SecureClusterTests
         Assert.Contains("is revoked", await cluster.SucceedAsync($"members remove {cluster.ApiOf(1)}"));
 
         await cluster.ServeAsync(1);
-        await ClusterUnderTest.UntilAsync(() => cluster.Nodes.Get<NodeLifetime>(1).HaltReason is not null, "it halts");
+        await Wait.UntilAsync(() => cluster.Nodes.Get<NodeLifetime>(1).HaltReason is not null, "it halts");
     }
 
     [Fact]

@@ -4,7 +4,6 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Enrollment.SecureCluster;
@@ -42,7 +41,7 @@ public sealed class StoredConfigTests
         Succeed(await RunAsync(cluster, 2, "config unset max-iterations"));
         await UntilLimitAsync(3, 7);
 
-        Task UntilLimitAsync(int node, ulong limit) => ClusterUnderTest.UntilAsync(
+        Task UntilLimitAsync(int node, ulong limit) => Wait.UntilAsync(
             () => cluster.Get<EffectiveSettings>(node).Current.MaxIterations == limit, $"node {node} allows {limit} iterations");
     }
 
@@ -56,7 +55,7 @@ public sealed class StoredConfigTests
 
         string token = Succeed(await RunAsync(cluster, 1, "tokens add ana --scopes admin"));
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.All(node => cluster.Get<AcceptedTokens>(node).AreRequired), "all nodes require tokens");
         Assert.Contains("last token with the scope admin", (await RunAsync(cluster, 2, "tokens remove ana", token)).Errors);
         Assert.Contains("began with 'jobnode init'", (await RunAsync(cluster, 2, "invite node", token)).Errors);

@@ -1,7 +1,7 @@
 using System.Text;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
-using JobNode.Tests.Cli;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;
 

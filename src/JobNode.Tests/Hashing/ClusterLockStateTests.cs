@@ -1,7 +1,7 @@
 using System.Text;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Tests.Hashing;
 

@@ -5,8 +5,6 @@ using System.Xml.Linq;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

@@ -2,7 +2,6 @@ using System.Text.RegularExpressions;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Protocol;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

@@ -6,7 +6,6 @@ using System.Threading.Channels;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Win32.SafeHandles;
 
@@ -144,7 +143,7 @@ public sealed partial class FileHasherTests : IDisposable
         })
         { Threads = 2 };
         ChannelReader<HashedFile> results = hasher.Start(_stop.Token);
-        await ClusterUnderTest.UntilAsync(() => Volatile.Read(ref isBehind), "there is a backlog");
+        await Wait.UntilAsync(() => Volatile.Read(ref isBehind), "there is a backlog");
 
         HashedFile[] all = await results.ReadAllAsync().ToArrayAsync();
 
@@ -164,7 +163,7 @@ public sealed partial class FileHasherTests : IDisposable
 
         await hasher.Start(_stop.Token).ReadAllAsync().Take(47).ToArrayAsync();
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () =>
             {
                 int[] lanes = [.. s_calls.Distinct().Select(call => call.Lanes)];
@@ -208,7 +207,7 @@ public sealed partial class FileHasherTests : IDisposable
         }
 
         ChannelReader<HashedFile> results = new FileHasher(HashFunction.Sha512, 100, Hang, _ => true).Start(_stop.Token);
-        await ClusterUnderTest.UntilAsync(() => started.Count >= FileHasher.MaxPipes, "the first pipes are being opened");
+        await Wait.UntilAsync(() => started.Count >= FileHasher.MaxPipes, "the first pipes are being opened");
 
         await _stop.CancelAsync();
 

@@ -5,7 +5,6 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Kernels.Generated;
 using JobNode.Hosting;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using Microsoft.Win32.SafeHandles;
 

@@ -5,7 +5,6 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

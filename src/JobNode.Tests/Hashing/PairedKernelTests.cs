@@ -1,8 +1,6 @@
 using System.Xml.Linq;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

@@ -5,7 +5,6 @@ using JobNode.Hashing.Kernels.Generated;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Platform.Posix;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

@@ -36,7 +36,7 @@ public sealed class FullQueueTests
             await FillAsync(cluster, jobs, iterations: 1);
             Assert.Equal(jobs, (await cluster.PullAsync(0, top: jobs + 1)).Count);
             cluster.Clock.Skip(TimeSpan.FromDays(1) / RoundsPerDay);
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () => cluster.JobsOf(0).Read(tables => tables.Footprint.Bytes) <= 0.8 * Room, "it has room");
         }
 
@@ -84,7 +84,7 @@ public sealed class FullQueueTests
         await UntilAcceptedAsync(cluster);
         await UntilEvictionIsReportedAsync(cluster);
 
-        Task UntilWarnedAsync(string text) => ClusterUnderTest.UntilAsync(
+        Task UntilWarnedAsync(string text) => Wait.UntilAsync(
             async () => string.Concat((await cluster.StatusAsync(0)).Node.Warnings).Contains(text), () => $"it warns: {text}");
     }
 
@@ -220,7 +220,7 @@ public sealed class FullQueueTests
         static string Cells(long jobs, double rate) => $"{jobs / 100_000 / 10.0} million | {(int)rate / 100 * 100:N0}";
     }
 
-    private static Task UntilEvictionIsReportedAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+    private static Task UntilEvictionIsReportedAsync(ClusterUnderTest cluster) => Wait.UntilAsync(
         () => cluster.Get<EventHistory>(0).Read().Events.Any(entry => entry.Kind == "evicted" && entry.Text.Contains("memory")),
         "an event reports the eviction");
 
@@ -264,13 +264,13 @@ public sealed class FullQueueTests
     private static async Task<string> UntilRefusedAsync(ClusterUnderTest cluster, string part)
     {
         string reason = "";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (reason = (await cluster.StatusAsync(0)).Node.Refusal ?? "").Contains(part, StringComparison.Ordinal),
             () => $"the refusal says '{part}', not: {reason}");
         return reason;
     }
 
-    private static Task UntilAcceptedAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+    private static Task UntilAcceptedAsync(ClusterUnderTest cluster) => Wait.UntilAsync(
         async () =>
         {
             using var body = new StringContent("x");

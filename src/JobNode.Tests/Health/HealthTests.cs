@@ -6,8 +6,6 @@ using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -107,7 +105,7 @@ public sealed class HealthTests
         foreach (int node in cluster.Running)
         {
             HttpResponseMessage response = null!;
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () =>
                 {
                     response = await cluster.Http.PutAsync(cluster.Api(node, "/enqueue?iterations=3"), new StringContent("x"));
@@ -185,7 +183,7 @@ public sealed class HealthTests
         for (int node = 0; node < 3; node++)
         {
             // Wait until every node knows all others.
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () => (await cluster.StatusAsync(node)).Nodes.Count(member => member.ApiAddress is not null) == 3,
                 () => $"node {node} knows all others");
         }
@@ -196,7 +194,7 @@ public sealed class HealthTests
     private static async Task WaitForVerdictAsync(ClusterUnderTest cluster, int node, params string[] parts)
     {
         Verdict verdict = null!;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 verdict = (await cluster.StatusAsync(node)).Verdict;

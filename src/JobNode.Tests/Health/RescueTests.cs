@@ -4,9 +4,7 @@ using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Storage.Legacy;
 using JobNode.Tests.Support;
@@ -30,7 +28,7 @@ public sealed class RescueTests
 
         Directory.Move(cluster.DataOf(0), $"{cluster.DataOf(0)}-gone");
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => $"{cluster.Nodes.Get<NodeLifetime>(0).HaltReason}".Contains("has saved 1 job"), "it saves a backup");
         string restore = $"restore {Directory.GetFiles(machine.Machine!, "*.backup").Single()} --data-dir {cluster.DataOf(0)}";
         Assert.Contains(restore, cluster.Nodes.Get<NodeLifetime>(0).HaltReason);

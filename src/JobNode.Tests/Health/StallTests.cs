@@ -4,7 +4,6 @@ using JobNode.Api.Status;
 using JobNode.Health;
 using JobNode.Membership.Reports;
 using JobNode.Raft;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -27,7 +26,7 @@ public sealed class StallTests
         cluster.DiskOf(hung).Hang();
         await cluster.EnqueueAsync(other);
         await cluster.EnqueueAsync(hung);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.StatusAsync(other)).Verdict.ToString()
                 .Contains("does not complete writes", StringComparison.Ordinal),
             () => "the others name the disk");
@@ -62,7 +61,7 @@ public sealed class StallTests
         await cluster.EnqueueAsync(leader);
         long committed = cluster.Get<RaftLog>(leader).CommitIndex;
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<ClusterView>((leader + 1) % 3).Report is { } report
                 && CommitProber.LeaderIndexIn(report) >= committed,
             "a follower has seen the commit");
@@ -78,7 +77,7 @@ public sealed class StallTests
 
         cluster.UseRealTimeouts();
         Task<string> sending = cluster.EnqueueAsync(follower);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => sending.IsCompleted || (await cluster.StatusAsync(follower)).Node.State == "stalled",
             () => "it stalls, unless it has become the leader");
 
@@ -98,7 +97,7 @@ public sealed class StallTests
     }
 
     private static Task UntilReadyzAsync(ClusterUnderTest cluster, int node, HttpStatusCode expected) =>
-        ClusterUnderTest.UntilAsync(
+        Wait.UntilAsync(
             async () =>
             {
                 using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(node, "/readyz"));

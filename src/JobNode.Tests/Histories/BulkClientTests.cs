@@ -1,7 +1,6 @@
 using System.Net;
 using JobNode.Chaos;
 using JobNode.Chaos.Load;
-using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Histories;

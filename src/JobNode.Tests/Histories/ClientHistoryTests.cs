@@ -75,11 +75,11 @@ public sealed class ClientHistoryTests
 
         Volatile.Write(ref isStopped, true);
         await Task.WhenAll(running);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.StatusAsync(0)).Queue is { Pending: 0, Running: 0 }, () => "all jobs are finished");
 
         // The checker times leases on the system clock, so a skip would look as if they had ended early.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.All(node => cluster.JobsOf(node).Read(
                 tables => tables.Deliveries.LastDeadlineMs <= cluster.Get<EntryClock>(node).NowMs(tables))),
             "all leases have ended");

@@ -5,6 +5,7 @@ using JobNode.Api;
 using JobNode.Chaos.Checking;
 using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Histories;
 
@@ -39,7 +40,7 @@ public sealed class WaitingConsumersTests
         {
             await cluster.UntilPullsWaitAsync(Consumers);
             await Task.WhenAll(Enumerable.Range(0, burst % 2 == 0 ? 20 : 1).Select(i => SendAsync(cluster, i % nodes)));
-            await ClusterUnderTest.UntilAsync(() => CountJobs(OpKind.Pull) == CountJobs(OpKind.Enqueue), "all are pulled");
+            await Wait.UntilAsync(() => CountJobs(OpKind.Pull) == CountJobs(OpKind.Enqueue), "all are pulled");
         }
 
         await end.CancelAsync();

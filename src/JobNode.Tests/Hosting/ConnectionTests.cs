@@ -35,11 +35,11 @@ public sealed class ConnectionTests
         using HttpClient other = ClientAt("127.0.0.2");
         Assert.Equal(HttpStatusCode.OK, (await same.GetAsync(cluster.Api(0, "/readyz"))).StatusCode);
         HttpResponseMessage rejection = await same.GetAsync(cluster.Api(0, "/jobs"));
-        await Api.OneNode.AssertProblemAsync(rejection, 503, "too-many-connections", "use another node");
+        await OneNode.AssertProblemAsync(rejection, 503, "too-many-connections", "use another node");
         Assert.Equal(HttpStatusCode.OK, (await other.GetAsync(cluster.Api(0, "/jobs"))).StatusCode);
 
         idle.ForEach(client => client.Dispose());
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => same.GetAsync(cluster.Api(0, "/jobs")).Result.IsSuccessStatusCode, "connections are available again");
     }
 

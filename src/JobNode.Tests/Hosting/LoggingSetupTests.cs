@@ -1,6 +1,7 @@
 using System.Text.Json;
 using JobNode.Hosting.Telemetry;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -6,6 +6,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
+using JobNode.Tests.Jobs.Batches;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.QueueFixture;
 using static JobNode.Tests.Jobs.RandomCommands;

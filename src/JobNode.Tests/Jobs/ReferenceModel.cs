@@ -3,6 +3,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
+using JobNode.Tests.Jobs.Batches;
 
 namespace JobNode.Tests.Jobs;
 

@@ -10,6 +10,7 @@ using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Tests.Jobs.Batches;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Jobs;

@@ -2,6 +2,7 @@ using JobNode.Membership.Joining;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Membership;
@@ -42,7 +43,7 @@ public sealed class BootstrapTests
 
         await cluster.StartAsync();
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<NodeConditions>(0).NotReadyReason?.Contains("--bootstrap-expect", StringComparison.Ordinal) == true,
             "it names the flag");
         Assert.Empty(cluster.VotersOf(0));
@@ -64,7 +65,7 @@ public sealed class BootstrapTests
 
         string expected = $"{cluster.OptionsOf(1).ClusterListen} has not reached all nodes in --peers yet, although this node "
             + $"has. It reports: Waiting for {cluster.OptionsOf(2).ClusterListen} to form a cluster.";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<NodeConditions>(0).NotReadyReason?.StartsWith(expected, StringComparison.Ordinal) == true,
             expected);
 

@@ -33,7 +33,7 @@ public sealed class DifferentSettingsTests
 
         cluster.Change(0, options => options with { Retention = Instant, RetentionUnpulled = Instant });
         await cluster.StartAsync(0);
-        await ClusterUnderTest.UntilAsync(() => CountJobs(cluster) == 0, "the jobs expire once all voters agree");
+        await Wait.UntilAsync(() => CountJobs(cluster) == 0, "the jobs expire once all voters agree");
     }
 
     [Fact]
@@ -94,7 +94,7 @@ public sealed class DifferentSettingsTests
 
     private static int CountJobs(ClusterUnderTest cluster) => cluster.JobsOf(1).Read(tables => tables.Jobs.Count);
 
-    private static Task UntilResolvedAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+    private static Task UntilResolvedAsync(ClusterUnderTest cluster) => Wait.UntilAsync(
         () => cluster.Inspect(node => cluster.Get<EffectiveSettings>(node).Resolved is not null).Contains(true),
         "the leader knows the voters' settings");
 

@@ -10,6 +10,7 @@ using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Membership;
@@ -59,7 +60,7 @@ public sealed class ForeignClusterTests
 
         await OfflineData.RestoreAsync(backup, cluster.OptionsOf(1).DataDirectory);
         await cluster.StartAsync(1);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.HasGivenUpData(1)
                 || (cluster.Get<NodeConditions>(1).Has(ConditionKind.HoldsOwnJobs)
                     && cluster.Get<ClusterView>(1).Report is not null),
@@ -80,12 +81,12 @@ public sealed class ForeignClusterTests
         });
         await cluster.StartAsync();
         await cluster.EnqueueAsync(1);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterView>(1).Report is not null, "it has joined");
+        await Wait.UntilAsync(() => cluster.Get<ClusterView>(1).Report is not null, "it has joined");
 
         await cluster.StopAsync(0);
         cluster.Wipe(0);
         await cluster.StartAsync(0);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.StatusAsync(1)).Verdict.ToString().Contains("another cluster", StringComparison.Ordinal),
             () => "the worker says so");
 

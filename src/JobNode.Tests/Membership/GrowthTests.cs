@@ -9,7 +9,6 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
@@ -67,7 +66,7 @@ public sealed class GrowthTests
         var lifetime = cluster.Get<NodeLifetime>(0);
         lifetime.MayRestart = () => false;
         greetings.SetResult();
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterJoiner>(0).ExecuteTask!.IsCompleted, "it has decided");
+        await Wait.UntilAsync(() => cluster.Get<ClusterJoiner>(0).ExecuteTask!.IsCompleted, "it has decided");
 
         Assert.Equal("", (await cluster.Get<GreetingHandler>(0).HandleAsync(new() { SkipCallback = true })).Leader);
         await cluster.StopAsync(0);
@@ -159,20 +158,20 @@ public sealed class GrowthTests
         cluster.Change(0, options => options with { Peers = hasPeers ? options.Peers : [] });
         await cluster.StartAsync(0);
         var conditions = cluster.Get<NodeConditions>(0);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => conditions.Has(ConditionKind.Conflict) && conditions.Has(ConditionKind.HoldsOwnJobs) == hasPeers, "it yields");
         int leader = cluster.Get<LeaderDiscovery>(1).IsSelf ? 1 : 2;
 
         await cluster.StopAsync(3 - leader);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<LeaderDiscovery>(leader).Current is null, "the leader steps down");
+        await Wait.UntilAsync(() => cluster.Get<LeaderDiscovery>(leader).Current is null, "the leader steps down");
         int greetings = 0;
         cluster.Network.Hold = request =>
         {
             Interlocked.Add(ref greetings, request.RequestUri!.Port == cluster.PortOf(leader) ? 1 : 0);
             return Task.CompletedTask;
         };
-        await ClusterUnderTest.UntilAsync(() => Volatile.Read(ref greetings) > 12, "it has asked several more times");
+        await Wait.UntilAsync(() => Volatile.Read(ref greetings) > 12, "it has asked several more times");
         Assert.True(conditions.Has(ConditionKind.Conflict));
         Assert.Equal(hasPeers, conditions.Has(ConditionKind.HoldsOwnJobs));
         Assert.Single(await cluster.PullAsync(0, 10));
@@ -282,7 +281,7 @@ public sealed class GrowthTests
         }
     }
 
-    private static Task UntilRefusesAsync(ClusterUnderTest cluster, int node, string cause) => ClusterUnderTest.UntilAsync(
+    private static Task UntilRefusesAsync(ClusterUnderTest cluster, int node, string cause) => Wait.UntilAsync(
         () => cluster.Get<NodeConditions>(node).Refusal?.Reason.Contains(cause, StringComparison.Ordinal) == true,
         $"node {node} refuses jobs, with '{cause}'");
 

@@ -4,9 +4,9 @@ using JobNode.Membership.Reports;
 using JobNode.Membership.Voters;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
-using static JobNode.Tests.Api.TestStatus;
+using JobNode.Tests.Support;
+using static JobNode.Tests.Support.TestStatus;
 
 namespace JobNode.Tests.Membership;
 

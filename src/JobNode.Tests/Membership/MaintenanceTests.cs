@@ -5,7 +5,6 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
@@ -48,7 +47,7 @@ public sealed class MaintenanceTests
 
         Task<HttpResponseMessage> LeaveAsync() => cluster.Http.PostAsync(cluster.Api(1, "/drain?leave=true"), null);
 
-        Task UntilReportedAsync(Func<Report, bool> holds) => ClusterUnderTest.UntilAsync(
+        Task UntilReportedAsync(Func<Report, bool> holds) => Wait.UntilAsync(
             () => cluster.Get<ClusterView>(1).Report is { } report && holds(report), "the voter has the leader's report");
     }
 
@@ -60,7 +59,7 @@ public sealed class MaintenanceTests
         await cluster.UntilOneConfigurationAsync(0, 1, 2);
         await cluster.StopAsync(2);
         await Task.WhenAll(Enumerable.Range(3, 3).Select(cluster.StartAsync));
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.Count(node => cluster.Get<VoterSet>(node) is { IsVoter: true, Count: 5 }) == 4,
             "there are five voters");
         string id = await cluster.EnqueueAsync(0);
@@ -108,14 +107,14 @@ public sealed class MaintenanceTests
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
         await cluster.EnqueueAsync(0);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterView>(3).Report?.QueueBytes > 0, "it knows the queue");
+        await Wait.UntilAsync(() => cluster.Get<ClusterView>(3).Report?.QueueBytes > 0, "it knows the queue");
 
         await OneNode.AssertProblemAsync(
             await cluster.Http.GetAsync(cluster.Api(3, "/readyz/voter")), 503, "not-ready", "Give it more memory");
 
         await cluster.StopAsync(2);
         string finding = $"{cluster.OptionsOf(3).Listen} cannot become a voter: the queue takes";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => $"{(await cluster.StatusAsync(0)).Verdict}".Contains(finding, StringComparison.Ordinal), () => finding);
     }
 

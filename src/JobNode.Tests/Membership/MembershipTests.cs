@@ -12,7 +12,6 @@ using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -39,7 +38,7 @@ public sealed class MembershipTests
         await Task.WhenAll(cluster.UntilCampaignedAsync(one, other, 5), cluster.UntilCampaignedAsync(other, one, 5));
         cluster.Network.Heal();
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.Any(
                 node => node != unreachable && !cluster.Get<IRaftCluster>(node).LeadershipToken.IsCancellationRequested),
             "another voter leads");
@@ -83,7 +82,7 @@ public sealed class MembershipTests
         int leader = await cluster.WaitForLeaderAsync();
         RaftLog log = cluster.Get<RaftLog>(leader);
         VoterSet voters = cluster.Get<VoterSet>(leader);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => voters.Count == 3 && cluster.Get<ClusterView>(worker).Report?.Members.Count(member => member.IsVoter) == 3,
             "the node has heard of all voters");
         Assert.Empty(cluster.Get<IRaftCluster>(worker).Members);
@@ -97,7 +96,7 @@ public sealed class MembershipTests
         Assert.Null(await cluster.Get<VoterSeeder>(worker).PrepareForPromotionAsync(request));
 
         // DotNext only votes for candidates that it knows.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<IRaftCluster>(worker).Members.Select(MemberNames.NameOf).Order()
                 .SequenceEqual(voters.Names.Order()),
             "the node knows the voters");
@@ -123,7 +122,7 @@ public sealed class MembershipTests
         Assert.Equal(1, cluster.JobsOf(2).Read(tables => tables.Jobs.Count));
 
         IReadOnlyList<MemberStatus> nodes = [];
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (nodes = (await cluster.StatusAsync(0)).Nodes).Any(node => node.Id == newId && node.IsVoter),
             () => "the status shows the new voter");
         Assert.Equal(3, nodes.Count);
@@ -142,7 +141,7 @@ public sealed class MembershipTests
 
         // Only one of the three voters is up with its log. The wiped one must not count toward a quorum.
         await cluster.StartAsync(2);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => $"{(await cluster.StatusAsync(0)).Verdict}".Contains(Reason, StringComparison.Ordinal),
             () => "the survivor has found the wiped node");
 
@@ -245,7 +244,7 @@ public sealed class MembershipTests
         await cluster.WaitForLeaderAsync();
         cluster.Change(1, options => options with { Peers = [] });
         await cluster.StartAsync(1);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<LeaderDiscovery>(1).IsSelf, "the second node runs alone");
+        await Wait.UntilAsync(() => cluster.Get<LeaderDiscovery>(1).IsSelf, "the second node runs alone");
         await cluster.StopAsync(1);
 
         cluster.Change(1, options => options with { Peers = [cluster.OptionsOf(0).ClusterListen, options.ClusterListen] });
@@ -268,7 +267,7 @@ public sealed class MembershipTests
         cluster.Change(1, options => options with { Peers = [cluster.OptionsOf(0).ClusterListen, options.ClusterListen] });
         await cluster.StartAsync(1);
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<NodeConditions>(1).NotReadyReason?.Contains("holds jobs", StringComparison.Ordinal) == true,
             "it stays out");
         NodeStatus node = (await cluster.StatusAsync(1)).Node;
@@ -299,7 +298,7 @@ public sealed class MembershipTests
         int[] NodesAdvising(string advice) => [.. cluster.Running.Where(
             node => cluster.Get<NodeConditions>(node).NotReadyReason?.Contains(advice, StringComparison.Ordinal) == true)];
         int[] joining = [];
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => (joining = NodesAdvising("To join it")).Length == 2 && NodesAdvising("To let them join this node").Length == 1,
             "they agree");
         foreach (int node in joining)
@@ -310,7 +309,7 @@ public sealed class MembershipTests
         }
 
         await cluster.UntilVotersAsync(0, 1, 2);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.All(node => cluster.Get<NodeConditions>(node).NotReadyReason is null), "all are ready");
     }
 
@@ -322,7 +321,7 @@ public sealed class MembershipTests
 
         await cluster.StartAsync();
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<NodeConditions>(0).NotReadyReason
                 ?.Contains("was started with --peers", StringComparison.Ordinal) == true,
             "the difference is named");
@@ -373,7 +372,7 @@ public sealed class MembershipTests
     private static async Task<int> WaitForWorkerAsync(ClusterUnderTest cluster)
     {
         int[] workers = [];
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => (workers = [.. cluster.Running.Where(node => !cluster.Get<VoterSet>(node).IsVoter)]).Length == 1,
             "all but one are voters");
         return workers[0];

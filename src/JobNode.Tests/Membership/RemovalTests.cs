@@ -2,7 +2,6 @@ using System.Net;
 using JobNode.Api.Status;
 using JobNode.Raft;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -48,7 +47,7 @@ public sealed class RemovalTests
         }
         else
         {
-            await ClusterUnderTest.UntilAsync(async () => (await cluster.StatusAsync(0)).Nodes.Count == 3, () => "it is listed");
+            await Wait.UntilAsync(async () => (await cluster.StatusAsync(0)).Nodes.Count == 3, () => "it is listed");
             CliRun run = await CliRun.OfAsync(
                 $"members remove {cluster.OptionsOf(2).ClusterListen} --node {cluster.OptionsOf(0).Listen}");
             Assert.True(run.Code == 0, run.Errors);
@@ -69,7 +68,7 @@ public sealed class RemovalTests
 
         Assert.Equal(HttpStatusCode.OK, await RemoveAsync(cluster, 2));
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => await cluster.StatusAsync(0) is { Verdict: { Health: ClusterHealth.Concern } verdict }
                 && verdict.Findings.Any(finding => finding.Contains("has 2 voters, and should have 3", StringComparison.Ordinal)),
             () => $"the status misses a voter\n{cluster.Describe()}");

@@ -37,7 +37,7 @@ public sealed class ReplacementTests
         await cluster.StopAsync(first);
 
         await UntilFindsAsync(cluster, leader, Spare, ": The leader cannot reach this worker");
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<ClusterMonitor>(leader).FailedPromotions.Values.Any(
                 failure => failure.Attempts > 1 && failure.Reason.Contains("does not answer the leader's calls")),
             "it retries");
@@ -93,7 +93,7 @@ public sealed class ReplacementTests
         await cluster.StartAsync(Spare);
 
         await cluster.UntilVotersAsync(leader, other, Spare);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<RaftNode>(leader).HasAdoptedVoters, "raft counts three voters");
+        await Wait.UntilAsync(() => cluster.Get<RaftNode>(leader).HasAdoptedVoters, "raft counts three voters");
         await cluster.StopAsync(other);
         await cluster.EnqueueAsync(leader);
         if (defect == Defect.ClosedPort)
@@ -132,7 +132,7 @@ public sealed class ReplacementTests
         cluster.UseRealTimeouts();
         ClosePort(cluster, closed);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Leader() is >= 0 and var next && next != closed, "another voter leads");
+        await Wait.UntilAsync(() => cluster.Leader() is >= 0 and var next && next != closed, "another voter leads");
         await cluster.EnqueueAsync(other);
         await UntilFindsAsync(cluster, other, closed, ": The leader cannot reach this voter");
     }
@@ -202,7 +202,7 @@ public sealed class ReplacementTests
     {
         string finding = $"{cluster.OptionsOf(subject).Listen}{text}";
         string said = "";
-        return ClusterUnderTest.UntilAsync(
+        return Wait.UntilAsync(
             async () => (said = $"{(await cluster.StatusAsync(node)).Verdict}").Contains(finding, StringComparison.Ordinal),
             () => $"node {node} says '{finding}', and not '{said}'");
     }

@@ -1,7 +1,6 @@
 using JobNode.Client.Settings;
 using JobNode.Runtime;
 using JobNode.Storage;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 

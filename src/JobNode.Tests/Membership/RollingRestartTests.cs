@@ -6,6 +6,7 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
@@ -28,7 +29,7 @@ public sealed class RollingRestartTests
 
         await cluster.StartAsync(node);
         await UntilOkAsync(cluster, node, "/readyz");
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterView>(node).Report is not null, "it has a report");
+        await Wait.UntilAsync(() => cluster.Get<ClusterView>(node).Report is not null, "it has a report");
         using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(node, "/readyz/voter"));
         Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
 
@@ -45,7 +46,7 @@ public sealed class RollingRestartTests
         await UntilOkAsync(cluster, 3, "/readyz/voter");
 
         await cluster.CrashAsync((await cluster.WaitForLeaderAsync() + 1) % 3);
-        await ClusterUnderTest.UntilAsync(async () => !await IsOkAsync(cluster, 3, "/readyz/voter"), () => "it is needed");
+        await Wait.UntilAsync(async () => !await IsOkAsync(cluster, 3, "/readyz/voter"), () => "it is needed");
     }
 
     [Fact]
@@ -59,7 +60,7 @@ public sealed class RollingRestartTests
         int[] others = [.. cluster.Running.Where(node => node != leader)];
 
         // A node forgets the condition if it restarts in process, which an election on a starved machine can make it do.
-        await ClusterUnderTest.UntilAsync(() => cluster.Inspect(DrainAndCountVoters).Contains(3), "both have left the voters");
+        await Wait.UntilAsync(() => cluster.Inspect(DrainAndCountVoters).Contains(3), "both have left the voters");
         await cluster.UntilVotersAsync([leader, .. others[2..]]);
 
         await cluster.CrashAsync([leader, .. others[..2]]);
@@ -91,7 +92,7 @@ public sealed class RollingRestartTests
     }
 
     private static Task UntilOkAsync(ClusterUnderTest cluster, int node, string path) =>
-        ClusterUnderTest.UntilAsync(() => IsOkAsync(cluster, node, path), () => $"{path} is 200\n{cluster.Describe()}");
+        Wait.UntilAsync(() => IsOkAsync(cluster, node, path), () => $"{path} is 200\n{cluster.Describe()}");
 
     private static async Task<bool> IsOkAsync(ClusterUnderTest cluster, int node, string path)
     {

@@ -7,6 +7,7 @@ using JobNode.Raft.DotNext;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage.Legacy;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Membership;
 
@@ -26,7 +27,7 @@ public sealed class StaleVoterTests
 
         await cluster.StartAsync(Stale);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(Stale).Count == 5, "it knows all five voters");
+        await Wait.UntilAsync(() => cluster.Get<VoterSet>(Stale).Count == 5, "it knows all five voters");
         await cluster.UntilCampaignedAsync(candidate: Stale, voter: 0, elections: 3);
         Assert.All(cluster.Running, node => Assert.InRange(cluster.Get<RaftLog>(node).Term, 0, term));
     }
@@ -40,7 +41,7 @@ public sealed class StaleVoterTests
 
         await cluster.StartAsync(Stale);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<VoterSet>(Stale).Count == 5, "it knows all five voters");
+        await Wait.UntilAsync(() => cluster.Get<VoterSet>(Stale).Count == 5, "it knows all five voters");
         await cluster.UntilOneConfigurationAsync(0, 1, 2, 3, 4);
         Assert.Equal(17, (await cluster.PullAsync(Stale, 100)).Count);
         await cluster.CrashAsync(Stale);
@@ -80,7 +81,7 @@ public sealed class StaleVoterTests
         directory.WriteVoters(new(directory.Voters.Version, [.. directory.Voters.Uris, VoterName.Of("0123456789abcdef")]));
 
         string finding = $"The list of voters on {cluster.OptionsOf(odd).Listen} is not the cluster's. On ";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => $"{(await cluster.StatusAsync(odd)).Verdict}".Contains(finding, StringComparison.Ordinal),
             () => $"the status reports it\n{cluster.Describe()}");
     }

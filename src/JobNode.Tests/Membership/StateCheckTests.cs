@@ -91,7 +91,7 @@ public sealed class StateCheckTests
     {
         int node = cluster.Running.First();
         HashSet<object?> seen = new(ReferenceEqualityComparer.Instance);
-        return ClusterUnderTest.UntilAsync(
+        return Wait.UntilAsync(
             async () =>
             {
                 for (int i = 0; i < 20; i++)
@@ -112,7 +112,7 @@ public sealed class StateCheckTests
         foreach (int node in cluster.Running)
         {
             Verdict verdict = null!;
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () => $"{verdict = (await cluster.StatusAsync(node)).Verdict}".Contains(part, StringComparison.Ordinal),
                 () => $"node {node} says {part}, not: {verdict}");
         }

@@ -6,7 +6,6 @@ using JobNode.Membership.Voters;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
@@ -66,7 +65,7 @@ public sealed class StoppedPartnerTests
 
         await cluster.StartAsync(1);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<StoppedPartner>(0).Address is null, "it is forgotten");
+        await Wait.UntilAsync(() => cluster.Get<StoppedPartner>(0).Address is null, "it is forgotten");
     }
 
     [Fact]
@@ -145,7 +144,7 @@ public sealed class StoppedPartnerTests
 
         await cluster.StartAsync(0);
 
-        await ClusterUnderTest.UntilAsync(() => refused.Task.IsCompleted, "it refuses jobs during its first greeting");
+        await Wait.UntilAsync(() => refused.Task.IsCompleted, "it refuses jobs during its first greeting");
         cluster.Network.OnRequest = null;
         await cluster.UntilVotersAsync(0, 1);
         Assert.False(cluster.HasGivenUpData(0));
@@ -280,7 +279,7 @@ public sealed class StoppedPartnerTests
 
         await cluster.StartAsync(0);
 
-        await ClusterUnderTest.UntilAsync(() => greeting.Task.IsCompleted, "it refuses jobs during its first greeting");
+        await Wait.UntilAsync(() => greeting.Task.IsCompleted, "it refuses jobs during its first greeting");
         cluster.Network.OnRequest = null;
         Assert.Empty(await greeting.Task);
         await cluster.EnqueueAsync(0);
@@ -325,7 +324,7 @@ public sealed class StoppedPartnerTests
         await cluster.UntilHealthyAsync();
 
         // A drain has four seconds, which an election on a busy machine could use up.
-        await ClusterUnderTest.UntilAsync(TryLeadAsync, () => $"node 0 leads\n{cluster.Describe()}");
+        await Wait.UntilAsync(TryLeadAsync, () => $"node 0 leads\n{cluster.Describe()}");
         await cluster.UntilHealthyAsync();
         string id = cluster.Get<DataDirectory>(1).NodeId;
         (await cluster.Http.PostAsync(cluster.Api(1, route), null)).EnsureSuccessStatusCode();

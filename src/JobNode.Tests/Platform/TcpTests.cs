@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using JobNode.Platform;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Platform;
 
@@ -41,7 +41,7 @@ public sealed class TcpTests
         Assert.False(Tcp.IsClosedByPeer(server));
 
         client.Close();
-        await ClusterUnderTest.UntilAsync(() => Tcp.IsClosedByPeer(server), "the close arrives");
+        await Wait.UntilAsync(() => Tcp.IsClosedByPeer(server), "the close arrives");
     }
 
     [Fact]

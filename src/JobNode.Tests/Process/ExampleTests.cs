@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
 

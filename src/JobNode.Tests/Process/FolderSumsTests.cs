@@ -3,12 +3,11 @@ using System.Net.Http.Json;
 using System.Security.Cryptography;
 using JobNode.Api;
 using JobNode.Harness;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Runs the native binary over real folders. <see cref="Cli.FolderRunTests"/> has longer histories.</summary>
+/// <summary>Runs the native binary over real folders. <see cref="Cli.Files.FolderRunTests"/> has longer histories.</summary>
 [BinaryTest]
 public sealed class FolderSumsTests : IDisposable
 {

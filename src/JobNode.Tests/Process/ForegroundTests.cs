@@ -1,5 +1,4 @@
 using JobNode.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;

@@ -4,8 +4,6 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Harness;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
@@ -47,7 +45,7 @@ public sealed class MainJobTests : IDisposable
         await EnqueueAtEachAsync(survivors, iterations: 500);
 
         List<PulledJob> pulled = [];
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 foreach (Uri node in survivors)

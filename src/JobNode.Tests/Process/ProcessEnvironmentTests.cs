@@ -4,8 +4,6 @@ using System.Runtime.Intrinsics.X86;
 using JobNode.Harness;
 using JobNode.Hashing.Kernels;
 using JobNode.Storage;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
@@ -35,7 +33,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
     {
         using Process node = Start(command);
         using var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{_ports[0]}") };
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 Assert.False(node.HasExited, $"it exited with {(node.HasExited ? node.ExitCode : 0)}");
@@ -108,7 +106,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
         Assert.Equal(signal == "KILL" ? 137 : 0, node.ExitCode);
 
         // A node whose terminal was killed takes slightly longer to exit.
-        await ClusterUnderTest.UntilAsync(IsDataDirUnlocked, "the node has exited");
+        await Wait.UntilAsync(IsDataDirUnlocked, "the node has exited");
     }
 
     [Fact]
@@ -176,7 +174,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
             ]);
     }
 
-    private Task UntilLoggedAsync(string text) => ClusterUnderTest.UntilAsync(
+    private Task UntilLoggedAsync(string text) => Wait.UntilAsync(
         async () => File.Exists(Log) && (await File.ReadAllTextAsync(Log)).Contains(text, StringComparison.Ordinal),
         () => text);
 }

@@ -2,8 +2,6 @@ using System.Diagnostics;
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Harness;
-using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
@@ -50,7 +48,7 @@ public sealed class PublishedBinaryTests
     {
         Needs.NativeBinary();
         using PublishedCluster node = await PublishedCluster.StartAsync(1, new() { ["JOBNODE_THREADS"] = "2" });
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => FindIdleThreads(node.Servers[0].Id).Count >= 2, "two threads use SCHED_IDLE");
         Assert.Equal([("kernel", false), ("kernel", false)], FindIdleThreads(node.Servers[0].Id));
     }

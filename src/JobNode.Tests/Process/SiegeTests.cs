@@ -5,7 +5,6 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Harness;
-using JobNode.Tests.Api;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 

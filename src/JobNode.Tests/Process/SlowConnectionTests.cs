@@ -1,5 +1,4 @@
 using JobNode.Harness;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text;
 using JobNode.Harness;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -39,7 +38,7 @@ public sealed class TelemetryTests : IAsyncLifetime
         string filler = new('z', 2_000);
         http.DefaultRequestHeaders.Add("User-Agent", filler);
         await http.GetAsync($"http://{cluster.Api(0)}/jobs/none{filler}");
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => _traces.Any(trace => trace.Contains("/jobs/none")) && !_metrics.IsEmpty, "metrics and traces arrive");
 
         string trace = _traces.First(trace => trace.Contains("/jobs/none"));
@@ -54,7 +53,7 @@ public sealed class TelemetryTests : IAsyncLifetime
     public async Task The_log_says_when_a_collector_accepts_nothing()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1, ExportWith("grpc"));
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.ReadLog().Any(line => line.Contains("OTEL_EXPORTER_OTLP_PROTOCOL")), "the log names the setting");
     }
 
@@ -69,7 +68,7 @@ public sealed class TelemetryTests : IAsyncLifetime
             ["JOBNODE_THREADS"] = "1",
         });
 
-        await ClusterUnderTest.UntilAsync(() => _metrics.Any(export => export.Contains("jobnode.jobs")), "metrics arrive");
+        await Wait.UntilAsync(() => _metrics.Any(export => export.Contains("jobnode.jobs")), "metrics arrive");
         Assert.Contains(cluster.ReadLog(), line => line.Contains("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT is ignored"));
     }
 

@@ -1,6 +1,5 @@
 using JobNode.Harness;
 using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;

@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft.Extensions;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft;
 
@@ -45,7 +46,7 @@ public sealed class AdaptiveElectionTimeoutTests
 
         // This token is canceled together with the timer.
         CancellationToken following = default;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => !(following = cluster.Get<IRaftCluster>(follower).ConsensusToken).IsCancellationRequested, "it follows");
         raft.AdaptElectionTimeout(TimeSpan.FromMilliseconds(100));
         await raft.RenewElectionTimerAsync(default);

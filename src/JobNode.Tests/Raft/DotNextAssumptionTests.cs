@@ -5,6 +5,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Raft;
@@ -81,7 +82,7 @@ public sealed class DotNextAssumptionTests
         await cluster.UntilVotersAsync(0, 1, 2);
         var seen = new ConcurrentDictionary<(string Voter, long Term), bool>();
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () =>
             {
                 int leader = Math.Max(0, cluster.Leader());

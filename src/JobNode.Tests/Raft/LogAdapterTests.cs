@@ -142,9 +142,9 @@ public sealed class LogAdapterTests : IDisposable
             }
 
             await log.CommitAsync(90);
-            await ClusterUnderTest.UntilAsync(() => log.Jobs.Snapshot is not null, "there is a snapshot");
+            await Wait.UntilAsync(() => log.Jobs.Snapshot is not null, "there is a snapshot");
             await log.CommitAsync(91);
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () => Directory.GetFiles(log.Folder.Journal, "*.journal").Length < 5, "old segments are deleted");
         }
 
@@ -161,7 +161,7 @@ public sealed class LogAdapterTests : IDisposable
         await using LogUnderTest leader = await LogUnderTest.OpenAsync(Path.Combine(_root, "leader"), entriesPerSnapshot: 5);
         await leader.AppendAsync(1, 1, 1, 3, 3, 3);
         await leader.CommitAsync(5);
-        await ClusterUnderTest.UntilAsync(() => leader.Jobs.Snapshot is not null, "there is a snapshot");
+        await Wait.UntilAsync(() => leader.Jobs.Snapshot is not null, "there is a snapshot");
         SnapshotFile snapshot = leader.Jobs.Snapshot!;
 
         await using (LogUnderTest log = await LogUnderTest.OpenAsync(DataPath))

@@ -6,7 +6,6 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
@@ -96,14 +95,14 @@ public sealed class LogProtocolTests
         Assert.Equal("[]", await PullAsync("top=1"));
         string id = await cluster.EnqueueAsync(0);
         string found = "[]";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (found = await PullAsync("top=1")) != "[]", () => "the key that found nothing finds the result");
         Assert.Contains(id, found, StringComparison.Ordinal);
         Assert.Equal("[]", await PullAsync("top=1&lease=9s", key: "leases"));
 
         async Task UntilProtocolsAreSavedAsync(int node)
         {
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () => cluster.Get<VoterSet>(node).Names.All(voter => cluster.Get<AddressBook>(node).ProtocolOf(voter) > 0),
                 "the protocols are known");
 
@@ -196,14 +195,14 @@ public sealed class LogProtocolTests
             (HttpMethod.Put, $"/enqueue?iterations=3&hash={HashFunction.All[^1]}")])
         {
             // With the job stream broken, only the leader knows the other nodes, and leadership may move.
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () => (response = await SendAsync(method, path)).StatusCode != HttpStatusCode.ServiceUnavailable,
                 () => "the leader knows the others");
             await OneNode.AssertProblemAsync(response, 501, "node-outdated", "version yet. Nothing was changed. Upgrade that");
         }
 
         cluster.Network.BrokenPath = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await SendAsync(HttpMethod.Post, "/pullCompleted?top=1&lease=9s")).IsSuccessStatusCode,
             () => "leases work");
 

@@ -3,7 +3,6 @@ using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Proposing;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
 
@@ -215,7 +214,7 @@ public sealed class ScenarioTests : IDisposable
             await log.ApplyAsync();
             long inSnapshot = log.EntriesPerSnapshot == EntriesPerSnapshot
                 ? log.Log.AppliedIndex / EntriesPerSnapshot * EntriesPerSnapshot : 0;
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () => (log.Jobs.Snapshot?.Index ?? 0) >= inSnapshot, $"there is a snapshot up to entry {inSnapshot}");
             if (log.Log.FindConfiguration(log.Log.AppliedIndex) is { } change)
             {

@@ -5,7 +5,6 @@ using JobNode.Api.Status;
 using JobNode.Membership.Joining;
 using JobNode.Protocol;
 using JobNode.Runtime;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
@@ -213,7 +212,7 @@ public sealed class ConditionTests
             $"condition.*\"halted\".* {(row.IsHalted ? 1 : 0)}",
             row.Reason is null ? "condition.*\"quorum_lost\".* 0" : $"condition.*\"{row.Name}\".* 1",
         ];
-        return ClusterUnderTest.UntilAsync(
+        return Wait.UntilAsync(
             async () =>
             {
                 string metrics = await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics"));

@@ -1,8 +1,6 @@
 using JobNode.Hosting;
 using JobNode.Raft;
 using JobNode.Runtime;
-using JobNode.Tests.Cluster;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Hosting;
 
@@ -63,7 +61,7 @@ public sealed class ObserverLoopTests : IDisposable
         Task running = _loop.RunAsync("count", pause, FailAsync, stop.Token);
 
         await _clock.FireAsync(pause);
-        await ClusterUnderTest.UntilAsync(() => Volatile.Read(ref rounds) == 2, "a second round runs");
+        await Wait.UntilAsync(() => Volatile.Read(ref rounds) == 2, "a second round runs");
         await stop.CancelAsync();
 
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);

@@ -3,7 +3,7 @@ using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Scheduler;
-using JobNode.Tests.Cli;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Scheduler;
 

@@ -9,6 +9,7 @@ using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Raft;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 using static JobNode.Tests.Jobs.RandomCommands;
 
@@ -100,7 +101,7 @@ public sealed class RetentionSweeperTests
             cluster.Get<EntryClock>(0),
             _real);
         _ = sweeper.RunAsync(end.Token);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () =>
             {
                 _real.Advance(5 * Second);

@@ -14,9 +14,7 @@ using JobNode.Runner;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Storage;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
@@ -48,7 +46,7 @@ public sealed class SchedulerServiceTests
         foreach ((string id, string result) in jobs)
         {
             JobView? job = null;
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () =>
                 {
                     // The request is rejected while there is no leader.
@@ -81,7 +79,7 @@ public sealed class SchedulerServiceTests
         await call.RequestStream.WriteAsync(late);
 
         string expected = $"10.0.0.9:5001 and an earlier node disagree on the result of job {id}.";
-        await ClusterUnderTest.UntilAsync(() => log.Lines.Any(line => line.Contains(expected)), "the mismatch is logged");
+        await Wait.UntilAsync(() => log.Lines.Any(line => line.Contains(expected)), "the mismatch is logged");
     }
 
     [Fact]
@@ -100,7 +98,7 @@ public sealed class SchedulerServiceTests
 
         int next = await cluster.WaitForLeaderAsync();
         MemberStatus? stopped = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => await cluster.StatusAsync(next) is { Queue.LastKnown: false } status
                 && (stopped = status.Nodes.FirstOrDefault(node => node.Address == address)) is { Alive: false },
             () => "the next leader reports the node as down");
@@ -129,7 +127,7 @@ public sealed class SchedulerServiceTests
             cluster.Network.Heal();
         }
 
-        Task UntilRunnersAsync(int[] leaders, int count) => ClusterUnderTest.UntilAsync(
+        Task UntilRunnersAsync(int[] leaders, int count) => Wait.UntilAsync(
             async () => (await Task.WhenAll(leaders.Select(CountRunnersAsync))).Contains(count),
             () => $"the leader has {count} runners");
 
@@ -147,13 +145,13 @@ public sealed class SchedulerServiceTests
         });
         await cluster.StartAsync();
         string id = cluster.Get<DataDirectory>(1).NodeId;
-        Task UntilAsync(Func<MemberStatus?, bool> condition, string expectation) => ClusterUnderTest.UntilAsync(
+        Task UntilAsync(Func<MemberStatus?, bool> condition, string expectation) => Wait.UntilAsync(
             async () => condition((await cluster.StatusAsync(0)).Nodes.FirstOrDefault(node => node.Id == id)), () => expectation);
         await UntilAsync(worker => worker is { Alive: true }, "the worker has joined");
         await cluster.StopAsync(1);
         await UntilAsync(worker => worker is { Alive: false }, "the worker is unreachable");
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{id}"))).IsSuccessStatusCode,
             () => "the worker is removed");
 
@@ -170,7 +168,7 @@ public sealed class SchedulerServiceTests
         await cluster.StartAsync();
         int follower = (await cluster.WaitForLeaderAsync() + 1) % cluster.Count;
         string body = "";
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 using HttpResponseMessage ready = await cluster.Http.GetAsync(cluster.Api(follower, "/readyz"));
@@ -181,7 +179,7 @@ public sealed class SchedulerServiceTests
         Assert.Contains("This node gets no jobs", (await cluster.StatusAsync(follower)).Verdict.ToString());
 
         cluster.Network.BrokenPath = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.StatusAsync(follower)).Node.State == "ready", () => "the node is ready again");
     }
 
@@ -199,7 +197,7 @@ public sealed class SchedulerServiceTests
                 Enqueue = new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(id), Iterations = 1 },
             })],
             default);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) == 0, "all jobs have expired");
     }
 
@@ -214,7 +212,7 @@ public sealed class SchedulerServiceTests
 
         cluster.Clock.Skip(TimeSpan.FromDays(1));
 
-        await ClusterUnderTest.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) < 2, "a job has expired");
+        await Wait.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) < 2, "a job has expired");
         Assert.Equal(unpulled, Assert.Single(await cluster.PullAsync(0, top: 2)).Id);
     }
 
@@ -257,9 +255,9 @@ public sealed class SchedulerServiceTests
         TimedJobs[] workers =
             [.. Enumerable.Range(0, 16).Select(_ => new TimedJobs(cores: 1, lanesPerCore: 16, laneRate: 1e7, () => seconds))];
         Task sessions = Task.WhenAll(workers.Select(WorkAsync));
-        await ClusterUnderTest.UntilAsync(IsBatchingAsync, () => "the leader batches its messages");
+        await Wait.UntilAsync(IsBatchingAsync, () => "the leader batches its messages");
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 seconds++;

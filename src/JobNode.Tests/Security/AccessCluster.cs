@@ -5,8 +5,8 @@ using System.Text.Json.Nodes;
 using JobNode.Api.Proxying;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Enrollment;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Security;
 
@@ -52,7 +52,7 @@ public sealed class AccessCluster : IAsyncLifetime
         }
 
         string revoked = Cluster.CredentialsOf(Revoked).ReadIdentity().Name;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => Cluster.Nodes.Running.All(node => Cluster.Nodes.Get<KnownConfig>(node).Current.IsRevoked(revoked)),
             "all voters know of the revocation");
         Leader = await Cluster.Nodes.WaitForLeaderAsync();

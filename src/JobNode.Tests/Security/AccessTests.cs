@@ -12,7 +12,7 @@ namespace JobNode.Tests.Security;
 
 /// <summary>Calls every endpoint of the running router as every kind of caller, and compares with the <see cref="AccessTable"/>.
 /// </summary>
-[Collection(Api.OneNode.Metrics)]
+[Collection(OneNode.Metrics)]
 public sealed partial class AccessTests(AccessCluster cluster) : IClassFixture<AccessCluster>
 {
     private static readonly string[] Callers = [.. AccessTable.Clients, .. AccessTable.Nodes];
@@ -123,7 +123,7 @@ public sealed partial class AccessTests(AccessCluster cluster) : IClassFixture<A
             request.Headers.Add("Jobnode-Caller", caller);
         }
 
-        await Api.OneNode.AssertProblemAsync(await SendAsync(nodes, request), 404, "path-unknown");
+        await OneNode.AssertProblemAsync(await SendAsync(nodes, request), 404, "path-unknown");
     }
 
     [Fact]

@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Security;

@@ -6,8 +6,6 @@ using System.Text;
 using JobNode.Harness;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Deploy;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

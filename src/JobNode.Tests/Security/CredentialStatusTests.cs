@@ -1,7 +1,7 @@
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Security;

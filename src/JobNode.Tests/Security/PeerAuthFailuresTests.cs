@@ -3,8 +3,6 @@ using Grpc.Core;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Cluster;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Builder;
@@ -104,7 +102,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
         using ClusterNetwork network = Connect(client);
 
         // A closed connection can surface at several points, and some of them yield no reason.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 await Assert.ThrowsAsync<RpcException>(

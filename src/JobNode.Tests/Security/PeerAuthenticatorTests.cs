@@ -4,7 +4,6 @@ using JobNode.Client.Protocol;
 using JobNode.Harness;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

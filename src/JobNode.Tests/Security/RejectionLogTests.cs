@@ -1,6 +1,5 @@
 using System.Net;
 using JobNode.Security;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Security;

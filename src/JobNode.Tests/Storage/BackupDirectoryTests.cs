@@ -4,7 +4,6 @@ using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;

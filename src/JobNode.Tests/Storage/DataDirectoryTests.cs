@@ -3,7 +3,6 @@ using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Platform;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 

@@ -10,10 +10,10 @@ using JobNode.Raft;
 using JobNode.Security.Enrollment;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Cli.Locks;
 using JobNode.Tests.Raft;
 using JobNode.Tests.Storage.Legacy;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace JobNode.Tests.Storage;
@@ -165,7 +165,7 @@ internal static class DiskWorkloads
             RecordVote(await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)));
             long index = log.Log.AppendFirst(2, content);
             log.Log.AdvanceCommitIndex(index);
-            await ClusterUnderTest.UntilAsync(() => log.Log.CommitIndex == index || !disk.HasPower, "the entry is committed");
+            await Wait.UntilAsync(() => log.Log.CommitIndex == index || !disk.HasPower, "the entry is committed");
             if (log.Log.CommitIndex == index)
             {
                 RecordEntry(index, 2);
@@ -192,7 +192,7 @@ internal static class DiskWorkloads
         protected override async Task RunAsync(LogUnderTest log, SimulatedDisk disk)
         {
             await log.CommitAsync(Entries);
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () => log.Jobs.Snapshot is not null || log.Snapshots.Failure is not null, "the snapshot is written");
             await log.ApplyAsync();
         }

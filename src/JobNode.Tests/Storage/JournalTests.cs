@@ -1,7 +1,6 @@
 using DotNext.IO.Log;
 using JobNode.Jobs;
 using JobNode.Storage;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
@@ -73,7 +72,7 @@ public sealed class JournalTests : IDisposable
             journal.Add(entry);
             journal.Sync(entry.Offset);
             journal.CommitIndex = index;
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () =>
                 {
                     time.Advance(TimeSpan.FromSeconds(1));
@@ -112,7 +111,7 @@ public sealed class JournalTests : IDisposable
 
         disk.Hang();
         Task write = cause == "a snapshot" ? Task.Run(() => journal.Clear(7)) : journal.SyncAsync(journal.AddVote(1, default));
-        await ClusterUnderTest.UntilAsync(() => disk.HungSyncs == 1, "the write hangs");
+        await Wait.UntilAsync(() => disk.HungSyncs == 1, "the write hangs");
         time.Advance(TimeSpan.FromMilliseconds(400));
         TimeSpan latencyWhileHung = journal.WriteLatency;
         disk.Release();

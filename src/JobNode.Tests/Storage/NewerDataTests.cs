@@ -5,7 +5,6 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Raft;
 using JobNode.Tests.Support;
@@ -129,7 +128,7 @@ public sealed class NewerDataTests : IDisposable
 
         await cluster.EnqueueAsync(0, iterations: 2);
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Running.All(node => VersionMarker.Read(cluster.Get<DataDirectory>(node).Journal) is not null),
             "all are marked");
     }

@@ -1,9 +1,8 @@
 using JobNode.Cli;
 using JobNode.Client.Platform;
 using JobNode.Settings;
-using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Support;
 
 /// <summary>One in-process run of the CLI, with an isolated environment.</summary>
 internal sealed record CliRun(int Code, string Output, string Errors, NodeOptions? Served)

@@ -5,12 +5,10 @@ using JobNode.Api;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
 using JobNode.Protocol;
-using JobNode.Tests.Api;
-using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Support;
 
 /// <summary>A loopback API with scripted responses. By default it is healthy.</summary>
 internal sealed class FakeNode : IAsyncDisposable

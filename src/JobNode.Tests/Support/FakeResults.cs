@@ -4,7 +4,7 @@ using JobNode.Settings;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Support;
 
 /// <summary>Scripts a <see cref="FakeNode"/> that holds the results 1 to count and supports leases.</summary>
 internal sealed class FakeResults(int count)

@@ -1,4 +1,3 @@
-using JobNode.Tests.Cluster;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Support;
@@ -32,7 +31,7 @@ internal sealed class ManualClock : FakeTimeProvider
 
     public Task WaitForTimerAsync(TimeSpan dueTime)
     {
-        return ClusterUnderTest.UntilAsync(IsSet, $"a timer is due in {dueTime}");
+        return Wait.UntilAsync(IsSet, $"a timer is due in {dueTime}");
 
         bool IsSet()
         {

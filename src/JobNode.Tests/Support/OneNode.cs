@@ -8,9 +8,8 @@ using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Support;
 
 /// <summary>A single-node fixture with no hash threads; tests complete its jobs themselves.</summary>
 public sealed class OneNode : IAsyncLifetime

@@ -1,5 +1,3 @@
-using JobNode.Tests.Deploy;
-
 namespace JobNode.Tests.Support;
 
 public sealed class OrphanGuardTests

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 
-namespace JobNode.Tests.Hosting;
+namespace JobNode.Tests.Support;
 
 internal sealed class RecordedLog : ILoggerProvider, ILogger
 {

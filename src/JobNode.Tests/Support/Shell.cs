@@ -1,7 +1,6 @@
 using System.Diagnostics;
-using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Deploy;
+namespace JobNode.Tests.Support;
 
 /// <summary>Runs bash scripts from the repository root. They may use the GNU tools, so they need Linux.</summary>
 internal sealed record Shell(int Code, string Output)

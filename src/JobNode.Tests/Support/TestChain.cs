@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Support;
 
 /// <summary>A chain from a random seed, computed with .NET's hash functions instead of jobnode's kernels.</summary>
 internal sealed class TestChain

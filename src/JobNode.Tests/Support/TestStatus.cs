@@ -1,7 +1,7 @@
 using JobNode.Api;
 using JobNode.Client.Api;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Support;
 
 /// <summary>Builds <c>GET /status</c> responses for tests to modify.</summary>
 internal static class TestStatus

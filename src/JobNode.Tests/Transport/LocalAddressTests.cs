@@ -2,7 +2,7 @@ using System.Net;
 using JobNode.Platform;
 using JobNode.Tests.Support;
 using JobNode.Transport;
-using Shell = JobNode.Tests.Deploy.Shell;
+using Shell = JobNode.Tests.Support.Shell;
 
 namespace JobNode.Tests.Transport;
 

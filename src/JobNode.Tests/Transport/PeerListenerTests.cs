@@ -5,7 +5,6 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Replication;
 using JobNode.Storage;
-using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
@@ -102,7 +101,7 @@ public sealed class PeerListenerTests : IDisposable
         _certificates.Dispose();
     }
 
-    private static Task UntilConnectedAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+    private static Task UntilConnectedAsync(ClusterUnderTest cluster) => Wait.UntilAsync(
         () => cluster.Leader() is >= 0 and int leader && cluster.Get<Replicator>(leader).StreamsToQuorum,
         "the leader streams entries to a quorum");
 

@@ -2,7 +2,7 @@ using System.IO.Pipelines;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Runtime;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 
 namespace JobNode.Api;

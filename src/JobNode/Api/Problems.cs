@@ -6,6 +6,7 @@ using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api;
 

@@ -8,6 +8,7 @@ using JobNode.Client;
 using JobNode.Client.Platform;
 using JobNode.Platform;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli;
 

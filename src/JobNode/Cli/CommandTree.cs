@@ -4,6 +4,7 @@ using JobNode.Cli.Chains;
 using JobNode.Cli.Enrollment;
 using JobNode.Cli.Files;
 using JobNode.Cli.Legacy;
+using JobNode.Cli.Locks;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Queues;
 using JobNode.Hashing;

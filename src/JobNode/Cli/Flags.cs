@@ -5,6 +5,7 @@ using JobNode.Client.Settings;
 using JobNode.Hashing;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli;
 

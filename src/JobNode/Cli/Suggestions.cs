@@ -3,7 +3,7 @@ using System.CommandLine.Parsing;
 using JobNode.Cli.Http;
 using JobNode.Cli.Queues;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli;
 

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using JobNode.Cli.Output;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli;
 

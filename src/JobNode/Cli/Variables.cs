@@ -5,6 +5,7 @@ using JobNode.Cli.Legacy;
 using JobNode.Client.Http;
 using JobNode.Client.Settings;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli;
 

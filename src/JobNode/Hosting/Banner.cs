@@ -2,6 +2,7 @@ using JobNode.Client.Settings;
 using JobNode.Hashing.Kernels;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Transport;
 
 namespace JobNode.Hosting;

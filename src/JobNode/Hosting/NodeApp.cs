@@ -15,6 +15,7 @@ using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Security;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Connections;

@@ -10,7 +10,7 @@ using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
 

@@ -1,6 +1,7 @@
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Client.Security;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Security;
 

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Security;
 

@@ -5,6 +5,7 @@ using System.Security.Authentication;
 using JobNode.Client.Security;
 using JobNode.Protocol;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Security;
 

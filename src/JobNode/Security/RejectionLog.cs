@@ -1,5 +1,5 @@
 using System.Net;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Security;
 

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using JobNode.Client.Platform;
 using JobNode.Platform;
+using JobNode.Settings.Text;
 
 namespace JobNode.Settings;
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using JobNode.Jobs.Sharing;
+using JobNode.Settings.Text;
 
 namespace JobNode.Settings;
 

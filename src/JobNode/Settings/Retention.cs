@@ -1,4 +1,5 @@
 using JobNode.Protocol;
+using JobNode.Settings.Text;
 
 namespace JobNode.Settings;
 

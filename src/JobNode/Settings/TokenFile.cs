@@ -3,6 +3,7 @@ using System.Text.RegularExpressions;
 using JobNode.Client.Settings;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Settings.Text;
 
 namespace JobNode.Settings;
 

@@ -1,7 +1,7 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Storage;
 

@@ -4,7 +4,7 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Client.Platform;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Storage;
 

@@ -6,7 +6,7 @@ using JobNode.Client.Api;
 using JobNode.Hashing.Messages;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.BulkEnqueue;
 
 /// <summary><c>POST /jobs</c>: many jobs in one request.</summary>
 public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>

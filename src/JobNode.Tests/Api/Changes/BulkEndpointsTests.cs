@@ -4,7 +4,7 @@ using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Changes;
 
 public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
 {

@@ -1,7 +1,7 @@
 using JobNode.Api.Changes;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Changes;
 
 public sealed class ChangeTicketsTests
 {

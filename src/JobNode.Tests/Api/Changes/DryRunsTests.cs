@@ -4,7 +4,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Changes;
 
 public sealed class DryRunsTests
 {

@@ -12,7 +12,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Hosting;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Changes;
 
 /// <summary>Changes that take several commands, and what happens between two of them.</summary>
 [SystemTest]

@@ -13,7 +13,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Changes;
 
 /// <summary>A delayed duplicate of a change arrives after its client has retried it and moved on.</summary>
 [SystemTest]
@@ -104,7 +104,7 @@ public sealed class LateChangeTests
     private static async Task<HttpResponseMessage> CallAsync(ClusterUnderTest cluster, int node, string call, string? key = null)
     {
         HttpResponseMessage response = null!;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 using var request = new HttpRequestMessage(new(call.Split(' ')[0]), cluster.Api(node, call.Split(' ')[1]));

@@ -1,7 +1,8 @@
 using JobNode.Api;
 using JobNode.Client.Api;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Changes;
 
 /// <summary>Runs random clients, batches and actions against a plain model of the selection rule.</summary>
 public sealed class SelectionRuleTests

@@ -1,6 +1,5 @@
 using JobNode.Hashing;
 using JobNode.Settings;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;

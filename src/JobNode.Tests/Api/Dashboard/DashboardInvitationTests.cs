@@ -1,6 +1,5 @@
 using JobNode.Security;
 using JobNode.Security.Enrollment;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
 using static Microsoft.Playwright.Assertions;

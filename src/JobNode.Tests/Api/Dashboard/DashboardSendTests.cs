@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
@@ -334,7 +334,7 @@ public sealed class DashboardSendTests
             await dialog.AcceptAsync();
         };
         await (isLeaving ? open.Page.ReloadAsync() : open.Button("Stop sending f").ClickAsync());
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => node.SenderRequests.Contains("PUT ?batch=f&source=f&lease=0"), "the sender has stopped");
         Assert.Equal(isLeaving ? ["beforeunload"] : [], questions);
         Assert.DoesNotContain("DELETE ?batch=f&source=f", node.SenderRequests);
@@ -355,7 +355,7 @@ public sealed class DashboardSendTests
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("1 of 2 files");
         await open.Page.Clock.FastForwardAsync("01:00");
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => node.SenderRequests.Contains("PUT ?batch=f&source=f&lease=150s"), "a heartbeat has arrived");
         mayRead.SetResult();
         await Expect(open.Runs).ToContainTextAsync("2 files sent.");

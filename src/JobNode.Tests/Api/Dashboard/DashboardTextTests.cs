@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 using JobNode.Client.Api;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;

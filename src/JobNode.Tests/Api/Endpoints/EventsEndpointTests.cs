@@ -9,7 +9,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Endpoints;
 
 [SystemTest]
 public sealed class EventsEndpointTests

@@ -14,7 +14,7 @@ using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Endpoints;
 
 /// <summary>The job endpoints of docs/http.md, exercised as real clients call them.</summary>
 public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
@@ -273,7 +273,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
 
         // A new leader needs a moment to negotiate the protocol version.
         string found = "";
-        await ClusterUnderTest.UntilAsync(async () => (found = await PollAsync("batch=poll")) != "[]\n", () => "a poll finds it");
+        await Wait.UntilAsync(async () => (found = await PollAsync("batch=poll")) != "[]\n", () => "a poll finds it");
         Assert.Contains(id, found, StringComparison.Ordinal);
         await node.EnqueueAsync("poll", "iterations=1&batch=poll");
         Assert.Equal(found, await PollAsync("batch=poll"));
@@ -440,7 +440,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         }
 
         (long Pending, long Running) counted = default, listed = default;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 QueueStatus queue = (await cluster.StatusAsync(0)).Queue;
@@ -500,7 +500,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         await UntilLongPollAsync(cluster);
         await cluster.CrashAsync(leader);
         await UntilLongPollAsync(cluster);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.Http.DeleteAsync(cluster.Api(other, $"/jobs/{id}"))).IsSuccessStatusCode,
             () => "the job is cancelled");
         Assert.Equal("cancelled", (await waiting).Read(ApiJson.Default.JobView).State);
@@ -554,6 +554,6 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         }
     }
 
-    private static Task UntilLongPollAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+    private static Task UntilLongPollAsync(ClusterUnderTest cluster) => Wait.UntilAsync(
         () => cluster.Running.Any(running => cluster.Get<JobWaiters>(running).Count > 0), "a request waits for its job");
 }

@@ -2,8 +2,9 @@ using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Client.Api;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Endpoints;
 
 /// <summary>What the API says about a batch's list. Each test has its own batch and its own keys.</summary>
 public sealed class ListTests(OneNode node) : IClassFixture<OneNode>

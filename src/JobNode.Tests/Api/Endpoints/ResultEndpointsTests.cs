@@ -5,10 +5,9 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Jobs;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Endpoints;
 
 /// <summary>Leases, long polling, acknowledgements and proofs.</summary>
 public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
@@ -113,7 +112,7 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
             socket.Shutdown(SocketShutdown.Both);
         }
 
-        await ClusterUnderTest.UntilAsync(() => Volatile.Read(ref ended) >= Calls, "the node has handled every call");
+        await Wait.UntilAsync(() => Volatile.Read(ref ended) >= Calls, "the node has handled every call");
         Assert.Equal(id, Assert.Single(await PullAsync("batch=gone")).Id);
     }
 

@@ -11,7 +11,7 @@ using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Enqueuing;
 
 [SystemTest]
 public sealed class CheapChainTests
@@ -57,7 +57,7 @@ public sealed class CheapChainTests
         cluster.Get<CheapChains>(0).TryFinish(jobs, rows);
 
         Assert.All(jobs.Select(job => job.Settings), (job, i) => Assert.Equal(
-            Convert.ToHexStringLower(Cli.TestChain.Iterate(HashFunction.NameOf(job.Hash), [(byte)i], (int)job.Iterations)),
+            Convert.ToHexStringLower(TestChain.Iterate(HashFunction.NameOf(job.Hash), [(byte)i], (int)job.Iterations)),
             HashFunction.Of(job.Hash).Format(rows[i].Result)));
     }
 
@@ -130,7 +130,7 @@ public sealed class CheapChainTests
     private static async Task AssertResultsAsync(ClusterUnderTest cluster, int jobs)
     {
         List<PulledJob> results = [];
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 results.AddRange(await cluster.PullAsync(0, top: 100));
@@ -149,7 +149,7 @@ public sealed class CheapChainTests
             FaultyNode = faulty,
         };
         await cluster.StartAsync();
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => cluster.Get<VoterSet>(0).Supports(LogProtocol.Current)
                 && cluster.Get<ClusterView>(0).Report?.Members.Count(node => node.Version.Length > 0) == nodes,
             "node 0 knows all nodes");

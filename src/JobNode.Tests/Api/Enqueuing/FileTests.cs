@@ -10,8 +10,9 @@ using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Enqueuing;
 
 /// <summary>Digests in place of data, the identity of files, senders, and a batch's list of results.</summary>
 public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
@@ -135,7 +136,7 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
         int other = (leader + 1) % 3;
         await cluster.RequestAsync(HttpMethod.Post, other, "/senders?batch=b&source=d&lease=1s", ApiJson.Default.Done);
         await cluster.CrashAsync(leader);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => await cluster.RequestAsync(HttpMethod.Get, other, "/batches", ApiJson.Default.ListBatchView)
                 is [{ State: "incomplete" }],
             () => "the batch is incomplete");

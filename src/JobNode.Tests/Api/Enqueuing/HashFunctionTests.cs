@@ -4,10 +4,10 @@ using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Settings;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Enqueuing;
 
 /// <summary>The parameter "hash". The node has no hash threads, so these jobs have one iteration.</summary>
 public sealed class HashFunctionTests(OneNode node) : IClassFixture<OneNode>

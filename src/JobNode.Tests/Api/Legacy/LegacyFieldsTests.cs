@@ -30,7 +30,7 @@ public sealed class LegacyFieldsTests : IDisposable
         foreach (int node in cluster.Running)
         {
             LegacyFields legacy = cluster.Get<LegacyFields>(node);
-            await ClusterUnderTest.UntilAsync(() => Task.FromResult(!legacy.MayHaveOldKeys), () => "old keys are ruled out");
+            await Wait.UntilAsync(() => Task.FromResult(!legacy.MayHaveOldKeys), () => "old keys are ruled out");
 
             Assert.Empty((await ParseKeyedEnqueueAsync(cluster, node)).Key!.OldForms);
             Assert.Equal(0u, legacy.BucketOf(Caller.Of(IPAddress.Loopback)));
@@ -43,7 +43,7 @@ public sealed class LegacyFieldsTests : IDisposable
         await OfflineData.RestoreAsync(FormatSamples.PathOf("0.1.backup"), _root);
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataDirectory = _root });
         await cluster.StartAsync();
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => Task.FromResult(cluster.Get<ClusterView>(0).Report?.Totals.HasNamedClients == true),
             () => "the leader has reported the migration");
 

@@ -7,7 +7,7 @@ using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api.Legacy;
 
@@ -135,7 +135,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
 
         // This node is new, and so has ruled such jobs out.
         node.Cluster.JobsOf(0).Read(tables => tables.LegacyRules.MayHaveOldKeys = true);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => Task.FromResult(node.Cluster.Get<LegacyFields>(0).MayHaveOldKeys), () => "the leader has reported it");
         return id.ToString();
     }

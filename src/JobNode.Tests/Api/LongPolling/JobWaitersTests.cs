@@ -5,7 +5,6 @@ using JobNode.Api.LongPolling;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Storage;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Raft;
 using JobNode.Tests.Support;
@@ -13,7 +12,7 @@ using Microsoft.Extensions.Hosting.Internal;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.LongPolling;
 
 public sealed class JobWaitersTests : IDisposable
 {
@@ -25,7 +24,7 @@ public sealed class JobWaitersTests : IDisposable
         await using LogUnderTest leader = await LogUnderTest.OpenAsync(Path.Combine(_root, "leader"), entriesPerSnapshot: 2);
         await leader.AppendAsync(1, 1, 1);
         await leader.CommitAsync(2);
-        await ClusterUnderTest.UntilAsync(() => leader.Jobs.Snapshot is not null, "there is a snapshot");
+        await Wait.UntilAsync(() => leader.Jobs.Snapshot is not null, "there is a snapshot");
         await using LogUnderTest log = await LogUnderTest.OpenAsync(Path.Combine(_root, "former leader"));
         JobId id = JobId.Create(DateTimeOffset.UtcNow);
         var job = new Job { Id = id.ToBytes(), Digest = RandomCommands.Digest(1), Iterations = 2 };

@@ -7,10 +7,11 @@ using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.LongPolling;
 
 /// <summary>The fixture node only supplies leadership. Each test has its own job state and clock.</summary>
 public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable

@@ -6,7 +6,7 @@ using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 /// <summary>Delivers and reads a multipart form in small pieces of random sizes.</summary>
 internal static class ArrivingForm

@@ -5,7 +5,7 @@ using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 /// <summary>Every part of a form becomes a job, a setting or an error.</summary>
 public sealed class FormTests(OneNode node) : IClassFixture<OneNode>

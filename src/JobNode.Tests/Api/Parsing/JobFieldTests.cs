@@ -11,12 +11,11 @@ using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 /// <summary>Follows every <see cref="JobField"/> through the product, so that a new one cannot be forgotten anywhere.</summary>
 public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDisposable

@@ -4,7 +4,7 @@ using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Jobs.Sharing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 public sealed class JsonJobParserTests
 {

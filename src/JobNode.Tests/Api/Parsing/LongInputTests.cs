@@ -8,7 +8,7 @@ using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 /// <summary>
 /// Feeds long, random and repetitive input to every parser. Allocations must stay linear in the input, no regex may time out, and

@@ -2,7 +2,7 @@ using System.Text;
 using JobNode.Api.Parsing;
 using Microsoft.AspNetCore.WebUtilities;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 /// <summary>
 /// Differential tests against ASP.NET Core's MultipartReader. That one overlooks a boundary directly after a part's headers, so

@@ -5,7 +5,7 @@ using JobNode.Api.Parsing;
 using JobNode.Jobs.Text;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 public sealed class QueryTests
 {

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 /// <summary>A multipart form in the dialects of real clients, together with what it means. Strings hold Latin-1 bytes.</summary>
 internal sealed class RandomForm

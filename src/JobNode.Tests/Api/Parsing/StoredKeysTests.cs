@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api.Parsing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 public sealed class StoredKeysTests
 {

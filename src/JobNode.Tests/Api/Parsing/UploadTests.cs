@@ -9,7 +9,7 @@ using JobNode.Client.Api;
 using JobNode.Harness;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Parsing;
 
 public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
 {

@@ -4,7 +4,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using JobNode.Tests.Cluster;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Proxying;
 
 public sealed class ForwardedTargetTests
 {

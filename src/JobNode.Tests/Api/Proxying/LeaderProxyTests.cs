@@ -3,7 +3,7 @@ using JobNode.Api.Proxying;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Proxying;
 
 public sealed class LeaderProxyTests
 {

@@ -3,12 +3,11 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Api.Queries;
 using JobNode.Client.Api;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Clients;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Queries;
 
 /// <summary>Pages of <c>GET /batches</c>, and the clients that read them.</summary>
 public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>

@@ -4,7 +4,7 @@ using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Queries;
 
 [SystemTest]
 public sealed class EstimateTests
@@ -25,7 +25,7 @@ public sealed class EstimateTests
 
         // The three responses may come from different forecasts, and a busy machine's hash rate varies between them.
         (JobView last, BatchView batch, ClientView client) = (null!, null!, null!);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 last = (await http.GetFromJsonAsync($"/jobs/{ids[^1]}", ApiJson.Default.JobView))!;

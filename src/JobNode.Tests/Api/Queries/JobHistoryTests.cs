@@ -1,7 +1,8 @@
 using JobNode.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Queries;
 
 public sealed class JobHistoryTests
 {
@@ -54,7 +55,7 @@ public sealed class JobHistoryTests
         foreach (int node in cluster.Running)
         {
             string history = "";
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () =>
                 {
                     using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(node, $"/jobs/{id}/history"));

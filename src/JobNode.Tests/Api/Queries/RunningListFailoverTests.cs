@@ -4,7 +4,7 @@ using JobNode.Membership.Reports;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Queries;
 
 /// <summary>Selects the running jobs on a new leader, before the worker that computes one has reconnected.</summary>
 [SystemTest]
@@ -53,7 +53,7 @@ public sealed class RunningListFailoverTests : IAsyncDisposable
         await _cluster.StartAsync();
         int first = await _cluster.WaitForLeaderAsync();
         string running = await _cluster.EnqueueAsync(first, Endless);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => _cluster.Running.All(node => _cluster.Get<ClusterView>(node).Report is { Running: 1, Totals.Workers: 1 }),
             "all nodes know of the worker and its job");
         await _cluster.EnqueueAsync(first, 2 * Endless);

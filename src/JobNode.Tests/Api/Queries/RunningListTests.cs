@@ -4,7 +4,7 @@ using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Queries;
 
 /// <summary>Pages through the running jobs, which the leader lists anew for each page.</summary>
 [SystemTest]
@@ -70,7 +70,7 @@ public sealed class RunningListTests : IAsyncDisposable
     }
 
     private Task UntilRunningAsync(int count) =>
-        ClusterUnderTest.UntilAsync(async () => (await ListAsync("")).Jobs.Count == count, () => $"{count} jobs are running");
+        Wait.UntilAsync(async () => (await ListAsync("")).Jobs.Count == count, () => $"{count} jobs are running");
 
     private async Task<JobPage> ListAsync(string query) =>
         (await _cluster.Http.GetFromJsonAsync(_cluster.Api(0, $"/jobs?state=running&{query}"), ApiJson.Default.JobPage))!;

@@ -1,6 +1,6 @@
 using JobNode.Api.Sending;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Sending;
 
 public sealed class SourcePathTests
 {

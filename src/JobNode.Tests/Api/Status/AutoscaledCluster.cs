@@ -4,7 +4,7 @@ using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Scheduler.Eta;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 /// <summary>
 /// The closed loop of autoscaling on EC2, in simulated time. The queue, the demand and the scale target are the real code. The

@@ -1,6 +1,6 @@
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 /// <summary>Unless a test says otherwise, a node computes 1e8 iterations a second, and a job of 1e9 takes 160 seconds.</summary>
 public sealed class AutoscalingTests(ITestOutputHelper output)

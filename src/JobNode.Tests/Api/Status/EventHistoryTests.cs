@@ -1,11 +1,10 @@
 using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Storage;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
 {

@@ -1,9 +1,8 @@
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 [SystemTest]
 public sealed class EventLogTests
@@ -20,10 +19,10 @@ public sealed class EventLogTests
 
         await cluster.StopAsync(lost);
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => logs.All(log => log.Lines.Contains($"{name} is unreachable")), "the loss is logged");
         string next = $"{cluster.OptionsOf(await cluster.WaitForLeaderAsync()).Listen} is the leader now";
-        await ClusterUnderTest.UntilAsync(() => logs.All(log => Leaders(log) is [.., var last] && last == next), next);
+        await Wait.UntilAsync(() => logs.All(log => Leaders(log) is [.., var last] && last == next), next);
 
         // It may have taken more than one election.
         Assert.All(logs.Select(Leaders), lines => Assert.DoesNotContain(lines.Zip(lines[1..]), two => two.First == two.Second));
@@ -44,12 +43,12 @@ public sealed class EventLogTests
         string name = cluster.OptionsOf(3).Listen.ToString();
 
         await cluster.StartAsync(3);
-        await ClusterUnderTest.UntilAsync(() => logs.All(log => log.Lines.Contains($"{name} has joined")), "it joined");
+        await Wait.UntilAsync(() => logs.All(log => log.Lines.Contains($"{name} has joined")), "it joined");
         await cluster.StopAsync(3);
 
         // A leader elected at that moment has never heard of the worker.
         string[] losses = [$"{name} is unreachable", $"{name} is no longer a member"];
-        await ClusterUnderTest.UntilAsync(() => logs.All(log => log.Lines.Intersect(losses).Any()), "it is lost");
+        await Wait.UntilAsync(() => logs.All(log => log.Lines.Intersect(losses).Any()), "it is lost");
     }
 
     [Fact]

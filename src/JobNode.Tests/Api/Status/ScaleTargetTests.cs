@@ -2,7 +2,7 @@ using JobNode.Api.Status;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 public sealed class ScaleTargetTests
 {

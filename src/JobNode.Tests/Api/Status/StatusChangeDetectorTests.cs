@@ -1,9 +1,9 @@
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
-using static JobNode.Tests.Api.TestStatus;
+using static JobNode.Tests.Support.TestStatus;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 public sealed class StatusChangeDetectorTests
 {

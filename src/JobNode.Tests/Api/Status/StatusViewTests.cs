@@ -8,7 +8,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 [Collection(OneNode.Metrics)]
 public sealed class StatusViewTests
@@ -21,7 +21,7 @@ public sealed class StatusViewTests
         await cluster.UntilHealthyAsync();
         await cluster.EnqueueAsync(0, iterations: 1000);
         await cluster.EnqueueAsync(0, iterations: 1000);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (await cluster.StatusAsync(1)).Queue is { Pending: 2, LastKnown: false },
             () => "the leader reports both");
 
@@ -34,7 +34,7 @@ public sealed class StatusViewTests
         await cluster.StartAsync(1);
 
         ClusterStatus status = await cluster.StatusAsync(1);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (status = await cluster.StatusAsync(1)).Queue != QueueStatus.Unknown, () => "it has read its disk");
         Assert.Equal(new QueueStatus(2, 0, 0, 0, 0, LastKnown: true), status.Queue);
 
@@ -71,14 +71,14 @@ public sealed class StatusViewTests
         await cluster.UntilHealthyAsync();
         await cluster.EnqueueAsync(0, iterations: 1_000_000_000_000);
         MemberStatus? busy = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (busy = (await cluster.StatusAsync(0)).Nodes.FirstOrDefault(node => node.LanesBusy > 0)) is not null,
             () => "a node computes the job");
         int dead = Enumerable.Range(0, 3).Single(node => $"{cluster.OptionsOf(node).Listen}" == busy!.ApiAddress);
         await cluster.CrashAsync(dead);
 
         MemberStatus? lost = null;
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => (lost = (await cluster.StatusAsync((dead + 1) % 3)).Nodes.FirstOrDefault(node => !node.Alive)) != null,
             () => "it is unreachable");
         Assert.Equal((0, 0, 0.0), (lost!.LanesBusy, lost.JobsHeld, lost.IterationsPerSecondNow));
@@ -110,7 +110,7 @@ public sealed class StatusViewTests
         Assert.Equal("0", await ReadMetricAsync());
 
         // The real leader replaces the report once a second.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 var report = new Report(cluster.Get<ClusterView>(0).Report) { FedShare = 0.25 };

@@ -1,8 +1,8 @@
 using JobNode.Api;
 using JobNode.Api.Status;
-using static JobNode.Tests.Api.TestStatus;
+using static JobNode.Tests.Support.TestStatus;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 public sealed class VerdictChangeDetectorTests
 {

@@ -4,9 +4,9 @@ using JobNode.Api.Status;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
-using static JobNode.Tests.Api.TestStatus;
+using static JobNode.Tests.Support.TestStatus;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Status;
 
 public sealed class VerdictTests
 {

@@ -1,6 +1,6 @@
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Chains;
 
 public sealed class BurnInVerbTests
 {

@@ -4,7 +4,7 @@ using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Chains;
 
 /// <summary>Tests <c>jobnode verify --cluster</c>.</summary>
 [SystemTest]
@@ -70,14 +70,14 @@ public sealed class ClusterHasherTests : IDisposable
         await cluster.WaitForLeaderAsync();
         await File.WriteAllLinesAsync(_file, new TestChain("sha256", pieces: 5, step: 7).Points);
         string verify = $"verify {_file} --step 7 --cluster";
-        Task UntilPendingAsync() => ClusterUnderTest.UntilAsync(
+        Task UntilPendingAsync() => Wait.UntilAsync(
             async () => await ReadBatchAsync(cluster) is { Pending: 5 }, () => "five pending pieces");
 
         Task<CliRun> running = RunAsync(cluster, verify);
         await UntilPendingAsync();
 
         // A run that is still submitting sends cancelled pieces again, so cancel until it fails.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 await RunAsync(cluster, $"cancel --batch {(await ReadBatchAsync(cluster))!.Name} --yes");

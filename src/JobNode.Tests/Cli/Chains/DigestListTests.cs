@@ -2,7 +2,7 @@ using JobNode.Cli.Chains;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Chains;
 
 public sealed class DigestListTests
 {

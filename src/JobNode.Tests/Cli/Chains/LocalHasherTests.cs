@@ -5,7 +5,7 @@ using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Chains;
 
 public sealed class LocalHasherTests
 {

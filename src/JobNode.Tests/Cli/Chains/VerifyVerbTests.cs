@@ -10,7 +10,7 @@ using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Chains;
 
 public sealed class VerifyVerbTests : IDisposable
 {

@@ -2,7 +2,7 @@ using System.Text;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Files;
 
 /// <summary><c>jobnode enqueue</c> against nodes that fail or refuse.</summary>
 public sealed class EnqueueFailureTests : IDisposable

@@ -1,10 +1,9 @@
 using System.Security.Cryptography;
 using System.Text.Json;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Cli.SharedNode;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Files;
 
 /// <summary>Which files become which jobs.</summary>
 public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
@@ -156,7 +155,7 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
         await Shell.RunAsync($"mkfifo {PathOf("pipe")}");
         Task<CliRun> sending = node.RunAsync(
             "ana", $"enqueue {PathOf("pipe")} {PathOf("a")} -i 1 -b piped --wait", clock: new(keepsLongDelays: true));
-        await Cluster.ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () => LinesOf(await node.RunAsync("ana", "results -b piped")).Length == 1, () => "the file has its result");
         CliRun run = await node.RunAsync("ana", "wait -b piped --timeout 1ms");
         Assert.Equal(1, run.Code);

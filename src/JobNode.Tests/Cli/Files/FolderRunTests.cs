@@ -8,7 +8,7 @@ using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Files;
 
 /// <summary>Seeded histories of one folder and one batch, on a cluster without tokens.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]

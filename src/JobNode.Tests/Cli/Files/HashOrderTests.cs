@@ -3,7 +3,7 @@ using JobNode.Cli.Files;
 using JobNode.Hashing.Messages;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Files;
 
 public sealed class HashOrderTests
 {

@@ -1,7 +1,7 @@
 using System.Text;
 using JobNode.Cli.Files;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Files;
 
 public sealed class InputFileTests
 {

@@ -2,7 +2,7 @@ using System.Text;
 using JobNode.Cli.Files;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Files;
 
 public sealed class InputSourceTests : IDisposable
 {

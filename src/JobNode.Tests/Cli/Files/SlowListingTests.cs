@@ -1,7 +1,7 @@
 using JobNode.Cli.Files;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Files;
 
 public sealed class SlowListingTests
 {

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
-using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Http;
 
 public sealed class RetryTests
 {

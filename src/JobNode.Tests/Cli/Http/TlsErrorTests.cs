@@ -5,7 +5,7 @@ using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Http;
 
 public sealed class TlsErrorTests
 {

@@ -1,10 +1,10 @@
 using System.Net;
 using JobNode.Client.Http;
 using JobNode.Harness;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Http;
 
 public sealed class UploadWatchdogTests
 {
@@ -47,7 +47,7 @@ public sealed class UploadWatchdogTests
         Assert.Equal(7, await transfer);
     }
 
-    private Task AdvanceUntilAsync(Func<bool> condition, string expectation) => ClusterUnderTest.UntilAsync(
+    private Task AdvanceUntilAsync(Func<bool> condition, string expectation) => Wait.UntilAsync(
         () =>
         {
             _time.Advance(TimeSpan.FromSeconds(3));

@@ -2,11 +2,10 @@ using System.Text.Json;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Locks;
 
 /// <summary>Tests <c>jobnode lock --cluster</c> at a node whose jobs complete at once, with the digest of their body.</summary>
 public sealed class ClusterLockTests : IDisposable

@@ -1,11 +1,12 @@
 using System.Text;
 using JobNode.Cli.Chains;
+using JobNode.Cli.Locks;
 using JobNode.Hashing.Chains;
 using JobNode.Storage;
 using JobNode.Tests.Storage;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Locks;
 
 /// <summary>Tests that <c>lock</c> and <c>unlock</c> keep their work until its result is safe.</summary>
 public sealed class FinishedWorkTests : IDisposable

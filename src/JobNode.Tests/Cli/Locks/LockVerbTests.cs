@@ -1,13 +1,13 @@
 using JobNode.Cli.Chains;
+using JobNode.Cli.Locks;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Diagnostics;
 using JobNode.Jobs;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Locks;
 
 [SystemTest]
 public sealed class LockVerbTests : IDisposable

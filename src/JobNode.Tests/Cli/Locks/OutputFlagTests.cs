@@ -1,9 +1,8 @@
 using JobNode.Hashing.Chains;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Locks;
 
 /// <summary>Tests where <c>lock</c>, <c>unlock</c> and <c>proof</c> write, with <c>--output</c> and without.</summary>
 public sealed class OutputFlagTests : IDisposable

@@ -2,7 +2,7 @@ using JobNode.Hashing.Chains;
 using JobNode.Hashing.Diagnostics;
 using JobNode.Tests.Hashing;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Locks;
 
 /// <summary>Time locks that take almost no work to finish or to open.</summary>
 internal static class TestLocks

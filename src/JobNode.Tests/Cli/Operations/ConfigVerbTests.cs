@@ -2,7 +2,7 @@ using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Operations;
 
 public sealed class ConfigVerbTests
 {
@@ -28,7 +28,7 @@ public sealed class ConfigVerbTests
         Assert.Contains("after 3 days and 1 hour", (await RunAsync("set retention 73h", "n")).Output);
         Assert.StartsWith("retention is now 60h", (await RunAsync("set retention 60h --yes", "n")).Output);
         Assert.Contains("That deletes 2 jobs now.", (await RunAsync("set retention 1d", "y")).Output);
-        await ClusterUnderTest.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) == 4, "two jobs are gone");
+        await Wait.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) == 4, "two jobs are gone");
 
         async Task DeclineAsync(string line, string when, string jobs)
         {

@@ -1,8 +1,8 @@
 using JobNode.Client.Api;
 using JobNode.Harness;
-using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Operations;
 
 public sealed class DrainTests
 {

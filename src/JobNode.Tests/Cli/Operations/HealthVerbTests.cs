@@ -3,7 +3,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Operations;
 
 public sealed class HealthVerbTests
 {

@@ -1,6 +1,6 @@
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Operations;
 
 /// <summary>Where <c>jobnode serve</c> listens. A row has a command line, and then the API's and the cluster's address.</summary>
 public sealed class ListenDefaultTests

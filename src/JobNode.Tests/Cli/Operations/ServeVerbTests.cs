@@ -1,8 +1,9 @@
 using System.CommandLine;
 using JobNode.Cli;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Operations;
 
 public sealed class ServeVerbTests
 {

@@ -3,13 +3,12 @@ using JobNode.Api;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 using Spectre.Console;
 using Spectre.Console.Rendering;
-using static JobNode.Tests.Api.TestStatus;
+using static JobNode.Tests.Support.TestStatus;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Operations;
 
 public sealed class StatusTextTests
 {

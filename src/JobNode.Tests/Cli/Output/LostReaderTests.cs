@@ -1,9 +1,8 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Output;
 
 /// <summary>How commands behave when their terminal closes, their reader exits, or they are killed.</summary>
 [BinaryTest]

@@ -3,11 +3,11 @@ using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Client.Api;
-using JobNode.Tests.Api;
+using JobNode.Tests.Support;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Output;
 
 public sealed class TableTests
 {

@@ -1,6 +1,6 @@
 using JobNode.Cli.Output;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Output;
 
 public sealed class WordWrapTests
 {

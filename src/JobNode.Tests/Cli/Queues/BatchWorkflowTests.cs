@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Cli.SharedNode;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 /// <summary>A directory goes in and its results come out, on a node that several clients share.</summary>
 [SystemTest]

@@ -1,4 +1,6 @@
-namespace JobNode.Tests.Cli;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed class BulkVerbTests(SharedNode node) : IClassFixture<SharedNode>
 {

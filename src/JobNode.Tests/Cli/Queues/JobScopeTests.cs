@@ -1,6 +1,6 @@
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed class JobScopeTests(SharedNode node) : IClassFixture<SharedNode>
 {
@@ -11,10 +11,10 @@ public sealed class JobScopeTests(SharedNode node) : IClassFixture<SharedNode>
     {
         await node.EnqueueAsync("ana", batch, 1, iterations: 1);
         Task<CliRun> consumer = node.RunAsync("bob", $"pull --batch {batch} --count 3 {flags}");
-        await ClusterUnderTest.UntilAsync(async () => await node.CountAsync(batch, "pulled") == 1, () => "it has begun");
+        await Wait.UntilAsync(async () => await node.CountAsync(batch, "pulled") == 1, () => "it has begun");
         await node.EnqueueAsync("bob", batch, 1, iterations: 1);
         await node.EnqueueAsync("ana", batch, 1, iterations: 1);
-        await ClusterUnderTest.UntilAsync(() => consumer.IsCompleted, "it has pulled all three");
+        await Wait.UntilAsync(() => consumer.IsCompleted, "it has pulled all three");
         Assert.Single((await consumer).Errors.Split('\n'), line => line.Contains("all clients", StringComparison.Ordinal));
     }
 

@@ -1,6 +1,6 @@
 using JobNode.Cli.Queues;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed class PausedJobsTests
 {

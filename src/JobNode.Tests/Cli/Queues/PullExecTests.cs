@@ -1,10 +1,7 @@
 using System.Diagnostics;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cluster;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed class PullExecTests : IDisposable
 {
@@ -26,7 +23,7 @@ public sealed class PullExecTests : IDisposable
             test "$JOB_ID $JOB_DELIVERIES" != "2 1"
             """;
         Task<CliRun> running = RunAsync(node, "--count=3", "--lease=60", $"--exec={command}");
-        await ClusterUnderTest.UntilAsync(() => results.Acknowledged.Count == 2, "two results are acknowledged");
+        await Wait.UntilAsync(() => results.Acknowledged.Count == 2, "two results are acknowledged");
         results.Time.Advance(TimeSpan.FromSeconds(60));
         CliRun run = await running;
         Assert.Equal(0, run.Code);
@@ -128,7 +125,7 @@ public sealed class PullExecTests : IDisposable
         using Process program = await StartAsync(node, $"echo $$ >{_directory}/shell; {Work}");
 
         // Signals within half a second count as one.
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             async () =>
             {
                 await PressCtrlCAsync(program);
@@ -137,7 +134,7 @@ public sealed class PullExecTests : IDisposable
             () => "the program has ended");
         Assert.Equal(130, program.ExitCode);
         string shell = File.ReadAllText($"{_directory}/shell").Trim();
-        await ClusterUnderTest.UntilAsync(() => !Directory.Exists($"/proc/{shell}"), "the command has ended");
+        await Wait.UntilAsync(() => !Directory.Exists($"/proc/{shell}"), "the command has ended");
         Assert.Empty(results.Acknowledged);
     }
 
@@ -165,5 +162,5 @@ public sealed class PullExecTests : IDisposable
 
     /// <summary>Waits until the command has created a file.</summary>
     private Task BegunAsync() =>
-        ClusterUnderTest.UntilAsync(() => File.Exists($"{_directory}/begun"), "the command has begun");
+        Wait.UntilAsync(() => File.Exists($"{_directory}/begun"), "the command has begun");
 }

@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 using JobNode.Cli;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed partial class PullTests
 {

@@ -1,7 +1,8 @@
 using System.Security.Cryptography;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Cli.SharedNode;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed class ResultsTests(SharedNode node) : IClassFixture<SharedNode>
 {

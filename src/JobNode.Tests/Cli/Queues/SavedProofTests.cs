@@ -5,7 +5,7 @@ using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 /// <summary>The flag --proofs, on a folder of three files. Two of them are equal, and so share a proof.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]
@@ -100,7 +100,7 @@ public sealed class SavedProofTests : IAsyncLifetime
         Directory.CreateDirectory($"{_root}/proofs");
         Task<CliRun> waiting = RunAsync("enqueue ~/in -i 1000 -b b --wait --proofs ~/proofs");
         await RunAsync("resume -b b --search in/bb --yes");
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => Directory.GetFiles($"{_root}/proofs", "*.proof").Length == 1, "the last file's proof is saved");
 
         await RunAsync("resume -b b");

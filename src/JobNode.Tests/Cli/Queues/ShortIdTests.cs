@@ -1,8 +1,9 @@
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Client.Api;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed class ShortIdTests(SharedNode node) : IClassFixture<SharedNode>
 {

@@ -1,9 +1,10 @@
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Client.Api;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Queues;
 
 public sealed class WaitTests
 {

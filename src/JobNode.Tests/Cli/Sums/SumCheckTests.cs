@@ -1,11 +1,11 @@
 using System.Text;
 using System.Text.Json;
-using JobNode.Cli.Chains;
 using JobNode.Cli.Output;
+using JobNode.Cli.Sums;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Cli;
+namespace JobNode.Tests.Cli.Sums;
 
 /// <summary>Tests <c>jobnode verify --check</c>. The expected output is that of sha512sum from GNU coreutils 9.1.</summary>
 public sealed class SumCheckTests : IDisposable

@@ -3,7 +3,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Protocol;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Batches;
 
 /// <summary>
 /// Checks the two rules of a list against the <see cref="ReferenceModel"/>, after every command. It records what each run really

@@ -8,7 +8,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Batches;
 
 /// <summary>A file is a letter, and a pipe a space. Every count passes through a snapshot.</summary>
 public sealed class ListsTests

@@ -3,7 +3,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Protocol;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Batches;
 
 /// <summary>A job of a batch in the <see cref="ReferenceModel"/>.</summary>
 internal sealed class ReferenceEntry(ByteString batch, string owner, Job job)

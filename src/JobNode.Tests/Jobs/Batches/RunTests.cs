@@ -8,7 +8,7 @@ using JobNode.Raft;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Batches;
 
 /// <summary>A file is a letter, and an edited one its capital. Every listing passes through a snapshot.</summary>
 public sealed class RunTests

@@ -1,7 +1,7 @@
 using JobNode.Jobs.Collections;
 using JobNode.Protocol;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Collections;
 
 public sealed class SequenceQueueTests
 {

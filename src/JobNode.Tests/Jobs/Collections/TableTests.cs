@@ -3,7 +3,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Collections;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Collections;
 
 public sealed class TableTests
 {

@@ -3,7 +3,7 @@ using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Delivery;
 
 public sealed class ConsumerTests
 {

@@ -7,7 +7,7 @@ using JobNode.Protocol;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Delivery;
 
 public sealed class LeaseTests
 {
@@ -18,7 +18,7 @@ public sealed class LeaseTests
     {
         QueueFixture.Fill(_machine, 3, iterations: 1);
         using JsonDocument scenario = JsonDocument.Parse(
-            File.ReadAllText(Repository.PathOf("src/JobNode.Tests/Jobs/lease.json")));
+            File.ReadAllText(Repository.PathOf("src/JobNode.Tests/Jobs/Delivery/lease.json")));
         foreach (JsonElement step in scenario.RootElement.GetProperty("steps").EnumerateArray())
         {
             Outcome outcome = _machine.Apply(CommandOf(step), 1_000 * step.GetProperty("at").GetInt64());

@@ -9,7 +9,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Delivery;
 
 public sealed class NackTests
 {

@@ -3,7 +3,7 @@ using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Delivery;
 
 public sealed class PullOperationTests
 {

@@ -3,7 +3,7 @@ using JobNode.Jobs.Collections;
 using JobNode.Jobs.Queries;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Queries;
 
 public sealed class EnqueueTimeIndexTests
 {

@@ -5,7 +5,7 @@ using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Sharing;
 
 public sealed class ClientTests
 {

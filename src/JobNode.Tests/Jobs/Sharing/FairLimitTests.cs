@@ -7,7 +7,7 @@ using JobNode.Protocol;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Sharing;
 
 /// <summary>No client can use up a limit that others need, and the report names every limit that is reached.</summary>
 public sealed class FairLimitTests

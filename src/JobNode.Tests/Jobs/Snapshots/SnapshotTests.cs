@@ -9,7 +9,7 @@ using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.QueueFixture;
 using static JobNode.Tests.Jobs.RandomCommands;
 
-namespace JobNode.Tests.Jobs;
+namespace JobNode.Tests.Jobs.Snapshots;
 
 public sealed class SnapshotTests
 {

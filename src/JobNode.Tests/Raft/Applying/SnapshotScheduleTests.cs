@@ -2,7 +2,6 @@ using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Storage;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
@@ -32,7 +31,7 @@ public sealed class SnapshotScheduleTests : IDisposable
 
             Assert.Null(log.Jobs.Snapshot);
             log.Snapshots.Disk = DiskSpace.Measure(log.Folder.Root, minFreeBytes: long.MaxValue);
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 async () =>
                 {
                     await ApplyAsync(log, size: 1);

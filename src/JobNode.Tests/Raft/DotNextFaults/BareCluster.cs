@@ -6,7 +6,7 @@ using JobNode.Harness;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Storage;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -53,7 +53,7 @@ internal sealed class BareCluster(int nodes) : IHttpMessageHandlerFactory, IAsyn
     public int CountSent(string type, int to) => _sent.Count(message => message.Type == type && message.To == to);
 
     public Task UntilSentAsync(string type, int to, int count = 1) =>
-        ClusterUnderTest.UntilAsync(() => CountSent(type, to) >= count, $"node {to} is sent {count} {type} messages");
+        Wait.UntilAsync(() => CountSent(type, to) >= count, $"node {to} is sent {count} {type} messages");
 
     /// <param name="node">The node's number.</param>
     /// <param name="log">Its log, which it disposes of. The default one is in memory, and keeps only the terms.</param>

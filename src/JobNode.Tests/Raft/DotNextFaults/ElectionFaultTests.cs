@@ -1,7 +1,7 @@
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft.DotNextFaults;
 
@@ -108,7 +108,7 @@ public sealed class ElectionFaultTests
         CancellationToken leading = await leader.LeadAsync();
 
         // On a busy machine, a follower forgets its leader between two heartbeats.
-        await ClusterUnderTest.UntilAsync(async () => await follower.Raft.ResignAsync(), () => "a node resigns");
+        await Wait.UntilAsync(async () => await follower.Raft.ResignAsync(), () => "a node resigns");
 
         Assert.True(leading.IsCancellationRequested);
     }

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using DotNext.Net;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Tests.Raft.DotNextFaults;
@@ -57,7 +57,7 @@ public sealed class MembershipFaultTests
         Assert.Equal(2, follower.Members.Count);
 
         await sender.SendEntriesAsync(1, promotions, commitIndex: 2);
-        await ClusterUnderTest.UntilAsync(() => follower.Members.Count == 4, "the committed configuration is used");
+        await Wait.UntilAsync(() => follower.Members.Count == 4, "the committed configuration is used");
     }
 
     [Fact]
@@ -128,7 +128,7 @@ public sealed class MembershipFaultTests
         await firstPreVote.Reached;
 
         await candidate.Storage.SaveConfigurationAsync(cluster.ConfigurationOf(0, asked), 1);
-        await ClusterUnderTest.UntilAsync(() => cluster.HasClosedLink, "the voter that is yet to be asked is removed");
+        await Wait.UntilAsync(() => cluster.HasClosedLink, "the voter that is yet to be asked is removed");
         firstPreVote.Open();
 
         var error = await Assert.ThrowsAsync<UnreachableException>(() => candidate.Raft.WaitForLeadershipAsync());

@@ -3,7 +3,6 @@ using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Raft;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Raft.LogUnderTest;
 
@@ -35,7 +34,7 @@ public sealed class ReplicationFaultTests
             message is { Type: BareCluster.AppendEntries, To: 2 or 3 } ? message.HoldAsync() : Task.CompletedTask;
         firstCommit.Open();
 
-        await ClusterUnderTest.UntilAsync(() => log.LastCommittedEntryIndex == 2, "entry 2 is committed");
+        await Wait.UntilAsync(() => log.LastCommittedEntryIndex == 2, "entry 2 is committed");
         Assert.Equal([2, 2, 1, 1], nodes.Select(node => node.Log.LastEntryIndex));
     }
 
@@ -118,7 +117,7 @@ public sealed class ReplicationFaultTests
             raft.RpcTimeout = raft.RequestTimeout;
         });
         Task sending = sender.SendEntriesAsync(1, [new StalledEntry(secondHalf)]);
-        await ClusterUnderTest.UntilAsync(() => receiver.Raft.Term == 1, "the first half arrives");
+        await Wait.UntilAsync(() => receiver.Raft.Term == 1, "the first half arrives");
 
         await secondHalf.AssertHoldsUpAsync(sender.SendEntriesAsync(1, [], term: 2));
         await sending;

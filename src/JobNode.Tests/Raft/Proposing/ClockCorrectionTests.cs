@@ -3,6 +3,7 @@ using JobNode.Protocol;
 using JobNode.Raft.Applying;
 using JobNode.Raft.Proposing;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 
@@ -62,7 +63,7 @@ public sealed class ClockCorrectionTests
             cluster.JobsOf(0), cluster.Get<Proposer>(0), clock, NullLogger<ClockCorrection>.Instance);
         using var stop = new CancellationTokenSource();
         _ = correction.RunAsync(stop.Token);
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () =>
             {
                 clock.Advance(TimeSpan.FromSeconds(1));

@@ -6,8 +6,6 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Proposing;
 using JobNode.Storage;
-using JobNode.Tests.Api;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
@@ -39,7 +37,7 @@ public sealed class CommandPreparerTests : IDisposable
         foreach (int node in cluster.Running)
         {
             string directory = cluster.Get<DataDirectory>(node).Journal;
-            await ClusterUnderTest.UntilAsync(
+            await Wait.UntilAsync(
                 () => Task.FromResult(names.TrueForAll(ReadAll(directory).Contains)), () => "the journal has every name");
 
             // The path of a folder is logged with its sender, but never followed by the name of a file.

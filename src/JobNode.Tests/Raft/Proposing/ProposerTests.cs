@@ -3,6 +3,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft.Proposing;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Raft.Proposing;
 
@@ -28,7 +29,7 @@ public sealed class ProposerTests
         for (int attempt = 0; attempt < 3; attempt++)
         {
             Task proposing = cluster.Get<Proposer>(0).ProposeInBackgroundAsync(commands);
-            await ClusterUnderTest.UntilAsync(() => proposing.IsCompleted, "the proposal has failed");
+            await Wait.UntilAsync(() => proposing.IsCompleted, "the proposal has failed");
             Assert.False((await Assert.ThrowsAsync<LeaderLostException>(() => proposing)).MayBeLogged);
         }
 

@@ -4,7 +4,6 @@ using System.Security.Cryptography;
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Protocol;
 using JobNode.Raft.Replication;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -38,7 +37,7 @@ public sealed class PeerReplicatorTests : IDisposable
                     write: _ => Fail(stage == "send" ? error : null), read: () => throw error));
         });
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => Volatile.Read(ref attempts) > errors.Length || log.Log.Failure is not null, "every error was thrown");
         Assert.Null(log.Log.Failure);
     }
@@ -55,7 +54,7 @@ public sealed class PeerReplicatorTests : IDisposable
             return new FramedConnection(new Connection(_ => { }, () => replies++ switch { 0 => 2, 1 => 1, _ => null }));
         });
 
-        await ClusterUnderTest.UntilAsync(
+        await Wait.UntilAsync(
             () => Volatile.Read(ref attempts) > 1 || log.Log.Failure is not null, "the leader has reconnected");
         Assert.Null(log.Log.Failure);
     }
@@ -69,7 +68,7 @@ public sealed class PeerReplicatorTests : IDisposable
         using PeerReplicator peer = StartPeer(log, (_, _) => new FramedConnection(new Connection(
             bytes => _ = bytes > 100_000 && sender.TrySetResult(Thread.CurrentThread.IsThreadPoolThread),
             () => replies++ == 0 ? 1 : CloseAfter(sender.Task))));
-        await ClusterUnderTest.UntilAsync(() => peer.IsStreaming, "the voter has replied");
+        await Wait.UntilAsync(() => peer.IsStreaming, "the voter has replied");
 
         log.Log.Append(1, LogUnderTest.EntryOf(term: 1, size: 100_000).Content.ToArray(), proposed: null);
         await Task.Run(peer.Send);

@@ -51,7 +51,7 @@ public sealed class ReplicatorTests : IDisposable
 
         await UntilStreamsAsync(reachQuorum: true);
 
-        Task UntilStreamsAsync(bool reachQuorum) => ClusterUnderTest.UntilAsync(
+        Task UntilStreamsAsync(bool reachQuorum) => Wait.UntilAsync(
             () => cluster.Leader() is >= 0 and int leader
                 && cluster.Get<Replicator>(leader).StreamsToQuorum == reachQuorum,
             $"the streams {(reachQuorum ? "reach" : "do not reach")} a quorum");

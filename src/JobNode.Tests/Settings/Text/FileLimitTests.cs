@@ -1,10 +1,8 @@
 using System.Reflection;
-using JobNode.Settings;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
+using JobNode.Settings.Text;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Settings;
+namespace JobNode.Tests.Settings.Text;
 
 public sealed class FileLimitTests : IDisposable
 {

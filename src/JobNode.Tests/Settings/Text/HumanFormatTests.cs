@@ -1,6 +1,6 @@
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
-namespace JobNode.Tests.Settings;
+namespace JobNode.Tests.Settings.Text;
 
 public sealed class HumanFormatTests
 {

@@ -4,13 +4,11 @@ using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using JobNode.Api;
 using JobNode.Client.Api;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Tests.Api.Dashboard;
-using JobNode.Tests.Cli;
-using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Settings;
+namespace JobNode.Tests.Settings.Text;
 
 /// <summary>Checks all four clients against name-vectors.txt. Bytes travel to and from them in hex.</summary>
 public sealed class NameVectorTests
@@ -37,7 +35,7 @@ public sealed class NameVectorTests
 
     private static readonly Vector[] s_vectors =
     [
-        .. File.ReadLines(Repository.PathOf("src/JobNode.Tests/Settings/name-vectors.txt"))
+        .. File.ReadLines(Repository.PathOf("src/JobNode.Tests/Settings/Text/name-vectors.txt"))
             .Where(line => line is not ("" or ['#', ..]))
             .Select(line => line.Split(" | "))
             .Select(row => new Vector(Expand(row[0]), Encoding.UTF8.GetString(Expand(row[1])), Expand($"{row[2]}\n"))),

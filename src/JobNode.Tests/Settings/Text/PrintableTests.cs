@@ -1,7 +1,7 @@
-using JobNode.Settings;
-using JobNode.Tests.Deploy;
+using JobNode.Settings.Text;
+using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Settings;
+namespace JobNode.Tests.Settings.Text;
 
 public sealed class PrintableTests
 {

@@ -1,8 +1,8 @@
 using System.Text;
 using JobNode.Api.Parsing;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
-namespace JobNode.Tests.Settings;
+namespace JobNode.Tests.Settings.Text;
 
 public sealed class StoredNameTests
 {

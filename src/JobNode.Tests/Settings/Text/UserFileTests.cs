@@ -1,8 +1,7 @@
 using System.Security.Cryptography;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Settings;
+namespace JobNode.Tests.Settings.Text;
 
 public sealed class UserFileTests : IDisposable
 {

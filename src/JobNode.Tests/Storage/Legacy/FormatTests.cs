@@ -12,7 +12,6 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
-using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;

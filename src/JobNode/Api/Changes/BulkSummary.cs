@@ -1,7 +1,7 @@
 using JobNode.Api.Queries;
 using JobNode.Protocol;
 using JobNode.Raft.Applying;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Changes;
 

@@ -8,6 +8,7 @@ using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Security;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Config;
 

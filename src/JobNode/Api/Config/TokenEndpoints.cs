@@ -8,6 +8,7 @@ using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Config;
 

@@ -22,6 +22,7 @@ using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
 using JobNode.Security;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using Microsoft.AspNetCore.Mvc;
 
 namespace JobNode.Api.Endpoints;

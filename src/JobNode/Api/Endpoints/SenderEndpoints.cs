@@ -9,7 +9,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Security;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Microsoft.AspNetCore.Mvc;
 
 namespace JobNode.Api.Endpoints;

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using JobNode.Security;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Microsoft.AspNetCore.Http.Metadata;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.Extensions.Primitives;

@@ -8,6 +8,7 @@ using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
 using JobNode.Security;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Transport;
 using Microsoft.Net.Http.Headers;
 

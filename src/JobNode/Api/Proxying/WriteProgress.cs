@@ -1,5 +1,5 @@
 using System.Globalization;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Proxying;
 

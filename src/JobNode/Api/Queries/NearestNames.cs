@@ -1,6 +1,6 @@
 using JobNode.Api.Parsing;
 using JobNode.Raft.Applying;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Queries;
 

@@ -10,7 +10,7 @@ using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Sending;
 

@@ -1,5 +1,5 @@
 using JobNode.Client.Api;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Status;
 

@@ -3,6 +3,7 @@ using JobNode.Client.Protocol;
 using JobNode.Membership.Reports;
 using JobNode.Raft;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Status;
 

@@ -2,7 +2,7 @@ using JobNode.Client.Api;
 using JobNode.Client.Settings;
 using JobNode.Membership.Joining;
 using JobNode.Runtime;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Api.Status;
 

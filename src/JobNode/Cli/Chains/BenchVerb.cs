@@ -5,7 +5,7 @@ using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Diagnostics;
 using JobNode.Hashing.Kernels;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Chains;

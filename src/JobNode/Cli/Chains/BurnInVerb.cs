@@ -2,7 +2,7 @@ using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Diagnostics;
 using JobNode.Hashing.Kernels;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Chains;
 

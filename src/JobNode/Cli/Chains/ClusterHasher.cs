@@ -6,7 +6,7 @@ using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Chains;

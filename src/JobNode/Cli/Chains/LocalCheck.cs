@@ -2,7 +2,7 @@ using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Chains;

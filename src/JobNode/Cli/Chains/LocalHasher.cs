@@ -2,7 +2,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Chains;

@@ -5,7 +5,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Chains;
 

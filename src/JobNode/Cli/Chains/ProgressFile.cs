@@ -1,7 +1,7 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Chains;

@@ -1,10 +1,11 @@
 using System.Buffers;
 using System.Text;
+using JobNode.Cli.Sums;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Chains;

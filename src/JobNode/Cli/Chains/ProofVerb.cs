@@ -4,7 +4,7 @@ using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Client;
 using JobNode.Hashing.Chains;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Chains;
 

@@ -3,7 +3,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Chains;
 

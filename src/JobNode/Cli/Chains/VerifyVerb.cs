@@ -4,13 +4,14 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
+using JobNode.Cli.Sums;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Chains;
 

@@ -4,7 +4,7 @@ using JobNode.Client.Http;
 using JobNode.Client.Settings;
 using JobNode.Protocol;
 using JobNode.Security.Enrollment;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Enrollment;
 

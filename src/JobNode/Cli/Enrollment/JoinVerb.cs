@@ -14,6 +14,7 @@ using JobNode.Raft;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Transport;
 

@@ -1,5 +1,5 @@
 using JobNode.Client.Http;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Enrollment;

@@ -6,6 +6,7 @@ using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
 

@@ -14,6 +14,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Platform;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Files;
@@ -346,7 +347,7 @@ internal sealed class EnqueueVerb(
             return next;
         }
 
-        var output = new Sums(parsed);
+        var output = new SumWriter(parsed);
         while (next < end && _run.Jobs[next].Result is { } digest)
         {
             output.Add(digest.Bytes[..options.Function.DigestBytes], inputs.Files[next].Path);
@@ -372,7 +373,7 @@ internal sealed class EnqueueVerb(
         }
 
         JobPoller waiter = CreatePoller(bar, cancellation);
-        var output = new Sums(parsed);
+        var output = new SumWriter(parsed);
         bool asJson = parsed.AsJson;
         bool isTerminal = Terminal.IsTerminal(parsed.Out);
 

@@ -5,7 +5,7 @@ using JobNode.Cli.Chains;
 using JobNode.Hashing;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Cli.Files;

@@ -1,7 +1,7 @@
 using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Files;
 

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.CommandLine;
 using JobNode.Api;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
@@ -11,9 +12,10 @@ using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary>
 /// Computes the chains of a time lock on the cluster. Each chain is sent as a job again and again, until it is confirmed: two

@@ -4,7 +4,7 @@ using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Storage;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary>
 /// Writes a finished lock to <c>--output</c> or standard output, and then deletes its progress. If the write fails, the lock is

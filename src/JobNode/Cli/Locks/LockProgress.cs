@@ -1,9 +1,10 @@
+using JobNode.Cli.Chains;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Platform;
 using JobNode.Storage;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary>
 /// The progress of <c>lock</c>, which may serve only one secret. After a failed write or a crash, it outlives its lock. Another

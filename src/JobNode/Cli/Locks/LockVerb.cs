@@ -1,15 +1,16 @@
 using System.CommandLine;
 using JobNode.Api;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary><c>jobnode lock</c>: time-locks a secret behind hash chains, which are computed in parallel.</summary>
 internal static class LockVerb

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Runtime.ExceptionServices;
 using JobNode.Cli.Output;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary>
 /// Writes the secret of an opened lock to <c>--output</c> or standard output. The progress is deleted only once the secret is

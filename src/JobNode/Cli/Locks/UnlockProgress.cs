@@ -1,10 +1,11 @@
 using System.CommandLine;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Output;
 using JobNode.Client.Platform;
 using JobNode.Hashing.Chains;
 using JobNode.Platform;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary>
 /// The progress of <c>unlock</c>. Unfinished work lies beside the lock, as FILE.place. Finished work opens the lock at once, and

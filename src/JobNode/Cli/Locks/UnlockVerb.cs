@@ -1,12 +1,13 @@
 using System.CommandLine;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary><c>jobnode unlock</c>: computes a lock's chains sequentially, and saves its progress.</summary>
 internal static class UnlockVerb

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary>Keeps <c>lock</c> or <c>unlock</c> running until the result of its work is in a file.</summary>
 internal static class UnsavedResult

@@ -1,10 +1,11 @@
 using System.CommandLine;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Locks;
 
 /// <summary>A lock whose command was killed after it wrote the lock, and before it deleted the progress.</summary>
 /// <param name="Lock">The content of <c>--output</c>.</param>

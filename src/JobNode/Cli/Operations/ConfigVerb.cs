@@ -6,6 +6,7 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Operations;
 

@@ -3,7 +3,7 @@ using JobNode.Api.Status;
 using JobNode.Cli.Http;
 using JobNode.Client.Api;
 using JobNode.Client.Settings;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Operations;
 

@@ -7,6 +7,7 @@ using JobNode.Jobs.Sharing;
 using JobNode.Platform;
 using JobNode.Security.Enrollment;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Transport;
 
 namespace JobNode.Cli.Operations;

@@ -5,6 +5,7 @@ using JobNode.Cli.Queues;
 using JobNode.Client.Api;
 using JobNode.Raft.Admission;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 

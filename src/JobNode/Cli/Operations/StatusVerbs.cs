@@ -7,7 +7,7 @@ using JobNode.Client.Api;
 using JobNode.Client.Http;
 using JobNode.Client.Runtime;
 using JobNode.Runtime;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 

@@ -1,4 +1,4 @@
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Text;
 using JobNode.Client.Platform;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Output;

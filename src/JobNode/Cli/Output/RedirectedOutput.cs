@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 

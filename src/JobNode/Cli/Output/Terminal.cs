@@ -7,7 +7,7 @@ using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Client.Platform;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 

@@ -5,7 +5,7 @@ using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Jobs.Text;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Queues;
 

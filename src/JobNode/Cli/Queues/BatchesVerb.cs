@@ -4,7 +4,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Queues;

@@ -5,7 +5,7 @@ using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Http;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Queues;

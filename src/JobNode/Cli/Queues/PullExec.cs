@@ -10,7 +10,7 @@ using JobNode.Client.Api;
 using JobNode.Client.Consuming;
 using JobNode.Client.Http;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Queues;
 

@@ -5,7 +5,7 @@ using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Consuming;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Queues;
 

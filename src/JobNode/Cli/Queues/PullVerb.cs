@@ -274,7 +274,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
     /// <exception cref="IOException">The pipe is broken or the disk is full.</exception>
     public void Print(string json, List<PulledJob> jobs)
     {
-        var output = new Sums(parsed);
+        var output = new SumWriter(parsed);
         if (parsed.AsJson && !options.IsAll && !options.IsFollowing)
         {
             output.AddLine(json);
@@ -288,7 +288,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
             jobs.ForEach(job => output.AddJob(job.Result, job.Name, job.Id));
         }
 
-        parsed.WriteNotices([.. jobs.Select(job => Sums.WarnOfShortened(job.Name)).OfType<string>()]);
+        parsed.WriteNotices([.. jobs.Select(job => SumWriter.WarnOfShortened(job.Name)).OfType<string>()]);
         output.Flush();
     }
 

@@ -7,7 +7,7 @@ using JobNode.Client.Consuming;
 using JobNode.Client.Http;
 using JobNode.Client.Runtime;
 using JobNode.Jobs.Sharing;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Queues;
 

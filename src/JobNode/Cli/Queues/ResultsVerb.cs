@@ -10,7 +10,7 @@ using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Queues;
 
@@ -22,7 +22,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
 
     private const int MaxNamedPending = 2;
 
-    private readonly Sums _output = new(parsed);
+    private readonly SumWriter _output = new(parsed);
     private readonly string? _outputFile = InputFiles.IdentityOf(StandardStream.Output);
     private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? Path.GetFullPath("/");
 
@@ -276,7 +276,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
             _output.AddJob(job.Result, job.Name, job.Id);
         }
 
-        if (Sums.WarnOfShortened(job.Name) is { } warning)
+        if (SumWriter.WarnOfShortened(job.Name) is { } warning)
         {
             _missing.Add(warning);
         }

@@ -3,7 +3,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Queues;
 

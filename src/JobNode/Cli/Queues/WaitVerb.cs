@@ -6,6 +6,7 @@ using JobNode.Cli.Output;
 using JobNode.Client.Api;
 using JobNode.Client.Http;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Queues;
@@ -93,10 +94,10 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient api, JobSelection s
 
     private void PrintSum(ListedResult job)
     {
-        var sums = new Sums(parsed);
+        var sums = new SumWriter(parsed);
         sums.AddJob(job.Result!, job.Name, job.Id);
         sums.Flush();
-        parsed.WriteNotices(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
+        parsed.WriteNotices(SumWriter.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
     }
 
     private async Task<int> WaitForBatchAsync(ProgressTask bar, CancellationToken cancellation)

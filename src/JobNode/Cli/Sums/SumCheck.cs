@@ -1,16 +1,17 @@
 using System.CommandLine;
 using System.Threading.Channels;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using Microsoft.Win32.SafeHandles;
 using Spectre.Console;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Sums;
 
 /// <summary>The flags of <c>jobnode verify --check</c> that sha512sum has too.</summary>
 internal sealed record SumFlags(bool IsQuiet, bool IsStatusOnly, bool IsStrict, bool Warns, bool IgnoresMissing);

@@ -3,7 +3,7 @@ using JobNode.Hashing.Chains;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Sums;
 
 /// <summary>What a line of a list of sums claims: that hashing its file this many times gives its digest.</summary>
 /// <param name="Line">The line.</param>

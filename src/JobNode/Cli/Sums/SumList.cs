@@ -2,7 +2,7 @@ using System.Text;
 using JobNode.Hashing;
 using JobNode.Jobs;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Sums;
 
 /// <summary>A line of a <see cref="SumList"/>. The path is bytes, since it need not be UTF-8.</summary>
 internal sealed record SumLine(HashFunction Function, Digest512 Digest, byte[] Path)

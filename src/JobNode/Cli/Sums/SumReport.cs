@@ -5,9 +5,9 @@ using System.Text.Json;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Sums;
 
 /// <summary>Counts and prints the verdicts of <c>jobnode verify --check</c>, as GNU <c>sha512sum --check</c> does.</summary>
 internal sealed class SumReport(ParseResult parsed, SumFlags flags, string listPath)

@@ -2,7 +2,7 @@ using System.Text;
 using System.Text.Unicode;
 using JobNode.Platform;
 
-namespace JobNode.Cli.Chains;
+namespace JobNode.Cli.Sums;
 
 /// <summary>Finds the files of a list that a Windows program wrote, with backslashes and perhaps in its code page.</summary>
 internal static class WindowsPaths

@@ -16,7 +16,7 @@ using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
 using JobNode.Security;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Transport;
 
 namespace JobNode.Hosting.Telemetry;

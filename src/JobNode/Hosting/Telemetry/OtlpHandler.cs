@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.Net;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using OpenTelemetry.Exporter;
 
 namespace JobNode.Hosting.Telemetry;

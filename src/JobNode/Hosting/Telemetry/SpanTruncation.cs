@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using OpenTelemetry;
 
 namespace JobNode.Hosting.Telemetry;

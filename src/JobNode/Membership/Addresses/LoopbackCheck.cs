@@ -7,6 +7,7 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Transport;
 

@@ -2,7 +2,7 @@ using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Transport;
 

@@ -3,6 +3,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Transport;
 

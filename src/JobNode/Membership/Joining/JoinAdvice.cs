@@ -2,6 +2,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Membership.Joining;
 

@@ -1,6 +1,7 @@
 using JobNode.Jobs;
 using JobNode.Raft.Applying;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Membership.Joining;
 

@@ -9,7 +9,6 @@ using JobNode.Raft;
 using JobNode.Raft.Admission;
 using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
-using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Storage;

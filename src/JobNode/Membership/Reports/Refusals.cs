@@ -2,6 +2,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Membership.Reports;
 

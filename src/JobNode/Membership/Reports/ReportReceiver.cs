@@ -1,10 +1,8 @@
 using JobNode.Forwarding;
-using JobNode.Membership.Addresses;
 using JobNode.Membership.Config;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Admission;
-using JobNode.Raft.Applying;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Transport;

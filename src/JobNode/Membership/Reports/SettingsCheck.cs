@@ -1,5 +1,6 @@
 using JobNode.Protocol;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Membership.Reports;
 

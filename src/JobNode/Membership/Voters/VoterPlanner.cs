@@ -2,6 +2,7 @@ using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 
 namespace JobNode.Membership.Voters;

@@ -1,6 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Raft.Admission;
 

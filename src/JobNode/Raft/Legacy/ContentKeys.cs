@@ -4,7 +4,7 @@ using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Protocol;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Raft.Legacy;
 

@@ -7,6 +7,7 @@ using JobNode.Client.Settings;
 using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Settings;
+using JobNode.Settings.Text;
 using JobNode.Storage;
 
 namespace JobNode.Security.Enrollment;

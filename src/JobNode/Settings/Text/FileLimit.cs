@@ -1,6 +1,6 @@
 using JobNode.Hashing.Chains;
 
-namespace JobNode.Settings;
+namespace JobNode.Settings.Text;
 
 /// <summary>
 /// A kind of file that is read into memory, and its maximum size. People pass the wrong file, such as the archive instead of its

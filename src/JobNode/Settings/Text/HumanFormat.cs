@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Numerics;
 
-namespace JobNode.Settings;
+namespace JobNode.Settings.Text;
 
 /// <summary>Formats numbers for display.</summary>
 internal static class HumanFormat

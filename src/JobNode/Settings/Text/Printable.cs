@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace JobNode.Settings;
+namespace JobNode.Settings.Text;
 
 /// <summary>Makes text from users and peers safe to show on a terminal or to write to a log.</summary>
 /// <remarks>A job may be named after any file, so names are stored as they are, and made safe only on their way out.</remarks>

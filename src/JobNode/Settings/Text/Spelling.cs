@@ -1,4 +1,4 @@
-namespace JobNode.Settings;
+namespace JobNode.Settings.Text;
 
 /// <summary>Fuzzy matching of the names of fields, parameters, variables, batches and clients.</summary>
 internal static class Spelling

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Text;
 using JobNode.Jobs.Sharing;
 
-namespace JobNode.Settings;
+namespace JobNode.Settings.Text;
 
 /// <summary>
 /// Converts between a file's path, which may contain any byte, and a job's name, which is printable UTF-8 of limited length. A

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace JobNode.Settings;
+namespace JobNode.Settings.Text;
 
 /// <summary>Reads every file that a user names and that is needed whole, and detects the encoding of text.</summary>
 internal static class TextFile

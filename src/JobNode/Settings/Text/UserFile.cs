@@ -2,7 +2,7 @@ using System.Text;
 using JobNode.Platform;
 using Microsoft.Win32.SafeHandles;
 
-namespace JobNode.Settings;
+namespace JobNode.Settings.Text;
 
 /// <summary>Opens a file that a user names, for reading, even if another program has locked it.</summary>
 internal static class UserFile

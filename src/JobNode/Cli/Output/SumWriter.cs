@@ -2,7 +2,7 @@ using System.Buffers;
 using System.CommandLine;
 using System.Text;
 using JobNode.Platform;
-using JobNode.Settings;
+using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Output;
 
@@ -10,7 +10,7 @@ namespace JobNode.Cli.Output;
 /// Buffers lines for standard output, and formats results as sha512sum does. A name is written as the bytes of its path, whatever
 /// the locale, except on a terminal, which would obey them.
 /// </summary>
-internal sealed class Sums(ParseResult parsed)
+internal sealed class SumWriter(ParseResult parsed)
 {
     private static readonly SearchValues<byte> Escaped = SearchValues.Create("\\\n\r"u8);
 
