@@ -103,7 +103,7 @@ public sealed partial class RecipeTests : IDisposable
             {Refused(start, "archive.sums")}
             test "$id" = "$(cat archive.id)"
             nohup {prove.TrimEnd()} >nohup.out 2>&1
-            ! jobnode proof "$(cat archive.id)" 2>refusal && grep -q -- --partial refusal
+            ! jobnode proof "$(cat archive.id)" 2>refusal && grep -q -- --partial refusal || exit 1
             """);
         cluster.Kill(cluster.Leader);
 
