@@ -1,4 +1,5 @@
 using System.Net;
+using Grpc.AspNetCore.Server;
 using JobNode.Api;
 using JobNode.Api.Proxying;
 using JobNode.Forwarding;
@@ -104,6 +105,8 @@ internal static class NodeApp
             .AddScheduler()
             .AddRunner(kernel)
             .AddApi(options)
+            .AddSingleton<RpcFailureLog>()
+            .Configure<GrpcServiceOptions>(grpc => grpc.Interceptors.Add<RpcFailureLog>())
             .AddHostedSingleton<RequestThreads>()
             .AddFaultSources();
         NodeMetrics.AddTelemetry(builder.Services, directory.NodeId, telemetry);

@@ -4,7 +4,7 @@ namespace JobNode.Runtime;
 
 /// <summary>
 /// Runs the services that check something in rounds. A restart would cost more than a missed round, so a failure is
-/// logged, and the next round tries again. Any other service lets its exception restart the node.
+/// logged, and the next round tries again. Any other background service lets its exception restart the node.
 /// </summary>
 internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLoop> logger) : IFaultSource
 {

@@ -113,7 +113,7 @@ internal sealed class RaftNode
 
     private IReadOnlyCollection<IRaftClusterMember> Members => ((IRaftCluster)_cluster).Members;
 
-    /// <summary>Whether a membership change can fail with this exception because of the cluster's state.</summary>
+    /// <summary>Whether a write or a membership change can fail with this exception because of the cluster's state.</summary>
     public static bool IsRaftError(Exception error) => error is RaftProtocolException or NotLeaderException;
 
     /// <summary>On the leader: whether the last raft message to this voter failed.</summary>

@@ -272,13 +272,15 @@ internal sealed class Proposer(
         }
     }
 
+    /// <summary>Whether an election, a shutdown or a failed disk explains the error. DotNext disposes of its queues on stepping
+    /// down, and a failed log is reported when it restarts the node.</summary>
+    public static bool IsExpected(Exception error) => RaftNode.IsRaftError(error)
+        || error is LeaderLostException or OperationCanceledException or ObjectDisposedException or LogFailedException;
+
     /// <summary>Logs the error if it is a bug, and returns the exception that makes the callers retry.</summary>
     private LeaderLostException ReportFailure(Exception error, bool mayBeLogged)
     {
-        // DotNext disposes of its queues on stepping down. A failed log is reported when it restarts the node.
-        bool isExpected = RaftNode.IsRaftError(error)
-            || error is LeaderLostException or OperationCanceledException or ObjectDisposedException or LogFailedException;
-        if (!isExpected)
+        if (!IsExpected(error))
         {
             observers.LogFailure("propose a log entry", error);
         }
