@@ -66,7 +66,12 @@ internal sealed class LivenessTracker(
             // Clear the flag for an empty log. The last report may hold a heartbeat from before this voter's promotion, and the
             // voter would then be removed for having lost its log.
             var expected = new Member(member) { AwaitsPreparation = false };
-            if (expected.Protocol == 0)
+            if (name == voters.Self)
+            {
+                // A report may precede the leader's own session, and requests would then be refused as too new for it.
+                expected.Protocol = LogProtocol.Current;
+            }
+            else if (expected.Protocol == 0)
             {
                 expected.Protocol = addresses.ProtocolOf(name);
             }
