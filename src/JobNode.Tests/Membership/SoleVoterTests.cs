@@ -153,7 +153,7 @@ public sealed class SoleVoterTests
         }
     }
 
-    private static PeerSetup WithFlag => new(HasFlag: true, Partner: null, Remedies.ForFlags);
+    private static PeerSetup WithFlag => new("own:5001", HasFlag: true, Partner: null, Remedies.ForFlags);
 
     [Theory]
     [InlineData("Tokens", "Settings", "To join it, this node must leave its data behind")]
@@ -170,6 +170,20 @@ public sealed class SoleVoterTests
         Assert.Equal(ConditionKind.HoldsOwnJobs, advice.Kind);
         Assert.Contains($"ran alone and holds {own}", advice.Reason, StringComparison.OrdinalIgnoreCase);
         Assert.Contains(remedy, advice.Reason);
+    }
+
+    [Theory]
+    [InlineData(true, 2, true)]
+    [InlineData(true, 0, false)]
+    [InlineData(false, 2, false)]
+    public void Staying_separate_from_a_possible_partner_begins_with_a_removal(bool isAlone, int version, bool isAdvised)
+    {
+        var other = new GreetReply(Leader) { IsAlone = isAlone, ConfigurationVersion = version };
+
+        Condition advice = JoinAdvice.DescribePeers(
+            Used.Decide([other], previous: null), outranked: [], Holdings.Jobs, isUnused: false, WithFlag)!;
+
+        Assert.Equal(isAdvised, advice.Reason.Contains("run 'jobnode members remove own:5001'", StringComparison.Ordinal));
     }
 
     [Fact]

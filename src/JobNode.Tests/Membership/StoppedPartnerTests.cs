@@ -190,9 +190,10 @@ public sealed class StoppedPartnerTests
     }
 
     [Fact]
-    public async Task A_last_voter_that_never_stopped_yields_to_its_recovered_partner_until_that_is_removed()
+    public async Task A_last_voter_that_never_stopped_and_its_worker_yield_to_a_recovered_partner_until_that_is_removed()
     {
-        await using var cluster = new ClusterUnderTest(2);
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, node) =>
+            options with { Peers = [.. options.Peers.Take(node == 2 ? 1 : 2)], ComputeOnly = node == 2 });
         await cluster.StartAsync();
         await DrainPartnerAsync(cluster, "/drain");
         await cluster.EnqueueAsync(0);
@@ -204,9 +205,12 @@ public sealed class StoppedPartnerTests
 
         await cluster.UntilSaysAsync(0, $"To keep this node separate, run 'jobnode {removal}'");
         Assert.NotNull(cluster.Get<NodeConditions>(0).Refusal);
+        await cluster.UntilSaysAsync(2, "the only voter, has met another cluster");
+        Assert.NotNull(cluster.Get<NodeConditions>(2).Refusal);
         await cluster.EnqueueAsync(1);
         SecureCluster.Succeed(await CliRun.OfAsync($"{removal} --node {cluster.OptionsOf(0).Listen}"));
         await cluster.EnqueueAsync(0);
+        await cluster.EnqueueAsync(2);
     }
 
     [Theory]

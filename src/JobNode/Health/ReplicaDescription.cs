@@ -16,6 +16,7 @@ internal sealed class ReplicaDescription(
     StallTracker stalls,
     SnapshotSchedule snapshots,
     RivalClusters rivals,
+    SingleNodeJoiner singleNode,
     DataWatch data,
     OwnAddresses self,
     NodeLifetime lifetime,
@@ -30,7 +31,9 @@ internal sealed class ReplicaDescription(
         member.IsLoading = !log.IsOpen && !isHalted && lifetime.Failure is null;
         member.LogIndex = log.LastIndex;
         member.WriteSeconds = stalls.WriteLatency.TotalSeconds;
-        member.Conflict = log.Failure is ForkedLogException ? ForkedLogException.Explain(self.Name) : rivals.OwnConflict ?? "";
+        member.Conflict = log.Failure is ForkedLogException
+            ? ForkedLogException.Explain(self.Name)
+            : rivals.OwnConflict ?? singleNode.Conflict ?? "";
         member.SetAside.Add(data.SetAside.Select(folder => folder.Path));
         if (snapshots.Failure is { } failure)
         {

@@ -35,6 +35,12 @@ internal static class JoinAdvice
             ? $"first pull this node's results. This node must then leave its data behind: {startAfresh}"
             : $"this node must leave its data behind: {startAfresh}";
         string separate = $"To keep this node separate, {setup.Separate}.";
+        if (setup.Partner is null && other is { IsAlone: true, ConfigurationVersion: > 0 })
+        {
+            // The other node may know this one as its stopped partner, and would then yield in turn.
+            separate += $" If the two were a pair, first run 'jobnode members remove {setup.Address}' on that one.";
+        }
+
         if (other is not null && !decision.OtherHasLeader)
         {
             // Only a leader's current report shows what the other cluster holds, or that it is still wanted.
@@ -72,6 +78,9 @@ internal static class JoinAdvice
         return null;
     }
 
+    public static string DescribeYieldedVoter(string name) =>
+        $"{name}, the only voter, has met another cluster. So this one accepts no jobs. That voter's status says what to do.";
+
     public static string DescribeOldCopy(GreetReply member) =>
         $"This node runs on an old copy of its data, from when it was alone: {member.Address} knows the voters that joined "
         + $"later. So it accepts no jobs. Take a backup of it, and see {Page}.";
@@ -108,10 +117,11 @@ internal static class JoinAdvice
 }
 
 /// <summary>Where a sole voter's peers come from, which decides the words of its advice.</summary>
+/// <param name="Address">Its own cluster address.</param>
 /// <param name="HasFlag">Whether it has <c>--peers</c>.</param>
 /// <param name="Partner">The address of its stopped partner, or null.</param>
 /// <param name="Remedies">The remedies that fit the way in which it was set up.</param>
-internal sealed record PeerSetup(bool HasFlag, string? Partner, Remedies Remedies)
+internal sealed record PeerSetup(string Address, bool HasFlag, string? Partner, Remedies Remedies)
 {
     public string PeersHave => HasFlag ? "the nodes in --peers already have" : $"its former partner {Partner} now has";
 

@@ -91,7 +91,8 @@ internal sealed class RivalClusters(
 
     private string? FindReportedConflict()
     {
-        Report? report = view.Report;
+        // A sole voter would only find its own conflict, which may be over.
+        Report? report = voters.IsSoleVoter ? null : view.Report;
         for (int i = 0; i < report?.Members.Count; i++)
         {
             if (report.Members[i] is { IsUnreachable: false, Conflict.Length: > 0 } voter)

@@ -38,6 +38,9 @@ internal sealed class SingleNodeJoiner(
     /// <summary>Why this node and its peers cannot form one cluster, or null.</summary>
     public Condition? Blocker => _blocker;
 
+    /// <summary>Why the workers must refuse new jobs too, or null.</summary>
+    public string? Conflict => _blocker?.Kind == ConditionKind.HoldsOwnJobs ? JoinAdvice.DescribeYieldedVoter(self.Name) : null;
+
     /// <summary>The addresses in <c>--peers</c>, and that of a stopped partner, which may have been restored meanwhile.</summary>
     public string[] Peers => [.. self.Peers.Append(partner.Address).OfType<string>().Except([self.Cluster])];
 
@@ -122,7 +125,7 @@ internal sealed class SingleNodeJoiner(
     private void Apply(JoinDecision decision, string[] outranked)
     {
         // The blocker comes first, because the first decision ends the refusal of jobs.
-        var setup = new PeerSetup(self.HasPeers, partner.Address, Remedies.Of(options));
+        var setup = new PeerSetup(self.Cluster, self.HasPeers, partner.Address, Remedies.Of(options));
         _blocker = JoinAdvice.DescribePeers(decision, outranked, holdings.Current, IsUnused, setup);
         _decision = decision;
     }
