@@ -1,3 +1,4 @@
+using System.Threading.Channels;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -22,6 +23,15 @@ public sealed class RpcFailureLogTests
     [Fact]
     public Task A_bug_in_serving_a_single_call_is_logged_once() =>
         AssertLoggedOnceAsync(async leader => await leader.AwaitResultsAsync(new() { BatchKeys = { ShortKey } }));
+
+    [Theory]
+    [InlineData(typeof(InvalidOperationException), false, true)]
+    [InlineData(typeof(InvalidOperationException), true, false)]
+    [InlineData(typeof(ChannelClosedException), false, false)]
+    [InlineData(typeof(IOException), false, false)]
+    [InlineData(typeof(KeyNotFoundException), true, true)]
+    public void An_error_is_a_bug_unless_the_end_of_its_call_explains_it(Type error, bool isAborted, bool isBug) =>
+        Assert.Equal(isBug, RpcFailureLog.IsBug((Exception)Activator.CreateInstance(error)!, new CancellationToken(isAborted)));
 
     private static async Task AssertLoggedOnceAsync(Func<Nodes.NodesClient, Task> callAsync)
     {

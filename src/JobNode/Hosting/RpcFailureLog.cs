@@ -12,8 +12,6 @@ namespace JobNode.Hosting;
 /// </summary>
 internal sealed class RpcFailureLog(ObserverLoop observers) : Interceptor
 {
-    private const string Activity = "serve another node";
-
     public override async Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
         TRequest request, ServerCallContext context, UnaryServerMethod<TRequest, TResponse> continuation)
     {
@@ -21,9 +19,9 @@ internal sealed class RpcFailureLog(ObserverLoop observers) : Interceptor
         {
             return await continuation(request, context);
         }
-        catch (Exception error) when (IsBug(error))
+        catch (Exception error) when (IsBug(error, context.CancellationToken))
         {
-            observers.LogFailure(Activity, error);
+            Log(error, context);
             throw;
         }
     }
@@ -38,12 +36,19 @@ internal sealed class RpcFailureLog(ObserverLoop observers) : Interceptor
         {
             await continuation(requestStream, responseStream, context);
         }
-        catch (Exception error) when (IsBug(error))
+        catch (Exception error) when (IsBug(error, context.CancellationToken))
         {
-            observers.LogFailure(Activity, error);
+            Log(error, context);
             throw;
         }
     }
 
-    private static bool IsBug(Exception error) => !ClusterNetwork.IsTransportError(error) && !Proposer.IsExpected(error);
+    /// <summary>gRPC throws a plain <see cref="InvalidOperationException"/> after an abort, but so do many bugs.</summary>
+    public static bool IsBug(Exception error, CancellationToken aborted) =>
+        error.GetType() == typeof(InvalidOperationException)
+            ? !aborted.IsCancellationRequested
+            : !ClusterNetwork.IsTransportError(error) && !Proposer.IsExpected(error);
+
+    private void Log(Exception error, ServerCallContext context) =>
+        observers.LogFailure($"serve another node's call of {context.Method}", error);
 }
