@@ -14,7 +14,7 @@ public sealed class PrometheusTests
 
     [Fact]
     [SystemTest("promtool")]
-    public async Task The_duration_panel_shows_a_first_batch_that_ends_between_two_scrapes_and_later_forgets_it()
+    public async Task The_duration_panel_shows_a_first_batch_that_ends_between_two_scrapes_but_no_old_jobs()
     {
         JsonNode dashboard = JsonNode.Parse(await File.ReadAllTextAsync(Repository.PathOf("deploy/grafana/jobnode.json")))!;
         JsonNode panel = dashboard["panels"]!.AsArray().Single(panel => (string?)panel!["title"] == "Job duration")!;
@@ -28,9 +28,19 @@ public sealed class PrometheusTests
                   - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="1"}', values: '_x10 8+0x20'}
                   - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="3"}', values: '_x10 8+0x10 12+0x9'}
                   - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="+Inf"}', values: '_x10 8+0x10 12+0x9'}
+                  - {series: 'jobnode_jobs_completed_total{job="$job"}', values: '0x9 8+0x10 12+0x9'}
                 promql_expr_test:
                   - {eval_time: 12m, expr: {{median}}, exp_samples: [{value: 0.5}]}
                   - {eval_time: 23m, expr: {{median}}, exp_samples: [{value: 2}]}
+              - name: Prometheus begins to scrape a node that has run slow jobs before
+                interval: 1m
+                input_series:
+                  - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="1"}', values: '20+1x4'}
+                  - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="3"}', values: '100+1x4'}
+                  - {series: 'jobnode_job_duration_seconds_bucket{job="$job",le="+Inf"}', values: '100+1x4'}
+                  - {series: 'jobnode_jobs_completed_total{job="$job"}', values: '100+1x4'}
+                promql_expr_test:
+                  - {eval_time: 3m, expr: {{median}}, exp_samples: [{value: 0.5}]}
             END
             """);
     }
