@@ -91,12 +91,15 @@ internal sealed class UploadDirectory : IDisposable
 internal sealed class OpenPage : IAsyncDisposable
 {
     private readonly ConcurrentQueue<string> _errors = new();
+    private readonly ConcurrentQueue<string> _requests = new();
 
     public OpenPage(IPage page, string url)
     {
         Page = page;
         page.PageError += (_, error) => _errors.Enqueue(error);
         page.Request += (_, request) => Record(request.Url, !request.Url.StartsWith(url, StringComparison.Ordinal));
+        page.Response += (_, response) => _requests.Enqueue($"{response.Url}: {response.Status}");
+        page.RequestFailed += (_, request) => _requests.Enqueue($"{request.Url}: {request.Failure}");
 
         // The browser itself logs failed and rejected requests; those are not errors of the page.
         page.Console += (_, message) => Record(
@@ -212,5 +215,10 @@ internal sealed class OpenPage : IAsyncDisposable
 
     public void AssertNoErrors() => Assert.Empty(_errors);
 
-    public async ValueTask DisposeAsync() => await Page.Context.CloseAsync();
+    public async ValueTask DisposeAsync()
+    {
+        // A failed expectation does not say why the page is stuck. Only a failed test shows its output.
+        TestContext.Current.TestOutputHelper?.WriteLine(string.Join('\n', [.. _errors, .. _requests.TakeLast(20)]));
+        await Page.Context.CloseAsync();
+    }
 }
