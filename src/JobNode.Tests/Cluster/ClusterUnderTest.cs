@@ -14,6 +14,7 @@ using JobNode.Hosting;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Runtime;
+using JobNode.Scheduler.Runners;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Storage;
@@ -160,6 +161,17 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public Uri Api(int node, string path) => new($"http://{_options[node].Listen}{path}");
 
     public async Task StartAsync() => await Task.WhenAll(Enumerable.Range(0, Count).Select(StartAsync));
+
+    /// <summary>
+    /// Starts a new cluster whose running jobs a test or the dashboard will list. If its leader finds jobs in its first pass, it
+    /// holds that list for <see cref="ExpectedRunners.GracePeriod"/>, which never ends in a calm cluster.
+    /// </summary>
+    public async Task StartIdleAsync()
+    {
+        await StartAsync();
+        int leader = await WaitForLeaderAsync();
+        Assert.Empty((await RequestAsync(HttpMethod.Get, leader, "/jobs?state=running", ApiJson.Default.JobPage)).Jobs);
+    }
 
     public async Task StartAsync(int node)
     {

@@ -29,8 +29,7 @@ public sealed class OneNode : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        await Cluster.StartAsync();
-        await Cluster.WaitForLeaderAsync();
+        await Cluster.StartIdleAsync();
         Http = new HttpClient { BaseAddress = Cluster.Api(0, "/") };
     }
 

@@ -20,8 +20,7 @@ public sealed class DashboardHashTests
     {
         string title = HashFunction.Find(hash)!.Title;
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
-        await cluster.StartAsync();
-        await cluster.WaitForLeaderAsync();
+        await cluster.StartIdleAsync();
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         await open.Page.Locator("#open-send").ClickAsync();
         await open.Page.Locator("#text").FillAsync("abc");

@@ -26,8 +26,7 @@ public sealed class DashboardSelectionTests : IAsyncLifetime
                 $"{TokenOf("eve")} enqueue,pull,own eve", "* enqueue,pull",
             ]);
         _cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = _tokenFile });
-        await _cluster.StartAsync();
-        await _cluster.WaitForLeaderAsync();
+        await _cluster.StartIdleAsync();
         await EnqueueAsync("ana", "nightly", "a-1", "a-2", "Müller.pdf");
         await EnqueueAsync("bob", "nightly", "b-1");
         await EnqueueAsync("bob", "Übung", "b-2");

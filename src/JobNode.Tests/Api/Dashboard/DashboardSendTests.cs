@@ -135,8 +135,7 @@ public sealed class DashboardSendTests
     {
         using var folder = new UploadDirectory("f/deleted", "f/edited", "f/kept", "loose");
         await using var cluster = new ClusterUnderTest(1);
-        await cluster.StartAsync();
-        await cluster.WaitForLeaderAsync();
+        await cluster.StartIdleAsync();
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         await DropAsync("f", "loose");
         await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("f: 4 files sent.");
@@ -364,8 +363,7 @@ public sealed class DashboardSendTests
     private static async Task<ClusterUnderTest> StartClusterAsync()
     {
         var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
-        await cluster.StartAsync();
-        await cluster.WaitForLeaderAsync();
+        await cluster.StartIdleAsync();
         return cluster;
     }
 
