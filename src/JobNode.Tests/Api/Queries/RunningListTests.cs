@@ -53,8 +53,7 @@ public sealed class RunningListTests : IAsyncDisposable
 
     private async Task<string[]> StartJobsAsync()
     {
-        await _cluster.StartAsync();
-        await _cluster.WaitForLeaderAsync();
+        await _cluster.StartIdleAsync();
         string[] ids = await Task.WhenAll(
             Enumerable.Range(0, JobCount).Select(_ => _cluster.EnqueueAsync(0, iterations: 1_000_000_000_000)));
         await UntilRunningAsync(JobCount);
