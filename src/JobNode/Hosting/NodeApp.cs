@@ -51,12 +51,13 @@ internal static class NodeApp
         var telemetry = new OtlpVariables(Environment.GetEnvironmentVariables());
         builder.Configuration.AddInMemoryCollection(telemetry.Configuration);
         builder.Logging.AddNodeLogging(options, isTerminal: !Console.IsOutputRedirected);
-        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
+        builder.WebHost.UseKestrelCore().UseSockets(ReadAhead.Limit).ConfigureKestrel(kestrel =>
         {
             // --max-body is enforced instead.
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.RequestHeadersTimeout = options.IdleTimeout;
             RequestLimits.Raise(kestrel.Limits);
+            ReadAhead.Limit(kestrel.Limits.Http2);
 
             // Slow uploads are allowed. Stalled ones are aborted by Uploads.WithIdleTimeout.
             kestrel.Limits.MinRequestBodyDataRate = null;

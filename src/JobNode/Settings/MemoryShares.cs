@@ -12,9 +12,11 @@ internal readonly record struct MemoryShares(long Limit)
     /// <summary>The room under ordinary load. It does not grow while a node is idle, so that a burst of requests fits.</summary>
     public long UsualRoom => Math.Max(Limit - BaseOverheadBytes - (Limit / 16) - SnapshotAllowance, Limit / 4);
 
-    public static MemoryShares Of(NodeOptions options) =>
-        options.MaxMemoryBytes is { } limit ? new(limit) : DefaultFor(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
+    /// <summary>What .NET allows the heap: the machine's memory, or three quarters of a container's.</summary>
+    public static long HeapBytes => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
 
-    /// <param name="heapBytes">What .NET allows the heap: the machine's memory, or three quarters of a container's.</param>
+    public static MemoryShares Of(NodeOptions options) =>
+        options.MaxMemoryBytes is { } limit ? new(limit) : DefaultFor(HeapBytes);
+
     public static MemoryShares DefaultFor(long heapBytes) => new(heapBytes / 5 * 4);
 }
