@@ -14,7 +14,7 @@ public sealed class ClusterSettingTests
         "DataDirectory", "Listen", "ClusterListen", "Advertise", "Peers", "BootstrapExpect", "Zone", "ComputeOnly", "Threads",
         "Isa", "LogJson", "ClusterTls", "ApiTls", "ApiAlsoPlain", "JoinTokenFile", "ApiTokenFile", "AllowedHosts", "Insecure",
         "MaxConnections", "MaxMemoryBytes", "MinFreeDiskBytes", "IdleTimeout", "MaxResponseBufferBytes", "EntriesPerSnapshot",
-        "JournalSegmentBytes", "OwnsProcess", "PreferredHost", "IsEnrolled", "GivenSettings", "StateFolders",
+        "JournalSegmentBytes", "OwnsProcess", "PreferredHost", "IsEnrolled", "GivenSettings", "StateFolders", "AllowanceBytes",
     ];
 
     [Fact]

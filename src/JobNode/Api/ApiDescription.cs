@@ -13,6 +13,9 @@ internal static class ApiDescription
     /// <summary>Lets clients send JSON or NDJSON with any Content-Type.</summary>
     public const string AnyMediaType = "*/*";
 
+    /// <summary>Client generators support 3.0 more widely than 3.1.</summary>
+    public const OpenApiSpecVersion Version = OpenApiSpecVersion.OpenApi3_0;
+
     private const string SecuritySchemeId = "token";
 
     /// <summary>The schema of a line of <c>POST /jobs</c>. Generated clients name a type after it.</summary>
@@ -83,8 +86,7 @@ internal static class ApiDescription
 
     public static void Configure(OpenApiOptions options)
     {
-        // Client generators support 3.0 more widely than 3.1.
-        options.OpenApiVersion = OpenApiSpecVersion.OpenApi3_0;
+        options.OpenApiVersion = Version;
         options.AddOperationTransformer((operation, context, _) =>
         {
             TransformOperation(operation, context);

@@ -6,6 +6,7 @@ using JobNode.Api.Endpoints;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Legacy;
 using JobNode.Api.LongPolling;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
@@ -57,6 +58,7 @@ internal static class ApiRegistration
                 provider.GetRequiredService<TimeProvider>()))
             .AddSingleton(provider =>
                 new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
+            .AddSingleton(MemoryAllowance.Of(options))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
             .AddSingleton<ConfigGate>()
@@ -120,6 +122,6 @@ internal static class ApiRegistration
         ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);
         app.MapDashboard();
         WorkEstimate.Map(app);
-        app.MapOpenApi("/openapi.json").Allow(Audience.Public);
+        app.MapApiDescription();
     }
 }

@@ -103,7 +103,7 @@ internal static partial class Dashboard
         private readonly (byte[] Bytes, EntityTagHeaderValue Tag) _plain = Tag(Encoding.UTF8.GetBytes(text));
         private readonly (byte[] Bytes, EntityTagHeaderValue Tag) _gzipped = Tag(Gzip(text));
 
-        public FileContentHttpResult Serve(HttpContext http)
+        public PushStreamHttpResult Serve(HttpContext http)
         {
             // The page may run only its own scripts and call only its own node, and cannot be framed.
             IHeaderDictionary headers = http.Response.Headers;
@@ -118,7 +118,13 @@ internal static partial class Dashboard
                 http.Request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
             headers.ContentEncoding = acceptsGzip ? "gzip" : default;
             (byte[] bytes, EntityTagHeaderValue etag) = acceptsGzip ? _gzipped : _plain;
-            return TypedResults.Bytes(bytes, $"{contentType}; charset=utf-8", entityTag: etag);
+            return TypedResults.Stream(WriteAsync, $"{contentType}; charset=utf-8", entityTag: etag);
+
+            Task WriteAsync(Stream _)
+            {
+                http.Response.ContentLength = bytes.Length;
+                return http.Response.WriteSlicesAsync(bytes);
+            }
         }
 
         private static (byte[] Bytes, EntityTagHeaderValue Tag) Tag(byte[] bytes) =>

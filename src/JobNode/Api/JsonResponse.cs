@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text.Json;
 using DotNext.Buffers;
+using JobNode.Api.Memory;
 
 namespace JobNode.Api;
 
@@ -16,6 +17,9 @@ internal sealed class JsonResponse(object value) : IResult
     [ThreadStatic]
     private static Utf8JsonWriter? s_writer;
 
+    /// <summary>It is dropped once it is serialized, because a slow reader keeps this response alive.</summary>
+    private object? _value = value;
+
     public Task ExecuteAsync(HttpContext httpContext)
     {
         s_json ??= new PoolingBufferWriter<byte>();
@@ -25,9 +29,11 @@ internal sealed class JsonResponse(object value) : IResult
         try
         {
             writer.Reset(json);
-            JsonSerializer.Serialize(writer, value, value.GetType(), ApiJson.Default);
+            JsonSerializer.Serialize(writer, _value, _value!.GetType(), ApiJson.Default);
+            _value = null;
             writer.Flush();
             json.Add((byte)'\n');
+            RequestMemory.Find(httpContext)?.Settle(json.WrittenCount);
             httpContext.Response.ContentType = "application/json";
             httpContext.Response.ContentLength = json.WrittenCount;
             httpContext.Response.BodyWriter.Write(json.WrittenMemory.Span);

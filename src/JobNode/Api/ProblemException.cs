@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Runtime;
@@ -12,16 +13,18 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
 {
     public Problem Problem => problem;
 
-    /// <summary>Middleware that turns exceptions into problems.</summary>
+    /// <summary>Middleware that turns exceptions into problems, and releases the request's memory.</summary>
     public static async Task HandleAsync(HttpContext http, RequestDelegate next)
     {
         PipeReader body = http.Request.BodyReader;
         try
         {
             await next(http);
+            RequestMemory.Find(http)?.Release();
         }
         catch (Exception error)
         {
+            RequestMemory.Find(http)?.Release();
             Problem? problem = ToProblem(error, http);
             bool isAborted = http.RequestAborted.IsCancellationRequested || error is OperationCanceledException;
             if (problem is null && !isAborted)

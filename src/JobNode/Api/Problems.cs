@@ -224,6 +224,11 @@ internal static class Problems
         "The connection limit for this node or for your address has been reached: close some connections, or use another node.",
         retryAfterSeconds: 5);
 
+    public static Problem Overloaded() => new("overloaded", 503, "Node overloaded",
+        "Other large requests hold the memory that this one needs. Try again, possibly on another node; if that happens often, "
+        + "send fewer large requests at a time, or give the node more memory.",
+        retryAfterSeconds: 1);
+
     public static Problem Internal() => new("internal", 500, "Internal error",
         "The node failed to process the request; see its log for the cause. Retry, possibly on another node: with the same "
         + "Idempotency-Key, the request takes effect only once.");

@@ -85,6 +85,9 @@ internal sealed record NodeOptions
     /// <summary>The response data buffered for a client that is still sending its request. Enough for 700,000 jobs.</summary>
     public int MaxResponseBufferBytes { get; init; } = 32 << 20;
 
+    /// <summary>The memory that all requests may hold together; null for a share of the heap.</summary>
+    public long? AllowanceBytes { get; init; }
+
     /// <summary>Triggers a snapshot after this many log entries, regardless of their size.</summary>
     public int EntriesPerSnapshot { get; init; } = 200_000;
 

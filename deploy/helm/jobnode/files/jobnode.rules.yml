@@ -144,7 +144,7 @@ groups:
           summary: "{{ $labels.instance }} returns {{ $labels.http_response_status_code }} for {{ $labels.http_route }}"
           description: >-
             The response bodies say what to do, and so does 'jobnode status'. 429 or 507: pull results to make room, or free
-            some disk space. 503: there is no leader. 500: a bug; see the node's log.
+            some disk space. 503: there is no leader, or too many large requests came at once. 500: a bug; see the node's log.
 
       - alert: JobnodeNobodyComputes
         expr: >-

@@ -57,6 +57,7 @@ public sealed class JsonJobParserTests
     [Theory]
     [InlineData("+/+/YQ==")]
     [InlineData("-_-_YQ")]
+    [InlineData("-_-_ YQ==\\n")]
     [InlineData("+\\/+\\/YQ=")]
     [InlineData("\\u002B/+/\\r\\n\\r\\nYQ==")]
     public void Base64_is_accepted_in_all_common_variants(string data) => Assert.Equal(
@@ -73,6 +74,7 @@ public sealed class JsonJobParserTests
     [InlineData("{\"text\":\"a\",\"iterations\":null}", "no \"iterations\"")]
     [InlineData("{\"iterations\":3}", "no data")]
     [InlineData("{\"data\":\"plain text\",\"iterations\":3}", "not base64")]
+    [InlineData("{\"data\":\"YQ==YQ\",\"iterations\":3}", "not base64")]
     [InlineData("{\"text\":\"\\ud800\",\"iterations\":3}", "not valid JSON")]
     [InlineData("{\"text\":\"caf\u00e9\",\"iterations\":3}", "not valid UTF-8")]
     [InlineData("{\n\"text\":\"a\",\n\"iterations\":NaN}", "Line 3: This is not valid JSON")]

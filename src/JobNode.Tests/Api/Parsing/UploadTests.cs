@@ -25,6 +25,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [InlineData(65_536)]
     [InlineData(65_537)]
     [InlineData(1_000_000)]
+    [InlineData(6_000_001)]
     public async Task A_raw_body_and_a_form_give_the_digest_of_the_data(int length)
     {
         byte[] body = new byte[length];

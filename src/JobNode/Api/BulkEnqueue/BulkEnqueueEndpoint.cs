@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using JobNode.Api.Enqueuing;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Hashing.Messages;
@@ -56,6 +57,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         backpressure.Check();
         JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.BulkQuery);
         PipeReader rawBody = http.Request.BodyReader;
+        var memory = RequestMemory.Of(http);
+        await http.Request.ReserveDecodersAsync();
         http.Request.Decompress();
         var response = new BulkResponseWriter(http, options, time);
         var request = new BulkEnqueueEndpoint(http, enqueuer, fields, response);
@@ -63,13 +66,14 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         {
             if (http.Request.IsMultipart())
             {
-                await request.EnqueueFilesAsync(new JobFormReader(http, fields, lanes, options));
+                await request.EnqueueFilesAsync(new JobFormReader(http, fields, lanes, memory, options));
             }
             else
             {
                 PipeReader body = await JobLineReader.ReadAsUtf8Async(http.Request, options);
-                var lines = new JobLineReader(http, body, isDecoded: body != rawBody, enqueuer, fields, lanes, options, time);
-                await request.EnqueueLinesAsync(lines, backpressure, time);
+                var lines = new JobLineReader(
+                    http, body, isDecoded: body != rawBody, enqueuer, fields, lanes, memory, options, time);
+                await request.EnqueueLinesAsync(lines, memory.Allowance, backpressure, time);
             }
         }
         catch (Exception error) when (response.HasLines && ProblemException.ToProblem(error, http) is { } problem)
@@ -83,6 +87,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             throw;
         }
 
+        memory.Release();
         await response.FinishAsync();
         await http.DrainBodyAsync(rawBody);
     }
@@ -110,14 +115,16 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     }
 
     /// <summary>Reads each chunk while the one before it is committed. To keep their order, only one is in flight.</summary>
-    private async Task EnqueueLinesAsync(JobLineReader lines, Backpressure backpressure, TimeProvider time)
+    private async Task EnqueueLinesAsync(
+        JobLineReader lines, MemoryAllowance allowance, Backpressure backpressure, TimeProvider time)
     {
         Task<bool> sending = Task.FromResult(true);
+        MemoryAllowance.Share reading = allowance.CreateShare();
         try
         {
             // The first chunk is small, in case the body is not a list of jobs at all.
             int max = MaxChunkJobs;
-            while (await lines.ReadChunkAsync(max) is { Length: > 0 } chunk)
+            while (await lines.ReadChunkAsync(max, reading) is { Length: > 0 } chunk)
             {
                 Command[] commands = await ToCommandsAsync(chunk);
                 if (!await sending)
@@ -125,12 +132,21 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
                     break;
                 }
 
-                sending = Task.Run(() => SendAndBackOffAsync(chunk, commands, backpressure, time));
+                MemoryAllowance.Share sent = reading;
+                reading = allowance.CreateShare();
+                sending = Task.Run(async () =>
+                {
+                    using (sent)
+                    {
+                        return await SendAndBackOffAsync(chunk, commands, backpressure, time);
+                    }
+                });
                 max = backpressure.HasSingleJobs ? MaxChunkJobs : MaxUncontendedChunkJobs;
             }
         }
         finally
         {
+            reading.Dispose();
             await sending;
         }
     }

@@ -1,3 +1,5 @@
+using System.Numerics;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Hashing.Messages;
 using JobNode.Settings;
@@ -5,7 +7,8 @@ using JobNode.Settings;
 namespace JobNode.Api.BulkEnqueue;
 
 /// <summary>Reads a multipart form with a job per file. Its other parts are settings for all of them.</summary>
-internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageLanes lanes, NodeOptions options)
+internal sealed class JobFormReader(
+    HttpContext http, JobFields fields, MessageLanes lanes, RequestMemory memory, NodeOptions options)
 {
     /// <summary>How many files of a form to hold back before enqueuing, because settings may follow the files.</summary>
     private const int MaxBufferedFiles = 4096;
@@ -21,12 +24,13 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
             fields.ToJob(options.MaxIterations);
         }
 
-        var hashes = new FormFileHasher(lanes, options.MaxBodyBytes);
+        var hashes = new FormFileHasher(lanes, memory.Allowance, options.MaxBodyBytes);
         MultipartPipeReader form = http.Request.OpenForm(options);
         bool hasMore = true;
         while (hasMore)
         {
             _files.Clear();
+            memory.Settle(0);
             hasMore = await BufferFilesAsync(form, hashes);
             foreach ((Task<UploadDigest> Digest, string Name)[] chunk in _files.Chunk(BulkEnqueueEndpoint.MaxChunkJobs))
             {
@@ -54,6 +58,9 @@ internal sealed class JobFormReader(HttpContext http, JobFields fields, MessageL
                 continue;
             }
 
+            // The reservation doubles, so that a slow form waits only a few times.
+            long places = BitOperations.RoundUpToPowerOf2((uint)_files.Count + 1);
+            await memory.ReserveAsync(places * RequestMemory.BytesPerItem);
             UploadHasher hasher = maySettingsFollow
                 ? UploadHasher.ForForm(fields, http.Request)
                 : new UploadHasher(Query.ParseHash(fields.Hash));

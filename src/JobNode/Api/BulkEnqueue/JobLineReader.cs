@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Text;
 using JobNode.Api.Enqueuing;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
@@ -18,16 +19,24 @@ internal sealed class JobLineReader(
     Enqueuer enqueuer,
     JobFields fields,
     MessageLanes lanes,
+    RequestMemory memory,
     NodeOptions options,
     TimeProvider time)
 {
     private const int MaxLineBytes = 16 << 20;
     private const int MaxReadAheadLineBytes = 512 << 10;
 
+    /// <summary>A chunk of this many jobs needs none of the allowance, so short lines never wait for memory.</summary>
+    private const int FreeJobs = 32;
+
+    /// <summary>An estimate for a job's line, command and outcome.</summary>
+    private const int BytesPerJob = 2 << 10;
+
     private static readonly TimeSpan ReadAheadTimeout = TimeSpan.FromMilliseconds(5);
 
     private readonly JsonJobParser _parser = new();
     private int _jobCount;
+    private long _consumedBytes;
 
     /// <summary>Transcodes UTF-16 (common on Windows) and UTF-32 bodies to UTF-8, with or without a byte order mark.</summary>
     public static async Task<PipeReader> ReadAsUtf8Async(HttpRequest request, NodeOptions options)
@@ -51,13 +60,18 @@ internal sealed class JobLineReader(
     }
 
     /// <summary>Waits for at least one complete job, then hashes all that have arrived.</summary>
+    /// <param name="maxJobs">The most jobs to return. They are fewer if the node has no memory to spare.</param>
+    /// <param name="share">Takes the memory of the jobs. The caller releases it once they are enqueued.</param>
     /// <returns>The lines. There are none at the end of the body.</returns>
-    public async Task<JobLine[]> ReadChunkAsync(int maxJobs)
+    public async Task<JobLine[]> ReadChunkAsync(int maxJobs, MemoryAllowance.Share share)
     {
         var lines = new List<(byte[] Text, int Number)>();
+        long heldBytes = 0;
+        long unconsumedBytes = 0;
         long firstAt = 0;
         bool isEnd = false;
-        while (!isEnd && (lines.Count == 0 || ShouldReadAhead(lines, firstAt)))
+        bool hasRoom = true;
+        while (!isEnd && hasRoom && (lines.Count == 0 || ShouldReadAhead(lines, firstAt, heldBytes + unconsumedBytes)))
         {
             ReadResult read;
             if (lines.Count == 0)
@@ -72,20 +86,23 @@ internal sealed class JobLineReader(
 
             ReadOnlySequence<byte> rest = read.Buffer;
             isEnd = read.IsCompleted;
-            while (lines.Count < maxJobs && _parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
+            while (hasRoom && _parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
             {
                 lines.Add((job, line));
+                heldBytes += job.Length;
+                hasRoom = lines.Count < maxJobs && (lines.Count % FreeJobs != 0 || share.TryGrow(lines.Count * BytesPerJob));
             }
 
-            if (lines.Count == 0 && rest.Length > MaxLineBytes)
+            unconsumedBytes = rest.Length;
+            _consumedBytes += read.Buffer.Length - rest.Length;
+            if (lines.Count == 0)
             {
-                body.AdvanceTo(rest.End);
-                throw new ProblemException(Problems.LineInvalid(
-                    $"This job is longer than {MaxLineBytes} bytes. Send large bodies one at a time with PUT /enqueue.")
-                    .AtLine(_parser.Line));
+                await KeepIncompleteLineAsync(rest);
             }
-
-            body.AdvanceTo(rest.Start, lines.Count == maxJobs ? rest.Start : rest.End);
+            else
+            {
+                body.AdvanceTo(rest.Start, hasRoom ? rest.End : rest.Start);
+            }
         }
 
         // All lines are started before any is awaited, so that their data shares the lanes.
@@ -93,15 +110,44 @@ internal sealed class JobLineReader(
         List<Task> hashing = [];
         for (int i = 0; i < chunk.Length; i++)
         {
-            Task task = ParseAsync(lines[i].Text, lines[i].Number, chunk, i);
+            Task task = ParseAsync(lines, chunk, i);
             if (!task.IsCompletedSuccessfully)
             {
                 hashing.Add(task);
             }
         }
 
+        // Only the decoded data is needed from here on.
+        lines.Clear();
         await Task.WhenAll(hashing);
+        memory.Settle(hasRoom ? unconsumedBytes : 0);
         return chunk;
+    }
+
+    /// <summary>
+    /// Waits for the memory of a long line. It takes the rest of a body whose length is known and moderate. Otherwise it grows in
+    /// steps, since most lines are far below the limit.
+    /// </summary>
+    private ValueTask KeepIncompleteLineAsync(ReadOnlySequence<byte> start)
+    {
+        const int SmallStep = 1 << 20;
+        const int LargeStep = 8 << 20;
+        if (start.Length > MaxLineBytes)
+        {
+            body.AdvanceTo(start.End);
+            throw new ProblemException(Problems.LineInvalid(
+                $"This job is longer than {MaxLineBytes} bytes. Send large bodies one at a time with PUT /enqueue.")
+                .AtLine(_parser.Line));
+        }
+
+        long restOfBody = !isDecoded && http.Request.ContentLength is { } length ? length - _consumedBytes : long.MaxValue;
+        long step = start.Length switch
+        {
+            < SmallStep when restOfBody > LargeStep => SmallStep,
+            < LargeStep => LargeStep,
+            _ => MaxLineBytes,
+        };
+        return memory.KeepAsync(body, start, Math.Min(step, restOfBody));
     }
 
     /// <summary>
@@ -109,20 +155,21 @@ internal sealed class JobLineReader(
     /// SIMD lanes. That is safe if the client sent Content-Length, since it then does not wait for responses. Decompressed or
     /// transcoded bodies are excluded, because interrupting a read would break their decoder.
     /// </summary>
-    private bool ShouldReadAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
+    private bool ShouldReadAhead(List<(byte[] Text, int Number)> lines, long firstAt, long heldBytes) =>
         http.Request.ContentLength is not null
         && !isDecoded
         && lines[0].Text.Length is >= MessageLanes.MinBytes and <= MaxReadAheadLineBytes
         && lines.Count < 4 * lanes.Lanes
-        && time.GetElapsedTime(firstAt) < ReadAheadTimeout;
+        && time.GetElapsedTime(firstAt) < ReadAheadTimeout
+        && memory.TryReserve(heldBytes + RequestMemory.FreeBytes);
 
-    private async Task ParseAsync(byte[] text, int line, JobLine[] chunk, int index)
+    private async Task ParseAsync(List<(byte[] Text, int Number)> lines, JobLine[] chunk, int index)
     {
         try
         {
             _jobCount++;
             (NewJob job, ReadOnlyMemory<byte>? data) =
-                JsonJobParser.Parse(text, line, fields, part: _jobCount, options.MaxIterations);
+                JsonJobParser.Parse(lines[index].Text, lines[index].Number, fields, part: _jobCount, options.MaxIterations);
             await enqueuer.RequireSupportAsync(job.Settings, http);
             if (data is not null)
             {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using JobNode.Api.Legacy;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
@@ -62,6 +63,8 @@ internal static class BatchResults
         if (isWholeBatch)
         {
             reader = reader.OfList();
+            int retained = jobs.Read(tables => CountByPart(tables, keys, selection.Client).Sum());
+            await RequestMemory.Of(http).ReserveListAsync(Math.Min(count, retained));
         }
 
         // Jobs and senders are read together, so that the last page cannot miss the jobs of a sender that has just finished.
@@ -72,7 +75,7 @@ internal static class BatchResults
             return new Page(
                 found.ConvertAll(job => (job, tables.Labels.NameOf(job.Id))),
                 next,
-                [.. keys.SelectMany(key => tables.ListingsOf(key, selection.Client)).Select(part => part.Retained)],
+                CountByPart(tables, keys, selection.Client),
                 keys.Aggregate(default(ListCounts), (sum, key) => sum + tables.Lists.Count(key, selection.Client)),
                 leases.Of(tables, batchKey, selection.Client),
                 IsMixed: next is null && isWholeBatch && OldReaders.IsMixed(tables, batchKey, selection.Client));
@@ -115,6 +118,9 @@ internal static class BatchResults
 
         return new JsonResponse(response with { Complete = true });
     }
+
+    private static int[] CountByPart(JobTables tables, UInt128[] keys, string? client) =>
+        [.. keys.SelectMany(key => tables.ListingsOf(key, client)).Select(part => part.Retained)];
 
     private static string? FormatCursor(PageCursor? next, long? results) =>
         next is null ? null : string.Create(CultureInfo.InvariantCulture, $"{next}{CountSeparator}{results}");

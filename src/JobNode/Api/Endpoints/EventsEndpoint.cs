@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using JobNode.Api.Legacy;
+using JobNode.Api.Memory;
 using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Security;
@@ -41,6 +42,8 @@ internal sealed record MinuteView(
 /// <summary><c>GET /events</c>: recent cluster events and load, for investigating incidents after the fact.</summary>
 internal static class EventsEndpoint
 {
+    private const int BytesPerEntry = 256;
+
     public static void MapEvents(this IEndpointRouteBuilder routes) => routes.MapGet("/events", ReadAsync)
         .Allow(Audience.Client)
         .WithName("ReadEvents")
@@ -64,6 +67,7 @@ internal static class EventsEndpoint
         }
 
         TimeSpan? window = last is null ? null : ParseWindow(last);
+        await RequestMemory.Of(http).ReserveAsync(history.Count * BytesPerEntry);
         await sync.SyncAsync(isFull: true, http.RequestAborted);
         long sinceMs = 0;
         if (window is not null)

@@ -3,6 +3,7 @@ using JobNode.Api.Changes;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Legacy;
 using JobNode.Api.LongPolling;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
@@ -86,7 +87,7 @@ internal static class JobEndpoints
             .WithName("ReadHistory")
             .WithSummary("Get a job's history")
             .Produces<List<JobHistoryEntry>>();
-        reads.MapGet("/jobs/{id}/proof", GetProof)
+        reads.MapGet("/jobs/{id}/proof", GetProofAsync)
             .WithName("ReadProof")
             .WithSummary("Get the proof of a result")
             .WithDescription("For jobs enqueued with proof=true: one line per point, with its position and digest. "
@@ -114,6 +115,7 @@ internal static class JobEndpoints
         }
 
         backpressure.CheckSingleJob();
+        await http.Request.ReserveDecodersAsync();
         http.Request.Decompress();
         (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
         if (mayBeForm)
@@ -217,6 +219,8 @@ internal static class JobEndpoints
             reader = reader.OfList();
         }
 
+        int candidates = reader.Ids?.Length ?? jobs.Read(tables => tables.Jobs.Count);
+        await RequestMemory.Of(http).ReserveListAsync(Math.Min(count, candidates));
         var found = new List<LabeledJob>();
         PageCursor? next = from is null ? reader.Start : reader.Seek(from.Value);
         for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)
@@ -295,17 +299,23 @@ internal static class JobEndpoints
         return default;
     }
 
-    private static IResult GetProof(HttpContext http, string id, string? partial, ReplicatedJobs jobs)
+    private static async Task<IResult> GetProofAsync(HttpContext http, string id, string? partial, ReplicatedJobs jobs)
     {
         JobId job = Query.ParseJobId(id);
         bool mayBePartial = Query.ParseBool(partial, "partial", Problems.PartialInvalid);
-        return jobs.Read<IResult>(tables => Caller.Of(http).Find(tables, job) switch
+        (HashFunction function, List<ProofPoint> points) = jobs.Read(tables => Caller.Of(http).Find(tables, job) switch
         {
-            null => Problems.JobUnknown(id),
-            { HasProof: false } => Problems.ProofUnknown(id),
-            { State: JobState.Pending or JobState.Cancelled } when !mayBePartial => Problems.NotCompleted(id),
-            { } found => Results.Text(FormatProof(HashFunction.Of(found.Function), tables.Jobs.Proofs.Read(found))),
+            null => throw new ProblemException(Problems.JobUnknown(id)),
+            { HasProof: false } => throw new ProblemException(Problems.ProofUnknown(id)),
+            { State: JobState.Pending or JobState.Cancelled } when !mayBePartial =>
+                throw new ProblemException(Problems.NotCompleted(id)),
+            { } found => (HashFunction.Of(found.Function), tables.Jobs.Proofs.Read(found)),
         });
+
+        // A line is held as UTF-16, and again as UTF-8.
+        const int BytesPerPoint = 3 * 150;
+        await RequestMemory.Of(http).ReserveAsync(points.Count * BytesPerPoint);
+        return Results.Text(FormatProof(function, points));
     }
 
     private static string FormatProof(HashFunction function, List<ProofPoint> points) =>

@@ -3,6 +3,7 @@ using System.Text.Json;
 using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.LongPolling;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Client.Protocol;
@@ -92,6 +93,7 @@ internal static class ResultEndpoints
         };
         UInt128[] batches = legacy.AddTo(pull, caller, key, batch);
         PullKeyKind keyKind = KindOfKey(key, clientKey);
+        var memory = RequestMemory.Of(http);
         var call = new PullOperation(pull, leaseMs, keyKind);
         while (true)
         {
@@ -101,6 +103,8 @@ internal static class ResultEndpoints
                 pull.Key = NewKey().ToBytes();
             }
 
+            // A pull that has removed its results can no longer be refused.
+            bool hasWaited = await memory.ReserveAsync(count * RequestMemory.BytesPerItem, time.GetElapsedTime(startedAt));
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
 
@@ -113,8 +117,9 @@ internal static class ResultEndpoints
                 case PullStep.Respond:
                     return ToResponse(outcome, leaseMs != 0, keyKind == PullKeyKind.Once && gate.Allows(LogProtocol.Nacks));
                 case PullStep.ContinueIfConnected when time.GetElapsedTime(startedAt) > HalfOpenTimeout:
-                    throw new NoQuorumException(mayHaveCommitted: false);
+                    return hasWaited ? Problems.Overloaded() : ProblemException.NoQuorum(http);
                 case PullStep.Wait:
+                    memory.Settle(0);
                     await WaitAsync(remaining);
                     if (lifetime.ApplicationStopping.IsCancellationRequested)
                     {

@@ -1,22 +1,19 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using JobNode.Api.Memory;
 using JobNode.Hashing.Messages;
 
 namespace JobNode.Api.Parsing;
 
 /// <summary>
 /// Hashes the files of one form in parallel lanes. Files arrive sequentially, so each is copied and hashed while the next ones
-/// are read. A copy is released as soon as it is hashed, so a slow client does not pin memory.
+/// are read. A copy is released as soon as it is hashed, so a slow client does not pin memory. If the node has no memory to
+/// spare, each copy is hashed before the next is read.
 /// </summary>
-internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
+internal sealed class FormFileHasher(MessageLanes lanes, MemoryAllowance allowance, long maxFileBytes)
 {
     /// <summary>Read-ahead per lane and request: two typical large files.</summary>
     private const int BytesPerLane = 512 << 10;
-
-    /// <summary>Limit on copies across all requests. Beyond it, the lanes are full without read-ahead.</summary>
-    private const long MaxTotalBytes = 32 << 20;
-
-    private static long _totalBytes;
 
     private readonly Queue<(Task Hashed, int Bytes)> _inFlight = new();
     private int _inFlightBytes;
@@ -43,10 +40,12 @@ internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
             byte[] copy = ArrayPool<byte>.Shared.Rent(bytes);
             chunk.CopyTo(copy);
             file.AdvanceTo(chunk.End);
-            hasher = AppendAsync(hasher, copy, bytes);
+            MemoryAllowance.Share share = allowance.CreateShare();
+            bool mayReadAhead = share.TryGrow(copy.Length);
+            hasher = AppendAsync(hasher, copy, bytes, share);
             _inFlight.Enqueue((hasher, bytes));
             _inFlightBytes += bytes;
-            await ApplyBackpressureAsync();
+            await ApplyBackpressureAsync(maxBytes: mayReadAhead ? lanes.Lanes * BytesPerLane : 0);
             if (isLast)
             {
                 return (length, FinishAsync(hasher));
@@ -56,23 +55,19 @@ internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
 
     private static async Task<UploadDigest> FinishAsync(Task<UploadHasher> hasher) => (await hasher).Finish();
 
-    private async Task<UploadHasher> AppendAsync(Task<UploadHasher> hasher, byte[] copy, int bytes)
+    private async Task<UploadHasher> AppendAsync(Task<UploadHasher> hasher, byte[] copy, int bytes, IDisposable share)
     {
-        Interlocked.Add(ref _totalBytes, bytes);
+        using IDisposable held = share;
         UploadHasher updated = await hasher;
         updated.Main = await lanes.AppendAsync(updated.Main, new(copy, 0, bytes), mayBlock: false);
         updated.AppendToOthers(new(copy, 0, bytes));
-        Interlocked.Add(ref _totalBytes, -bytes);
         ArrayPool<byte>.Shared.Return(copy);
         return updated;
     }
 
-    private async ValueTask ApplyBackpressureAsync()
+    private async ValueTask ApplyBackpressureAsync(int maxBytes)
     {
-        while (_inFlight.TryPeek(out (Task Hashed, int Bytes) oldest)
-            && (oldest.Hashed.IsCompleted
-                || _inFlightBytes > lanes.Lanes * BytesPerLane
-                || Volatile.Read(ref _totalBytes) > MaxTotalBytes))
+        while (_inFlight.TryPeek(out (Task Hashed, int Bytes) oldest) && (oldest.Hashed.IsCompleted || _inFlightBytes > maxBytes))
         {
             await oldest.Hashed;
             _inFlightBytes -= _inFlight.Dequeue().Bytes;

@@ -126,7 +126,8 @@ internal sealed class JsonJobParser
                 continue;
             }
 
-            ReadOnlyMemory<byte> value = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!)
+            Memory<byte> value = reader.ValueIsEscaped
+                ? Unescape(ref reader)
                 : json.AsMemory((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
             if (data is not null)
             {
@@ -195,8 +196,14 @@ internal sealed class JsonJobParser
             $"\"digest\" must be the {function.Title} of the data, as {2 * function.DigestBytes} hex digits."));
     }
 
-    /// <summary>Decodes base64 or base64url, with or without padding.</summary>
-    private static ReadOnlyMemory<byte> FromBase64(ReadOnlySpan<byte> text)
+    private static Memory<byte> Unescape(ref Utf8JsonReader reader)
+    {
+        byte[] text = GC.AllocateUninitializedArray<byte>(reader.ValueSpan.Length);
+        return text.AsMemory(0, reader.CopyString(text));
+    }
+
+    /// <summary>Decodes base64 or base64url, with or without padding. It may overwrite the text, to avoid a copy.</summary>
+    private static ReadOnlyMemory<byte> FromBase64(Span<byte> text)
     {
         byte[] data = GC.AllocateUninitializedArray<byte>(Base64.GetMaxDecodedFromUtf8Length(text.Length + 3));
         if (Base64.DecodeFromUtf8(text, data, out _, out int length) == OperationStatus.Done)
@@ -204,15 +211,34 @@ internal sealed class JsonJobParser
             return data.AsMemory(0, length);
         }
 
-        string standard = Encoding.UTF8.GetString(text).Replace('-', '+').Replace('_', '/').TrimEnd('=');
-        string padded = standard.PadRight((standard.Length + 3) / 4 * 4, '=');
-        if (!Convert.TryFromBase64String(padded, data, out length))
+        text.Replace((byte)'-', (byte)'+');
+        text.Replace((byte)'_', (byte)'/');
+        text = RemoveWhitespace(text).TrimEnd((byte)'=');
+        int wholeGroups = text.Length / 4 * 4;
+        string lastGroup = wholeGroups == text.Length ? "" : Encoding.Latin1.GetString(text[wholeGroups..]).PadRight(4, '=');
+        if (Base64.DecodeFromUtf8(text[..wholeGroups], data, out _, out length, isFinalBlock: false) != OperationStatus.Done
+            || !Convert.TryFromBase64String(lastGroup, data.AsSpan(length), out int lastLength))
         {
             throw new ProblemException(Problems.LineInvalid(
                 "\"data\" is not base64: correct it, or put plain text in \"text\"."));
         }
 
-        return data.AsMemory(0, length);
+        return data.AsMemory(0, length + lastLength);
+    }
+
+    private static Span<byte> RemoveWhitespace(Span<byte> text)
+    {
+        int length = 0;
+        foreach (byte next in text)
+        {
+            if (next is not ((byte)' ' or (byte)'\t' or (byte)'\r' or (byte)'\n'))
+            {
+                text[length] = next;
+                length++;
+            }
+        }
+
+        return text[..length];
     }
 
     /// <summary>Skips whitespace, commas, array brackets and byte order marks between jobs.</summary>

@@ -131,8 +131,8 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
     }
 
-    /// <summary>This overload is not supported, because the next read returns unconsumed bytes immediately.</summary>
-    public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => throw new NotSupportedException();
+    /// <summary>Both positions must lie before the end of what was read, so that the part goes on.</summary>
+    public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => _body.AdvanceTo(consumed, examined);
 
     public override bool TryRead(out ReadResult result) => throw new NotSupportedException();
 

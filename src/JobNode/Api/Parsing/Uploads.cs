@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Compression;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
+using JobNode.Api.Memory;
 using JobNode.Client.Runtime;
 using JobNode.Hashing.Messages;
 using JobNode.Settings;
@@ -19,6 +20,7 @@ internal static class Uploads
 {
     private const int MaxBoundaryLength = 200;
     private const int ChunkBytes = 256 << 10;
+    private const int LongUploadBytes = 4 << 20;
 
     /// <summary>Limits stacked Content-Encodings, because each decoder allocates its own buffers.</summary>
     private const int MaxEncodings = 4;
@@ -31,6 +33,16 @@ internal static class Uploads
     /// <summary>Both <c>curl -d</c> and <c>curl --data-binary @file</c> send this type; only the body tells them apart.</summary>
     public static bool IsUrlEncoded(this HttpRequest request) =>
         request.ContentType?.StartsWith("application/x-www-form-urlencoded", StringComparison.OrdinalIgnoreCase) == true;
+
+    /// <summary>Waits for the memory of the body's Brotli decoders. The others need little.</summary>
+    public static ValueTask ReserveDecodersAsync(this HttpRequest request)
+    {
+        const long MaxWindowBytes = 16 << 20;
+        int decoders = request.Headers.ContentEncoding.ToString().ToLowerInvariant().AsSpan().Count("br");
+        return decoders is 0 or > MaxEncodings
+            ? ValueTask.CompletedTask
+            : RequestMemory.Of(request.HttpContext).ReserveFixedAsync(decoders * MaxWindowBytes);
+    }
 
     /// <summary>Wraps the body in streaming decoders according to its Content-Encoding.</summary>
     /// <exception cref="ProblemException">The encoding is unsupported, or Content-Range indicates a partial upload.</exception>
@@ -58,14 +70,20 @@ internal static class Uploads
 
         foreach (string encoding in encodings.Reverse())
         {
-            request.Body = encoding.ToLowerInvariant() switch
+            Stream? decoder = encoding.ToLowerInvariant() switch
             {
-                "gzip" or "x-gzip" => new GZipStream(request.Body, CompressionMode.Decompress),
-                "deflate" => new ZLibStream(request.Body, CompressionMode.Decompress),
-                "br" => new BrotliStream(request.Body, CompressionMode.Decompress),
-                "identity" or "" => request.Body,
+                "gzip" or "x-gzip" => new GZipStream(request.Body, CompressionMode.Decompress, leaveOpen: true),
+                "deflate" => new ZLibStream(request.Body, CompressionMode.Decompress, leaveOpen: true),
+                "br" => new BrotliStream(request.Body, CompressionMode.Decompress, leaveOpen: true),
+                "identity" or "" => null,
                 _ => throw new ProblemException(Problems.EncodingUnknown(Query.Excerpt(encoding))),
             };
+            if (decoder is not null)
+            {
+                // Its memory is native, so the GC would be in no hurry to free it.
+                request.HttpContext.Response.RegisterForDispose(decoder);
+                request.Body = decoder;
+            }
         }
 
         // The default BodyReader would decode in small chunks.
@@ -173,9 +191,7 @@ internal static class Uploads
         return body;
     }
 
-    /// <summary>
-    /// Limits how much is hashed at once. Kestrel keeps receiving in the meantime only if part of its buffer is free.
-    /// </summary>
+    /// <summary>Limits how much is hashed at once.</summary>
     public static (ReadOnlySequence<byte> Chunk, bool IsLast) TakeChunk(in ReadResult read) =>
         read.Buffer.Length > ChunkBytes ? (read.Buffer.Slice(0, ChunkBytes), false) : (read.Buffer, read.IsCompleted);
 
@@ -204,6 +220,12 @@ internal static class Uploads
             }
 
             (ReadOnlySequence<byte> chunk, bool isLast) = TakeChunk(read);
+            bool isLongUpload = maxBytes - remaining > LongUploadBytes;
+            if (isLongUpload && !isLast && !chunk.IsEmpty)
+            {
+                chunk = await ResumeReceivingAsync(body, chunk, token);
+            }
+
             remaining -= chunk.Length;
 
             // This call cannot be cancelled, because the buffer must outlive the kernel's use of it.
@@ -222,6 +244,18 @@ internal static class Uploads
         }
     }
 
+    /// <summary>
+    /// Has Kestrel receive the next chunk while this one is hashed, and returns it again. A chunk fills the read-ahead, which
+    /// counts only bytes that are not examined. The last byte stays unexamined, so that the second read does not wait.
+    /// </summary>
+    private static async ValueTask<ReadOnlySequence<byte>> ResumeReceivingAsync(
+        PipeReader body, ReadOnlySequence<byte> chunk, CancellationToken token)
+    {
+        long length = chunk.Length;
+        body.AdvanceTo(chunk.Start, chunk.GetPosition(length - 1));
+        return (await body.ReadAsync(token)).Buffer.Slice(0, length);
+    }
+
     private static bool IsWholeFile(string contentRange) =>
         ContentRangeHeaderValue.TryParse(contentRange, out ContentRangeHeaderValue? part)
         && part.From == 0 && part.To + 1 == part.Length;
@@ -232,21 +266,28 @@ internal static class Uploads
     /// </summary>
     public static async Task DrainBodyAsync(this HttpContext http, PipeReader body)
     {
+        const int BytesPerPause = 1 << 20;
         CancellationToken stopping = http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
         using var cts = new TimeoutTokenSource(TimeSpan.FromMinutes(1), http.Time, http.RequestAborted, stopping);
         try
         {
             await http.Response.CompleteAsync();
+            long unthrottled = 0;
             while (true)
             {
                 ReadResult rest = await body.ReadAsync(cts.Token);
+                unthrottled += rest.Buffer.Length;
                 body.AdvanceTo(rest.Buffer.End);
                 if (rest.IsCompleted)
                 {
                     return;
                 }
 
-                await Task.Delay(TimeSpan.FromMilliseconds(10), http.Time, cts.Token);
+                if (unthrottled >= BytesPerPause)
+                {
+                    unthrottled = 0;
+                    await Task.Delay(TimeSpan.FromMilliseconds(10), http.Time, cts.Token);
+                }
             }
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or InvalidOperationException)

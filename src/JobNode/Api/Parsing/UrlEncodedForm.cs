@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using System.Text;
+using JobNode.Api.Memory;
 using JobNode.Hashing;
 using JobNode.Settings;
 
@@ -39,7 +40,49 @@ internal static class UrlEncodedForm
             return null;
         }
 
-        ReadResult buffered = await body.ReadAtLeastAsync(MaxBufferedBytes).WithIdleTimeout(http, options.IdleTimeout);
+        // A form that is known to be large waits at once, before it holds anything.
+        var memory = RequestMemory.Of(http);
+        await memory.ReserveAsync(Math.Min(http.Request.ContentLength ?? 0, MaxBufferedBytes));
+        (UploadDigest? digest, int? dataOffset) = HashBuffered(body, await BufferAsync(http, options), fields);
+
+        // What is left in the buffer is hashed without another wait for the client.
+        memory.Settle(0);
+        if (digest is not null)
+        {
+            // Kestrel would keep the form until the job is committed.
+            body.AdvanceTo((await body.ReadAsync()).Buffer.End);
+        }
+
+        if (dataOffset is null)
+        {
+            return digest;
+        }
+
+        body.AdvanceTo((await body.ReadAsync()).Buffer.GetPosition(dataOffset.Value));
+        return await HashStreamingAsync(http, fields, options);
+    }
+
+    /// <summary>Reads until the body ends, or until <see cref="MaxBufferedBytes"/> are buffered.</summary>
+    private static async ValueTask<ReadResult> BufferAsync(HttpContext http, NodeOptions options)
+    {
+        PipeReader body = http.Request.BodyReader;
+        long? length = http.Request.Headers.ContentEncoding.Count == 0 ? http.Request.ContentLength : null;
+        long maxBytes = Math.Min(length ?? long.MaxValue, MaxBufferedBytes);
+        while (true)
+        {
+            ReadResult read = await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout);
+            if (read.IsCompleted || read.Buffer.Length >= MaxBufferedBytes)
+            {
+                return read;
+            }
+
+            await RequestMemory.Of(http).KeepAsync(body, read.Buffer, maxBytes);
+        }
+    }
+
+    /// <returns>The digest of a complete form, or the offset of a larger form's data, or neither if this is no form.</returns>
+    private static (UploadDigest? Digest, int? DataOffset) HashBuffered(PipeReader body, ReadResult buffered, JobFields fields)
+    {
         byte[] text = buffered.Buffer.ToArray();
         bool isComplete = buffered.IsCompleted && text.Length < MaxBufferedBytes;
 
@@ -48,17 +91,16 @@ internal static class UrlEncodedForm
         if (!isComplete && TryFindData(text, out int dataOffset))
         {
             Parse(text[..dataOffset], isComplete: true, fields);
-            body.AdvanceTo((await body.ReadAsync()).Buffer.GetPosition(dataOffset));
-            return await HashStreamingAsync(http, fields, options);
+            return (null, dataOffset);
         }
 
         if (Parse(text, isComplete, fields) is not { } data)
         {
-            return null;
+            return (null, null);
         }
 
         HashFunction function = Query.ParseHash(fields.Hash);
-        return new UploadDigest(function, function.Hash(data));
+        return (new UploadDigest(function, function.Hash(data)), null);
     }
 
     /// <summary>Finds the offset of the data field's value. It fails if anything but settings precedes that field.</summary>
@@ -126,7 +168,7 @@ internal static class UrlEncodedForm
             hasher.AppendToOthers(new(data));
         }
 
-        ReadResult rest = await body.ReadAtLeastAsync(MaxBufferedBytes).WithIdleTimeout(http, options.IdleTimeout);
+        ReadResult rest = await BufferAsync(http, options);
         byte[] settings = [.. "data="u8, .. rest.Buffer.ToArray()];
         body.AdvanceTo(rest.Buffer.End);
         Parse(settings, rest.IsCompleted && settings.Length < MaxBufferedBytes, fields);

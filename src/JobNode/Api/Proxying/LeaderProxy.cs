@@ -1,6 +1,7 @@
 using DotNext.IO.Log;
 using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Memory;
 using JobNode.Client.Api;
 using JobNode.Client.Runtime;
 using JobNode.Forwarding;
@@ -41,6 +42,9 @@ internal sealed class LeaderProxy(
 
     /// <summary>A request may need several tickets, since a late one is revoked (<see cref="ChangeTickets"/>).</summary>
     private const int MaxTickets = 10;
+
+    /// <summary>The size to which HttpClient lets the window of an HTTP/2 stream grow.</summary>
+    private const int MaxWindowBytes = 16 << 20;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
 
@@ -223,12 +227,17 @@ internal sealed class LeaderProxy(
     {
         try
         {
+            long startedAt = http.Time.GetTimestamp();
             string ticket = "none";
             for (int attempt = 0; attempt < MaxTickets; attempt++)
             {
                 using HttpResponseMessage response = await SendAsync(http, leader, ticket, progress, token);
                 if (!response.Headers.TryGetValues(ChangeSequencer.TicketHeader, out IEnumerable<string>? tickets))
                 {
+                    // HttpClient reads ahead of a slow client, by up to a whole window. A write's response is small, and a backup
+                    // has no length, so neither waits.
+                    long bytes = Math.Min(response.Content.Headers.ContentLength ?? 0, MaxWindowBytes);
+                    await RequestMemory.Of(http).ReserveAsync(bytes, http.Time.GetElapsedTime(startedAt));
                     return await RelayAsync(http, response, token);
                 }
 

@@ -1,5 +1,6 @@
 using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Api.Sending;
 using JobNode.Client.Api;
@@ -35,7 +36,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     private const int OwnersPerRead = 10_000;
     private const int RunningJobsPerRead = 2_048;
 
-    /// <summary>Building a list takes as much memory as the batches in it, so long ones are built one at a time.</summary>
+    /// <summary>A long list takes a thread, and several times the memory of its JSON, so one is built at a time.</summary>
     private readonly SemaphoreSlim _longList = new(1);
 
     public void Dispose() => _longList.Dispose();
@@ -45,14 +46,16 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         string? owner = new Selection { Client = client }.WithOwner(http, jobs).Client;
         IEnumerable<UInt128> keys =
             jobs.ReadPages<UInt128, UInt128>((tables, first) => tables.ReadBatchKeys(owner, first, BatchesPerRead));
-        Unsaved unsaved = await ReadUnsavedAsync(owner, http.RequestAborted);
         bool isLong = keys.Skip(BatchesPerRead).Any();
+        await RequestMemory.Of(http).ReserveListAsync(isLong ? jobs.Read(tables => tables.Batches.Count) : keys.Count());
+        Unsaved unsaved = await ReadUnsavedAsync(owner, http.RequestAborted);
         return await RespondAsync(isLong, () => Merge(ReadParts(http, [.. keys], owner, unsaved)));
     }
 
     public async Task<IResult> ListPageAsync(HttpContext http, string? client, BatchScan scan)
     {
         string? owner = new Selection { Client = client }.WithOwner(http, jobs).Client;
+        await RequestMemory.Of(http).ReserveListAsync(Math.Min(scan.Limit, jobs.Read(tables => tables.Batches.Count)));
         Unsaved unsaved = await ReadUnsavedAsync(owner, http.RequestAborted);
         (Dictionary<UInt128, string> names, string? cursor) = scan.Find(jobs, owner);
         UInt128[] keys = [.. names.Keys.Union(names.Values.SelectMany(LegacySpellings.KeysListedAs))];
@@ -79,14 +82,15 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         return new JsonResponse(batches[0]);
     }
 
-    public Task<IResult> ListClientsAsync(HttpContext http)
+    public async Task<IResult> ListClientsAsync(HttpContext http)
     {
         string? owner = new Selection().WithOwner(http, jobs).Client;
         IEnumerable<(int Number, ClientView View)> clients = owner is null
             ? jobs.ReadClients(Read)
             : jobs.Read(tables => Array.ConvertAll(tables.Clients.NumbersOf(owner), own => Read(tables, tables.Clients[own])));
-        bool isLong = owner is null && jobs.Read(tables => tables.Clients.Count) > BatchesPerRead;
-        return RespondAsync(isLong, () => clients
+        int count = owner is null ? jobs.Read(tables => tables.Clients.Count) : 1;
+        await RequestMemory.Of(http).ReserveListAsync(count);
+        return await RespondAsync(isLong: count > BatchesPerRead, () => clients
             .Where(client => client.View.Pending + client.View.Completed > 0)
             .Select(client => client.View with { EtaSeconds = client.View.Pending == 0 ? null : eta.OfClient(client.Number) })
             .ToList());

@@ -53,6 +53,18 @@ internal sealed partial class EventHistory
     /// <summary>A counter that increases with every change.</summary>
     public int Version => _version;
 
+    /// <summary>The number of events and samples.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _events.Count + _minutes.Count;
+            }
+        }
+    }
+
     /// <summary>Merges events and samples into the history. Adding the same data again changes nothing.</summary>
     public void Add(EventHistoryData data)
     {

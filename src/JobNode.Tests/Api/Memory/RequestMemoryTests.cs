@@ -1,0 +1,291 @@
+using System.IO.Compression;
+using System.Net;
+using System.Net.Http.Json;
+using System.Security.Cryptography;
+using System.Text;
+using JobNode.Api;
+using JobNode.Api.Memory;
+using JobNode.Client.Api;
+using JobNode.Settings;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Security;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Api.Memory;
+
+/// <summary>A test stands in for the crowd, by holding the whole allowance of a node.</summary>
+public sealed class RequestMemoryTests
+{
+    private const int Results = 600;
+    private const string UrlEncoded = "application/x-www-form-urlencoded";
+
+    private static readonly string LongText = new('a', 1_500_000);
+    private static readonly string LongLine = $"{{\"text\":\"{LongText}\"}}\n";
+
+    private static readonly Dictionary<string, Func<HttpRequestMessage>> Large = new()
+    {
+        ["a long line"] = () => Post("/jobs?iterations=1", LongLine),
+        ["a compressed line"] = () => Post("/jobs?iterations=1", LongLine, encoding: "gzip"),
+        ["a line in Brotli"] = () => Post("/jobs?iterations=1", LongLine, encoding: "br"),
+        ["a form"] = () => Post("/enqueue", $"iterations=1&data={LongText[..900_000]}", UrlEncoded),
+        ["a compressed form"] = () => Post("/enqueue?iterations=1", $"data={LongText}", UrlEncoded, "gzip"),
+        ["many files"] = () => Files(count: 200, bytes: 1),
+        ["results"] = () => Get("/results?batch=b&limit=4096"),
+        ["jobs"] = () => Get("/jobs?limit=1000"),
+        ["batches"] = () => Get("/batches"),
+        ["a page of batches"] = () => Get("/batches?limit=1000"),
+        ["a pull"] = () => Post("/pullCompleted?top=500", ""),
+    };
+
+    [Fact]
+    public async Task Large_requests_wait_for_memory_and_release_it()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        foreach ((string kind, Func<HttpRequestMessage> create) in Large)
+        {
+            MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+            Task<HttpResponseMessage> waiting = SendAsync(cluster, 0, create());
+            await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == 1, $"{kind} waits");
+            crowd.Dispose();
+            await AssertServedAsync(waiting);
+            await Wait.UntilAsync(() => LoadOf(cluster, 0) == (0, 0), $"{kind} has released its memory");
+        }
+    }
+
+    [Fact]
+    public async Task A_wait_ends_with_503_and_a_refused_request_has_no_effect()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        using (Exhaust(cluster, 0))
+        {
+            Task<HttpResponseMessage>[] waiting = [.. Large.Values.Select(create => SendAsync(cluster, 0, create()))];
+            await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == waiting.Length, "all wait");
+            cluster.Clock.Skip(RequestMemory.MaxWait);
+            foreach (HttpResponseMessage response in await Task.WhenAll(waiting))
+            {
+                Assert.Equal(TimeSpan.FromSeconds(1), response.Headers.RetryAfter?.Delta);
+                await OneNode.AssertProblemAsync(response, 503, "overloaded", "Try again");
+            }
+        }
+
+        Assert.Equal((0, 0), LoadOf(cluster, 0));
+        Assert.Equal(Results, (await cluster.PullAsync(0, top: 4096)).Count);
+    }
+
+    [Fact]
+    public async Task A_bulk_answer_that_has_begun_ends_with_the_refusal()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        using MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+        using HttpRequestMessage request = Post("/jobs?iterations=1", $"{{\"text\":\"a\"}}\n{LongLine}");
+        Task<HttpResponseMessage> waiting = SendAsync(cluster, 0, request);
+        await Wait.UntilAsync(
+            () => LoadOf(cluster, 0).Waiting == 1 && cluster.JobsOf(0).Read(tables => tables.Jobs.Count) > Results,
+            "the first line is enqueued, and the second waits");
+        cluster.Clock.Skip(RequestMemory.MaxWait);
+        Assert.Collection(
+            (await (await waiting).Content.ReadAsStringAsync()).TrimEnd().Split('\n'),
+            line => Assert.StartsWith("{\"id\":", line),
+            line => Assert.Contains("/problems/overloaded", line));
+    }
+
+    [Fact]
+    public async Task Small_requests_and_streamed_uploads_never_wait()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        using MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+        string ids = string.Join(',', Enumerable.Range(0, 4096).Select(_ => $"\"{Guid.CreateVersion7()}\""));
+        HttpRequestMessage[] requests =
+        [
+            Post("/enqueue?iterations=1", LongText),
+            Post("/enqueue?iterations=1", LongText, encoding: "gzip"),
+            Post("/enqueue", "iterations=1&data=a", UrlEncoded),
+            Post("/jobs?iterations=1", Lines(1_000, _ => "")),
+            Post("/jobs?iterations=1", string.Concat(Enumerable.Repeat($"{{\"text\":\"{LongText[..50_000]}\"}}\n", 40))),
+            Files(count: 5, bytes: 1_000_000),
+            Post("/pullCompleted?top=100", ""),
+            Post("/ack", $"[{ids}]"),
+            .. "/jobs /results?batch=b0 /batches?limit=100 /clients /events?last=1h".Split(' ').Select(Get),
+            .. "/backup /status /metrics /readyz /openapi.json /".Split(' ').Select(Get),
+        ];
+        foreach (HttpRequestMessage request in requests)
+        {
+            await AssertServedAsync(SendAsync(cluster, 0, request));
+        }
+    }
+
+    [Fact]
+    public async Task A_long_poll_holds_nothing_and_then_waits_only_briefly()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        Task<HttpResponseMessage> pull = SendAsync(cluster, 0, Post("/pullCompleted?top=4096&batch=none&wait=60s", ""));
+        await cluster.UntilPullsWaitAsync(1);
+        Assert.Equal((0, 0), LoadOf(cluster, 0));
+
+        using MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+        cluster.Clock.Skip(TimeSpan.FromSeconds(60));
+        await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == 1 || pull.IsCompleted, "the pull waits for memory");
+        cluster.Clock.Skip(RequestMemory.MinWait);
+        await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == 0, "the wait ends");
+        await OneNode.AssertProblemAsync(await pull, 503, "overloaded");
+    }
+
+    [Fact]
+    public async Task A_wait_does_not_count_as_a_stall()
+    {
+        TimeSpan idleTimeout = TimeSpan.FromSeconds(3);
+        await using ClusterUnderTest cluster = await StartAsync(adapt: options => options with { IdleTimeout = idleTimeout });
+        MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+        Task<HttpResponseMessage>[] waiting =
+            [SendAsync(cluster, 0, Large["a long line"]()), SendAsync(cluster, 0, Large["a form"]())];
+        await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == waiting.Length, "both wait");
+        cluster.Clock.Skip(idleTimeout * 1.1);
+        await AssertServedAsync(SendAsync(cluster, 0, Get("/livez")));
+        crowd.Dispose();
+        await Task.WhenAll(waiting.Select(AssertServedAsync));
+    }
+
+    [Fact]
+    public async Task Lines_of_the_largest_size_succeed_in_the_smallest_allowance()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        byte[] data = RandomNumberGenerator.GetBytes((12 << 20) - 30);
+        string line = $"{{\"data\":\"{Convert.ToBase64String(data)}\"}}\n";
+        foreach (string? encoding in (string?[])[null, "br"])
+        {
+            HttpRequestMessage request = Post("/jobs?iterations=1", line, encoding: encoding);
+            request.Headers.Add("Prefer", "return=representation");
+            string answer = await AssertServedAsync(SendAsync(cluster, 0, request));
+            Assert.Contains(Convert.ToHexStringLower(SHA512.HashData(data)), answer);
+        }
+    }
+
+    [Fact]
+    public async Task A_forwarded_listing_waits_at_the_leader_and_at_the_follower()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 3);
+        int leader = await cluster.WaitForLeaderAsync();
+        int follower = (leader + 1) % 3;
+        foreach (int crowded in (int[])[leader, follower])
+        {
+            MemoryAllowance.Share crowd = Exhaust(cluster, crowded);
+            await AssertServedAsync(SendAsync(cluster, follower, Get("/jobs")));
+            Task<JobPage?> page =
+                cluster.Http.GetFromJsonAsync(cluster.Api(follower, "/jobs?limit=1000"), ApiJson.Default.JobPage);
+            await Wait.UntilAsync(() => LoadOf(cluster, crowded).Waiting == 1, $"the listing waits at node {crowded}");
+            crowd.Dispose();
+            Assert.Equal(Results, (await page)!.Jobs.Count);
+        }
+    }
+
+    [Fact]
+    public async Task Waiting_streams_do_not_block_an_upload_on_their_connection()
+    {
+        const int Streams = 90;
+        using var certificates = new CertificateFolder();
+        await using ClusterUnderTest cluster =
+            await StartAsync(adapt: options => options with { ApiTls = certificates.Make("a"), ApiAlsoPlain = true });
+        using var handler = new SocketsHttpHandler();
+        handler.SslOptions.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
+        using var http2 = new HttpClient(handler) { BaseAddress = new Uri($"https://{cluster.OptionsOf(0).Listen}") };
+        MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+        Task<HttpResponseMessage>[] waiting = [.. Enumerable.Range(0, Streams).Select(_ => Send(Large["a long line"]()))];
+        await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == Streams, "all streams wait");
+
+        await AssertServedAsync(Send(Post("/enqueue?iterations=1", LongText)));
+        Assert.Equal(Streams, LoadOf(cluster, 0).Waiting);
+        crowd.Dispose();
+        await Task.WhenAll(waiting.Select(AssertServedAsync));
+
+        Task<HttpResponseMessage> Send(HttpRequestMessage request)
+        {
+            request.Version = HttpVersion.Version20;
+            request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
+            return http2.SendAsync(request);
+        }
+    }
+
+    [Fact]
+    public async Task The_description_of_the_api_names_the_host_of_each_request()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        foreach (string host in (string[])["localhost:1", "127.0.0.1:2"])
+        {
+            HttpRequestMessage request = Get("/openapi.json");
+            request.Headers.Host = host;
+            Assert.Contains($"\"url\": \"http://{host}/\"", await AssertServedAsync(SendAsync(cluster, 0, request)));
+        }
+    }
+
+    /// <summary>Starts a cluster with a large batch "b", and with many small ones.</summary>
+    private static async Task<ClusterUnderTest> StartAsync(int nodes = 1, Func<NodeOptions, NodeOptions>? adapt = null)
+    {
+        adapt ??= options => options;
+        var cluster = new ClusterUnderTest(
+            nodes, adapt: (options, _) => adapt(options) with { AllowanceBytes = MemoryAllowance.MinCapacity });
+        await cluster.StartIdleAsync();
+        string jobs = Lines(Results, at => at < Results / 2 ? $"b{at}" : "b");
+        await AssertServedAsync(SendAsync(cluster, 0, Post("/jobs?iterations=1", jobs)));
+        await Wait.UntilAsync(() => LoadOf(cluster, 0) == (0, 0), "the enqueue has released its memory");
+        return cluster;
+    }
+
+    private static MemoryAllowance.Share Exhaust(ClusterUnderTest cluster, int node)
+    {
+        MemoryAllowance.Share share = cluster.Get<MemoryAllowance>(node).CreateShare();
+        share.Resize(MemoryAllowance.MinCapacity);
+        return share;
+    }
+
+    private static (long UsedBytes, int Waiting) LoadOf(ClusterUnderTest cluster, int node) =>
+        cluster.Get<MemoryAllowance>(node).Load;
+
+    private static async Task<string> AssertServedAsync(Task<HttpResponseMessage> request)
+    {
+        using HttpResponseMessage response = await request;
+        string text = await response.Content.ReadAsStringAsync();
+        bool hasErrorLine = text.Contains("{\"type\":\"/problems/", StringComparison.Ordinal);
+        Assert.True(response.IsSuccessStatusCode && !hasErrorLine, $"{response.RequestMessage!.RequestUri}: {text}");
+        return text;
+    }
+
+    private static Task<HttpResponseMessage> SendAsync(ClusterUnderTest cluster, int node, HttpRequestMessage request)
+    {
+        request.RequestUri = cluster.Api(node, $"{request.RequestUri}");
+        return cluster.Http.SendAsync(request);
+    }
+
+    private static string Lines(int count, Func<int, string> batchOf) =>
+        string.Concat(Enumerable.Range(0, count).Select(at => $"{{\"text\":\"{at}\",\"batch\":\"{batchOf(at)}\"}}\n"));
+
+    private static HttpRequestMessage Get(string path) => new(HttpMethod.Get, path);
+
+    private static HttpRequestMessage Post(string path, string text, string type = "text/plain", string? encoding = null)
+    {
+        using var bytes = new MemoryStream();
+        using (Stream writer = encoding switch
+        {
+            "gzip" => new GZipStream(bytes, CompressionLevel.Fastest),
+            "br" => new BrotliStream(bytes, CompressionLevel.Fastest),
+            _ => bytes,
+        })
+        {
+            writer.Write(Encoding.UTF8.GetBytes(text));
+        }
+
+        var content = new ByteArrayContent(bytes.ToArray()) { Headers = { ContentType = new(type) } };
+        content.Headers.TryAddWithoutValidation("Content-Encoding", encoding is null ? [] : [encoding]);
+        return new HttpRequestMessage(HttpMethod.Post, path) { Content = content };
+    }
+
+    private static HttpRequestMessage Files(int count, int bytes)
+    {
+        var form = new MultipartFormDataContent();
+        for (int file = 0; file < count; file++)
+        {
+            form.Add(new ByteArrayContent(new byte[bytes]), "data", $"{file}");
+        }
+
+        return new HttpRequestMessage(HttpMethod.Post, "/jobs?iterations=1") { Content = form };
+    }
+}
