@@ -93,7 +93,7 @@ internal sealed class SoakClient(Voters voters) : IDisposable
 
     public void Dispose() => _http.Dispose();
 
-    /// <summary>Only a planned restart excuses a failure, or an election, which a busy machine may cause at any time.</summary>
+    /// <summary>Only a planned restart or the crowd excuses a failure, or an election, which a busy machine may cause.</summary>
     private async Task<string> RequireAsync(string request, string path, string key)
     {
         var sinceFailure = new Stopwatch();
@@ -109,9 +109,10 @@ internal sealed class SoakClient(Voters voters) : IDisposable
             bool isRestart = (status is null or HttpStatusCode.ServiceUnavailable) && voters.WereRestartedSince(sentAt);
             bool isElection = body.Contains("/problems/outcome-unknown", StringComparison.Ordinal)
                 || body.Contains("/problems/no-quorum", StringComparison.Ordinal);
-            bool isExcused = (isRestart || isElection) && sinceFailure.Elapsed < ElectionTimeout;
+            bool isCrowd = body.Contains("/problems/overloaded", StringComparison.Ordinal);
+            bool isExcused = (isRestart || isElection || isCrowd) && sinceFailure.Elapsed < ElectionTimeout;
             SoakException.ThrowIf(!isExcused, $"{request} failed: {body.Trim()}");
-            if (!isRestart)
+            if (isElection && !isRestart)
             {
                 Interlocked.Increment(ref _retriesForElections);
             }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Net;
 using JobNode.Client.Api;
 using JobNode.Harness;
 
@@ -14,17 +15,20 @@ internal sealed class SoakRun : IDisposable
     private const int JobsPerPull = 4096;
     private const int JobsAfterDrain = 1000;
     private const int JobsPerFill = 10_000;
+    private const int CrowdSize = 16;
 
     /// <summary>This many megabytes of ballast fill a disk well before the phase ends.</summary>
     private const int BallastStepsPerPhase = 480;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan CrowdInterval = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan DrainInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>How long a cluster without load may take for its next result, or to reuse the room of expired jobs.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(1);
 
     private readonly Ledger _ledger = new();
+    private readonly Crowd _crowd = new($"iterations={Folder.Iterations}&batch={Folder.Batch}", "/jobs?limit=1000");
     private readonly SoakPlan _plan;
     private readonly Voters _voters;
     private readonly SoakClient _client;
@@ -120,7 +124,7 @@ internal sealed class SoakRun : IDisposable
         {
             Console.WriteLine($"         {phase}");
             Task playing = PlayAsync(phase);
-            await AllOrFirstFailureAsync(playing, _probe.RunAsync(playing));
+            await AllOrFirstFailureAsync(playing, _probe.RunAsync(playing), GatherAsync(playing));
         }
 
         await ReachMemoryLimitAsync();
@@ -129,6 +133,18 @@ internal sealed class SoakRun : IDisposable
         await DrainAsync();
         await RequireRoomAsync();
         await DrainAsync();
+    }
+
+    /// <summary>Sends a crowd of large requests to a random voter, again and again.</summary>
+    private async Task GatherAsync(Task end)
+    {
+        while (!end.IsCompleted)
+        {
+            Uri voter = _voters.Urls[Random.Shared.Next(Voters.Count)];
+            await _crowd.VisitAsync(IPEndPoint.Parse(voter.Authority), CrowdSize);
+            SoakException.ThrowIf(_crowd.Answers.ContainsKey("500"), $"requests of the crowd have failed: {_crowd}");
+            await Task.WhenAny(end, Task.Delay(CrowdInterval));
+        }
     }
 
     /// <summary>A short run may not have filled the queue. These jobs can be evicted as soon as they are cancelled.</summary>
@@ -243,6 +259,7 @@ internal sealed class SoakRun : IDisposable
         Console.WriteLine($"soak: the folder was repeated {_folder.Repeats} times on slow disks; {_probe}");
         IEnumerable<string> refusals = _client.Refusals.Select(refusal => $"{refusal.Value:N0} {refusal.Key}");
         Console.WriteLine($"soak: refused requests: {string.Join(", ", refusals)}");
+        Console.WriteLine($"soak: the crowd got {_crowd}");
         Console.WriteLine($"soak: pulls and changes were retried {_client.RetriesForElections} times for a lost leader");
     }
 }

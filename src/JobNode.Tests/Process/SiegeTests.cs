@@ -11,14 +11,16 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>
-/// Loads three nodes with malicious and misbehaving clients, each on its own loopback address, while a well-behaved client runs
-/// jobs. <c>make siege</c> runs this for ten minutes.
+/// Loads three nodes with malicious and misbehaving clients, each on its own loopback address, and with a crowd of large
+/// requests, while a well-behaved client runs jobs. <c>make siege</c> runs this for ten minutes.
 /// </summary>
 [BinaryTest]
 public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
 {
     private const int MaxLogLines = 100;
-    private const int MaxMemoryMb = 1024;
+
+    /// <summary>The size of the chart's voters.</summary>
+    private const int ContainerMb = 1024;
 
     /// <summary>Begins each made-up part of a refused request.</summary>
     private const string Marker = "MADEUP";
@@ -42,8 +44,11 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     public async Task Hostile_clients_neither_disturb_ordinary_ones_nor_fill_memory_and_logs()
     {
         Needs.Linux();
-        using PublishedCluster cluster = await PublishedCluster.StartAsync(
-            3, new() { ["JOBNODE_MAX_MEMORY"] = $"{MaxMemoryMb}MiB", ["JOBNODE_MAX_JOBS_PER_CLIENT"] = "50000" });
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(3, new()
+        {
+            ["DOTNET_GCHeapHardLimit"] = $"{new Sizing(ContainerMb << 20).HeapBytes:x}",
+            ["JOBNODE_MAX_JOBS_PER_CLIENT"] = "50000",
+        });
 
         // Keep all lanes busy from the start, as in any cluster in use.
         const string Long = "{\"text\":\"a\",\"iterations\":5000000000,\"priority\":9}\n";
@@ -56,8 +61,10 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         List<double> quiet = await WorkAsync(cluster, Length / 4);
 
         const string Short = "{\"text\":\"a\",\"iterations\":2}\n";
+        var crowd = new Crowd("iterations=2", "/jobs?limit=1000");
         Task[] siege =
         [
+            GatherAsync(crowd, cluster),
             RepeatAsync(address => FloodAsync(address, cluster.Api(0), Short, reads: false)),
             RepeatAsync(address => FloodAsync(address, cluster.Api(1), Short, reads: true)),
             RepeatAsync(address => FloodAsync(address, cluster.Api(2), "x\n", reads: true)),
@@ -82,9 +89,12 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         output.WriteLine($"p50, p99 ms  {At(quiet, 0.5):0}, {At(quiet, 0.99):0} at baseline; "
             + $"{At([.. first, .. second], 0.5):0}, {At([.. first, .. second], 0.99):0} under siege");
         output.WriteLine($"memory MB    {string.Join(", ", memory)} halfway; {string.Join(", ", memoryAtEnd)} at the end");
+        output.WriteLine($"crowd        {crowd}");
         output.WriteLine($"log          {log.Length} lines");
         log.Take(MaxLogLines).ToList().ForEach(output.WriteLine);
-        Assert.All(memoryAtEnd, megabytes => Assert.InRange(megabytes, 1, MaxMemoryMb + 200));
+        Assert.All(memoryAtEnd, megabytes => Assert.InRange(megabytes, 1, ContainerMb));
+        Assert.Contains("200", crowd.Answers.Keys);
+        Assert.Empty(crowd.Answers.Keys.Except(["200", "429", "503"]));
         Assert.InRange(log.Length, 0, MaxLogLines);
     }
 
@@ -167,6 +177,15 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         Assert.DoesNotContain(Marker, metrics, StringComparison.OrdinalIgnoreCase);
         Assert.DoesNotContain("otel_metric_overflow", metrics);
         Assert.DoesNotContain(cluster.ReadLog(), line => line.Contains(Marker, StringComparison.OrdinalIgnoreCase));
+    }
+
+    /// <summary>Sends the crowd to each node in turn.</summary>
+    private async Task GatherAsync(Crowd crowd, PublishedCluster cluster)
+    {
+        for (int turn = 0; !_stop.IsCancellationRequested; turn++)
+        {
+            await crowd.VisitAsync(cluster.Api(turn % 3), size: 50);
+        }
     }
 
     /// <summary>Repeats an attack from one address. Being disconnected is the expected result.</summary>
