@@ -51,13 +51,13 @@ internal static class NodeApp
         var telemetry = new OtlpVariables(Environment.GetEnvironmentVariables());
         builder.Configuration.AddInMemoryCollection(telemetry.Configuration);
         builder.Logging.AddNodeLogging(options, isTerminal: !Console.IsOutputRedirected);
-        builder.WebHost.UseKestrelCore().UseSockets(ReadAhead.Limit).ConfigureKestrel(kestrel =>
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
             // --max-body is enforced instead.
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.RequestHeadersTimeout = options.IdleTimeout;
             RequestLimits.Raise(kestrel.Limits);
-            ReadAhead.Limit(kestrel.Limits.Http2);
+            ReadAhead.LimitWindows(kestrel.Limits.Http2, options);
 
             // Slow uploads are allowed. Stalled ones are aborted by Uploads.WithIdleTimeout.
             kestrel.Limits.MinRequestBodyDataRate = null;
@@ -96,6 +96,7 @@ internal static class NodeApp
             .AddSingleton<EffectiveSettings>()
             .AddSingleton<IHostLifetime, NoopLifetime>()
             .AddSingleton<IMemoryPoolFactory<byte>, ReceiveBuffers>()
+            .AddSingleton<IConnectionListenerFactory, ReadAhead>()
             .AddRuntime(clock, failureClock ?? clock)
             .AddStorage(directory)
             .AddSecurity()
