@@ -58,6 +58,7 @@ tests:
           http_server_request_duration_seconds_count{job="CallsFail", instance="a", http_route="/readyz",
           http_response_status_code="503"}
         values: "1+1x80"
+      - {series: 'jobnode_has_leader{job="NobodyComputes", instance="a"}', values: "1x80"}
       - {series: 'jobnode_iterations_remaining{job="NobodyComputes", instance="a"}', values: "1000x80"}
       - {series: 'jobnode_iterations_total{job="NobodyComputes", instance="a"}', values: "0+100x20 2000x60"}
       - {series: 'jobnode_quarantined_nodes{job="Quarantine", instance="a"}', values: "0x20 1x60"}
@@ -65,6 +66,7 @@ tests:
       # Expires after 14 days and 21 minutes; promtool's clock starts at 0.
       - series: 'jobnode_certificate_expiry_timestamp_seconds{job="CertificateExpires", instance="a", port="api"}'
         values: "1210860x90"
+      - {series: 'jobnode_has_leader{job="MoreNodesWanted", instance="a"}', values: "1x80"}
       - {series: 'jobnode_nodes_wanted{job="MoreNodesWanted", instance="a"}', values: "4x20 5x60"}
       - {series: 'jobnode_nodes{job="MoreNodesWanted", instance="a", role="voter", alive="true"}', values: "3x80"}
       - {series: 'jobnode_nodes{job="MoreNodesWanted", instance="a", role="worker", alive="true"}', values: "1x80"}

@@ -18,7 +18,7 @@ public sealed class PrometheusTests
     {
         JsonNode dashboard = JsonNode.Parse(await File.ReadAllTextAsync(Repository.PathOf("deploy/grafana/jobnode.json")))!;
         JsonNode panel = dashboard["panels"]!.AsArray().Single(panel => (string?)panel!["title"] == "Job duration")!;
-        string median = panel["targets"]![0]!["expr"]!.ToJsonString();
+        string median = panel["targets"]![0]!["expr"]!.ToJsonString().Replace("$__rate_interval", "5m");
 
         await Shell.RunAsync($$"""
             promtool test rules /dev/stdin <<'END'

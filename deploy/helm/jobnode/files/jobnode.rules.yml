@@ -1,5 +1,6 @@
 # Alerts for jobnode clusters. Each Prometheus job is one cluster. 'make alerts' tests them (jobnode.rules.test.yml).
 # Severity: critical needs attention now, warning within a day; info needs no action.
+# A node without a leader keeps exporting the last figures that it heard of the cluster, so rules take those only from the others.
 groups:
   - name: jobnode
     rules:
@@ -148,7 +149,7 @@ groups:
 
       - alert: JobnodeNobodyComputes
         expr: >-
-          max by (job) (jobnode_iterations_remaining) > 0
+          max by (job) (jobnode_iterations_remaining and on (job, instance) jobnode_has_leader == 1) > 0
           unless on (job) sum by (job) (rate(jobnode_iterations_total[5m])) > 0
         for: 10m
         labels: {severity: critical}
@@ -186,8 +187,9 @@ groups:
 
       - alert: JobnodeMoreNodesWanted
         expr: >-
-          max by (job) (jobnode_nodes_wanted)
-          > on (job) max by (job) (sum by (job, instance) (jobnode_nodes{alive="true"}))
+          max by (job) (jobnode_nodes_wanted and on (job, instance) jobnode_has_leader == 1)
+          > on (job) max by (job) (
+          sum by (job, instance) (jobnode_nodes{alive="true"}) and on (job, instance) jobnode_has_leader == 1)
         for: 15m
         labels: {severity: info}
         annotations:

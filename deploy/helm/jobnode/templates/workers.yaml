@@ -21,6 +21,7 @@ spec:
 {{- if not (and .Values.serviceMonitor.enabled $autoscaling.prometheusUrl) }}
 {{- fail "Autoscaling reads Prometheus: set serviceMonitor.enabled and workers.autoscaling.prometheusUrl." }}
 {{- end }}
+{{- $job := include "jobnode.prometheusJob" . }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -36,9 +37,10 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: {{ $autoscaling.prometheusUrl | quote }}
-        query: max(jobnode_workers_wanted{job="{{ include "jobnode.prometheusJob" . }}"})
+        # A node without a leader keeps exporting the last figure that it heard.
+        query: max(jobnode_workers_wanted{job="{{ $job }}"} and on (instance) jobnode_has_leader{job="{{ $job }}"} == 1)
         threshold: "1"
-        # A failed scrape must not remove the workers.
+        # A failed scrape or a lost quorum must not remove the workers.
         ignoreNullValues: "false"
 {{- end }}
 {{- end }}
