@@ -120,7 +120,7 @@ internal static class ApiRegistration
         app.Services.GetRequiredService<ApiTokens>().MapCaller(cluster);
         api.ProducesProblems();
         ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);
-        app.MapDashboard();
+        app.MapDashboard(Manual.Url);
         WorkEstimate.Map(app);
         app.MapApiDescription();
     }

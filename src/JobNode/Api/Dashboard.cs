@@ -1,4 +1,5 @@
 using System.IO.Compression;
+using System.Net;
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Hashing;
@@ -16,15 +17,16 @@ namespace JobNode.Api;
 /// </summary>
 internal static partial class Dashboard
 {
-    /// <summary>The page is built on first use, because most nodes never serve it.</summary>
-    private static readonly Lazy<Asset> _page = new(BuildPage);
-
     /// <summary>A web worker, which must be served as a separate file.</summary>
     private static readonly Lazy<Asset> _worker = new(() => new("text/javascript", ReadResource("chain.js"), "'none'", "'none'"));
 
-    public static void MapDashboard(this IEndpointRouteBuilder routes)
+    /// <param name="routes">The node's routes.</param>
+    /// <param name="manualUrl">See <see cref="Manual.Url"/>. The page links to nothing else.</param>
+    public static void MapDashboard(this IEndpointRouteBuilder routes, string? manualUrl)
     {
-        foreach ((string path, Lazy<Asset> asset) in ((string, Lazy<Asset>)[])[("/", _page), ("/dashboard/chain.js", _worker)])
+        // The page is built on first use, because most nodes never serve it.
+        var page = new Lazy<Asset>(() => BuildPage(manualUrl));
+        foreach ((string path, Lazy<Asset> asset) in ((string, Lazy<Asset>)[])[("/", page), ("/dashboard/chain.js", _worker)])
         {
             // OPTIONS is for health checkers.
             routes.MapMethods(path, ["GET", "HEAD", "OPTIONS"], (HttpContext http) => asset.Value.Serve(http))
@@ -32,7 +34,7 @@ internal static partial class Dashboard
         }
     }
 
-    private static Asset BuildPage()
+    private static Asset BuildPage(string? manualUrl)
     {
         var script = new StringBuilder("\n");
         AddModule("page", [], script);
@@ -40,6 +42,7 @@ internal static partial class Dashboard
         string functions = string.Concat(HashFunction.All.Select(function =>
             $"<option value={function.Name}{(function == HashSetting.Default ? " selected" : "")}>{function.Title}</option>"));
         string page = ReadResource("page.html")
+            .Replace("data-manual=\"\"", $"data-manual=\"{WebUtility.HtmlEncode(manualUrl)}\"", StringComparison.Ordinal)
             .Replace("<!-- functions -->", functions, StringComparison.Ordinal)
             .Replace("<link rel=\"stylesheet\" href=\"dashboard/page.css\">", $"<style>{style}</style>", StringComparison.Ordinal)
             .Replace(" src=\"dashboard/page.js\"></script>", $">{script}</script>", StringComparison.Ordinal);

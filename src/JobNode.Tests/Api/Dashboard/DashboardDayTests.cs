@@ -60,5 +60,24 @@ public sealed class DashboardDayTests
         open.AssertNoErrors();
     }
 
+    [Fact]
+    public async Task The_average_of_a_minute_is_drawn_as_a_step()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Status = node.Status with { IterationsPerSecondNow = 0 };
+        DateTime now = DateTime.UtcNow;
+        double[] rates = [0, 9e6, 0, 9e6];
+        node.EventsResponse = new(
+            [], [.. rates.Select((rate, i) => new MinuteView(Iso(now.AddMinutes(i - 5)), 0, 0, 0, rate, 3))]);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await Expect(open.Page.Locator("#chart-caption")).ToHaveTextAsync("peak 9 M/s");
+
+        string path = (await open.Page.Locator("#chart .rate").First.GetAttributeAsync("d"))!;
+        string[][] corners = [.. path[1..].Split('L').Select(corner => corner.Split(' '))];
+        Assert.Equal(2, corners.DistinctBy(corner => corner[1]).Count());
+        Assert.DoesNotContain(
+            corners.Zip(corners.Skip(1)), line => line.First[0] != line.Second[0] && line.First[1] != line.Second[1]);
+    }
+
     private static string Iso(DateTime time) => time.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'");
 }

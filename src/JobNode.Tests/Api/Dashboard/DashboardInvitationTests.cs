@@ -1,3 +1,4 @@
+using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Tests.Enrollment;
@@ -41,6 +42,23 @@ public sealed class DashboardInvitationTests
         await Expect(open.Dialog).ToContainTextAsync("Paste the invitation");
         Assert.DoesNotContain("colleague", await cluster.SucceedAsync("tokens list"));
         open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Without_a_quorum_an_invitation_is_referred_to_the_saved_token_which_signs_in()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 3);
+        await cluster.Nodes.CrashAsync(1, 2);
+        await Wait.UntilAsync(() => cluster.Nodes.Get<NodeConditions>(0).Has(ConditionKind.NoQuorum), "the quorum is missed");
+        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/");
+
+        await PasteAsync(open, cluster.ClientInvitation);
+        await Expect(open.Dialog).ToContainTextAsync("a token can: 'jobnode login' keeps one in ~/.config/jobnode/login/token.");
+        await Expect(open.Dialog).ToContainTextAsync("'jobnode status' has the remedy.");
+        await Expect(open.Dialog).Not.ToContainTextAsync("--peers");
+
+        await PasteAsync(open, await File.ReadAllTextAsync(Path.Combine(cluster.LoginFolder, "token")));
+        await Expect(open.Dialog).ToBeHiddenAsync();
     }
 
     [Fact]

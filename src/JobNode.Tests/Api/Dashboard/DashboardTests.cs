@@ -391,7 +391,7 @@ public sealed class DashboardTests
         node.AddJob("pending", 60_000_000, 0, null);
         node.Jobs[1] = node.Jobs[1] with { Name = $"folder/{new string('x', 200)}" };
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active", width, scheme);
-        await Expect(open.Row(node.Jobs[0].Id)).ToContainTextAsync("50%");
+        await Expect(open.Row(node.Jobs[0].Id[^12..])).ToContainTextAsync("50%");
         Assert.True(await open.Page.Locator("#lists nav").EvaluateAsync<bool>("tabs => tabs.scrollWidth <= tabs.clientWidth"));
         await open.Field("Select all jobs").CheckAsync();
         await open.AuditAsync();

@@ -56,7 +56,7 @@ public sealed partial class DashboardTextTests
     [Fact]
     public async Task A_problem_is_followed_by_its_cause_with_a_link_to_the_manual()
     {
-        const string Page = "https://example.org/v1.0/docs/sizing.md#disk";
+        const string Page = $"{FakeCluster.ManualUrl}/docs/sizing.md#disk";
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Status = node.Status with
         {
@@ -69,6 +69,41 @@ public sealed partial class DashboardTextTests
         await Expect(open.Page.Locator("#verdict")).ToHaveTextAsync("Needs attention.");
         await Expect(open.Page.Locator("#reason")).ToContainTextAsync($"see {Page}. The cluster is available. 47 jobs paused.");
         await Expect(open.Page.Locator("#reason a")).ToHaveAttributeAsync("href", Page);
+    }
+
+    [Theory]
+    [InlineData(1280)]
+    [InlineData(390)]
+    public async Task A_message_with_a_link_stays_one_paragraph_and_links_only_to_this_manual(int width)
+    {
+        const string Page = $"{FakeCluster.ManualUrl}/docs/troubleshooting.md#the-disk-is-full";
+        const string Message = $"Batch https://other.example/docs/recovery.md fills the disk: see {Page}. Then try again.";
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { Warnings = [Message] }] };
+        node.EventsResponse = new([new($"{DateTime.UtcNow.AddHours(-1):O}", "refusing", "", Message, "10.0.0.1:5000")], []);
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#events", width);
+
+        await AssertReadableAsync("#events li:has(a)");
+        await open.Button("10.0.0.1:5000").ClickAsync();
+        await AssertReadableAsync("#node-problems li");
+
+        async Task AssertReadableAsync(string selector)
+        {
+            await Expect(open.Page.Locator($"{selector} a")).ToHaveAttributeAsync("href", Page);
+            await Expect(open.Page.Locator($"{selector} > span")).ToHaveTextAsync(Message);
+            Assert.InRange((await open.Page.Locator(selector).BoundingBoxAsync())!.Height, 1, 250);
+        }
+    }
+
+    [Fact]
+    public async Task A_job_without_a_name_shows_the_short_id_of_the_cli()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJob("pending", 1000, 0, null);
+
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
+
+        await Expect(open.Names).ToHaveTextAsync(JobNode.Cli.Queues.ShortIds.Of(node.Jobs[0].Id));
     }
 
     [Fact]

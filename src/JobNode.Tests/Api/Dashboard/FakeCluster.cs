@@ -15,6 +15,9 @@ namespace JobNode.Tests.Api.Dashboard;
 /// <summary>Serves the dashboard against a fake API whose nodes and jobs change only when a test changes them.</summary>
 internal sealed class FakeCluster : IAsyncDisposable
 {
+    /// <summary>The page is that of a release, whose messages name the manual by its URL.</summary>
+    public const string ManualUrl = "https://example.org/team/jobnode/blob/v1.0.0";
+
     private WebApplication _app = null!;
 
     public string Url => _app.Urls.Single();
@@ -148,7 +151,7 @@ internal sealed class FakeCluster : IAsyncDisposable
             await BeforeRequest(http.Request);
             await next(http);
         });
-        app.MapDashboard();
+        app.MapDashboard(ManualUrl);
         app.MapGet("/caller", () => new CallerView(Caller.Name, Caller.May, MayChangeOthers: Caller.May.Contains("admin")));
         app.MapGet("/status", async (HttpContext http) =>
         {

@@ -52,6 +52,12 @@ const recentPoints = () => [
   ...recent(minutes).filter(({ at }) => at < Date.now() && !samples.some(each => Math.abs(each.at - at) < minuteMs / 2)),
 ].sort((one, other) => one.at - other.at);
 
+/** @param {Sample} point */
+const isMinute = point => "jobs" in point;
+
+/** @param {Sample} point */
+const startOf = point => isMinute(point) ? point.at - minuteMs / 2 : point.at;
+
 /**
  * The longest gap between two points that the line bridges. The node reports a minute only once it is over, so up to two may be
  * missing before the page's first sample.
@@ -59,7 +65,6 @@ const recentPoints = () => [
  * @param {Sample} after
  */
 const maxGapMs = (before, after) => {
-  const isMinute = (/** @type {Sample} */ point) => "jobs" in point;
   if (isMinute(before) !== isMinute(after)) return 2.5 * minuteMs;
   return isMinute(before) ? minuteMs : 10000;
 };
@@ -72,8 +77,21 @@ const runsOf = points => {
     if (each.rate === null || each.at - before.at > maxGapMs(before, each)) runs.push([]);
     if (each.rate !== null) runs[runs.length - 1].push(each);
   });
-  return runs.filter(run => run.length > 1);
+  return runs.filter(run => run.length > 1 || run.some(isMinute));
 };
+
+/**
+ * The corners of the line of rates. An average is a step that covers exactly its minute: a slope would show a short job as a
+ * long decline. The page's own samples extend to the steps beside them.
+ * @param {Sample[]} run
+ */
+const cornersOf = run => run.flatMap((each, index) => {
+  if (!isMinute(each)) return [each];
+  const start = startOf(each), end = Math.min(start + minuteMs, Date.now());
+  /** @param {Sample | undefined} neighbor @param {number} at */
+  const extend = (neighbor, at) => neighbor && !isMinute(neighbor) ? [{ ...neighbor, at }] : [];
+  return [...extend(run[index - 1], start), { ...each, at: start }, { ...each, at: end }, ...extend(run[index + 1], end)];
+});
 
 /** The top of an axis: a round number whose half is round too. @param {number} peak */
 const roundUp = peak => {
@@ -138,7 +156,7 @@ const selectedTime = (now, span) => {
 const draw = () => {
   if (svg.clientWidth === 0) return;
   const now = Date.now(), points = isDay ? minutes : recentPoints(), right = rightEdge(), bottom = svg.clientHeight - 6;
-  const span = isDay ? dayMs : Math.max(minuteMs, now - (points[0]?.at ?? now));
+  const span = isDay ? dayMs : Math.max(minuteMs, points.length > 0 ? now - startOf(points[0]) : 0);
   const peak = Math.max(0, ...points.map(each => each.rate ?? 0)), maxRate = roundUp(peak);
   const maxJobs = roundUp(Math.max(0, ...points.map(each => each.jobs ?? 0)));
   /** @param {number} time */
@@ -154,12 +172,12 @@ const draw = () => {
     if (isDay) add("text", { x: right + 6, y: y(share) + 4 }, compact(share * maxJobs));
   }
   for (const run of runsOf(points)) {
-    /** @param {(point: Sample) => number} share */
-    const line = share => run.map(each => `${x(each.at)} ${y(share(each))}`).join("L");
-    const rates = line(each => (each.rate ?? 0) / maxRate);
-    add("path", { fill: "url(#fade)", d: `M${x(run[0].at)} ${bottom}L${rates}L${x(run[run.length - 1].at)} ${bottom}Z` });
+    /** @param {Sample[]} corners @param {(point: Sample) => number} share */
+    const line = (corners, share) => corners.map(each => `${x(each.at)} ${y(share(each))}`).join("L");
+    const steps = cornersOf(run), rates = line(steps, each => (each.rate ?? 0) / maxRate);
+    add("path", { fill: "url(#fade)", d: `M${x(steps[0].at)} ${bottom}L${rates}L${x(steps[steps.length - 1].at)} ${bottom}Z` });
     add("path", { class: "rate", d: `M${rates}` });
-    if (isDay) add("path", { class: "jobs", d: `M${line(each => (each.jobs ?? 0) / maxJobs)}` });
+    if (isDay) add("path", { class: "jobs", d: `M${line(run, each => (each.jobs ?? 0) / maxJobs)}` });
   }
   drawEvents(x, bottom);
 

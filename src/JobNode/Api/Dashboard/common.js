@@ -66,16 +66,23 @@ export const setText = (element, text) => {
   if (element.textContent !== withoutControls(String(text))) element.replaceChildren(isolate(String(text)));
 };
 
-/** A release names the pages of its manual by their URLs. */
-const manualPage = /(https:\/\/[\w./-]+\/docs\/[\w-]+\.md(?:#[\w-]+)?)/;
+/** A release names the pages of its manual by their URLs. Any other URL in a message may be a name that a client has chosen. */
+const manualUrl = document.documentElement.dataset.manual ?? "";
+const manualPage = new RegExp(`(${manualUrl.replace(/\W/g, "\\$&")}/docs/[\\w-]+\\.md(?:#[\\w-]+)?)`);
 
-/** Splits a node's message into its text and its links to the manual. @param {string} message */
-export const withLinks = message => message.split(manualPage)
-  .map((part, index) => index % 2 === 0 ? part : el("a", { href: part, target: "_blank", rel: "noreferrer" }, part));
+/** A node's message with its links to the manual. It is one element, so a grid keeps it together. @param {string} message */
+export const withLinks = message => el("span", {}, ...(manualUrl ? message.split(manualPage) : [message])
+  .map((part, index) => index % 2 === 0 ? part : el("a", { href: part, target: "_blank", rel: "noreferrer" }, part)));
+
+/** The end of an ID, as the CLI shows and accepts it. Its start is a time, which many jobs share. @param {string} id */
+export const shortId = id => id.slice(-12);
+
+/** @param {{ id: string, name?: string | null }} job */
+export const nameOrId = job => job.name ?? shortId(job.id);
 
 /** Like `setText`, for a node's message. @param {Element} element @param {string} message */
 export const setMessage = (element, message) => {
-  if (element.textContent !== withoutControls(message)) element.replaceChildren(...el("p", {}, ...withLinks(message)).childNodes);
+  if (element.textContent !== withoutControls(message)) element.replaceChildren(withLinks(message));
 };
 
 /** @type {WeakMap<Element, (item: any) => void>} */

@@ -1,6 +1,6 @@
 // The confirmation dialog. A bulk action shows the result of a dry run, and then changes only the jobs that it counted.
 import { ApiError, caller, exchange, mayChangeOthers, ownersOf, ownNames, request } from "./api.js";
-import { byId, el, listOf, newKey, plural, setMessage, setText, toast } from "./common.js";
+import { byId, el, listOf, nameOrId, newKey, plural, setMessage, setText, toast } from "./common.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -78,8 +78,8 @@ export const warnOfOthers = owners => {
 /** @param {Job} job */
 export const cancelJob = job => confirmRequest({
   title: "Cancel this job?", button: "Cancel job", method: "DELETE", path: `jobs/${job.id}`,
-  lines: [`The progress of ${job.name ?? job.id} will be lost.`, warnOfOthers(ownersOf(job))],
-}, `${job.name ?? job.id} was cancelled.`);
+  lines: [`The progress of ${nameOrId(job)} will be lost.`, warnOfOthers(ownersOf(job))],
+}, `${nameOrId(job)} was cancelled.`);
 
 /**
  * Stops a batch from waiting for senders.
@@ -186,7 +186,7 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
 
 /** Changes jobs by ID, but speaks of them by name. @param {Action} action @param {Job[]} jobs @param {string} remark */
 export const changeJobs = (action, jobs, remark) => {
-  const names = jobs.slice(0, 3).map(job => job.name ?? job.id).join(", ") + (jobs.length > 3 ? ", …" : "");
+  const names = jobs.slice(0, 3).map(nameOrId).join(", ") + (jobs.length > 3 ? ", …" : "");
   confirmBulk(action, [{ id: jobs.map(job => job.id).join() }], remark,
     detail => detail.replace(/^(\d+ jobs?)(?: with the ID \S+)?/, (_, count) => `${count} (${names})`));
 };

@@ -1,6 +1,6 @@
 // The job detail view: fields, history, and actions.
 import { cancelJob, changeJobs, warnOfOthers } from "./confirm.js";
-import { bind, byId, copy, duration, el, formatTime, reconcile, setText, setTitle, showFacts } from "./common.js";
+import { bind, byId, copy, duration, el, formatTime, reconcile, setText, setTitle, shortId, showFacts } from "./common.js";
 import { hashTitleOf } from "./functions.js";
 import { ApiError, mayChange, ownersOf, request, whyMissing } from "./api.js";
 import { about, steady, timeLeft } from "./estimate.js";
@@ -25,7 +25,7 @@ let shownId = "";
 export const showJob = async id => {
   if (id !== shownId) {
     shownId = id;
-    setText(byId("job-name"), `Job ${id.slice(-12)}`);
+    setText(byId("job-name"), `Job ${shortId(id)}`);
     for (const part of ["job-state", "job-outlook", "job-error"]) setText(byId(part), "");
     byId("job-facts").replaceChildren();
     byId("job-history").replaceChildren();
@@ -76,7 +76,7 @@ const showHistory = async id => {
 
 /** @param {Job} job */
 const render = job => {
-  const name = job.name ?? `Job ${job.id.slice(-12)}`;
+  const name = job.name ?? `Job ${shortId(job.id)}`;
   const started = Date.parse(job.enqueuedAt);
   setText(byId("job-error"), "");
   setText(byId("job-name"), name);

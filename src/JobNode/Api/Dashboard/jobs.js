@@ -216,7 +216,7 @@ export const refresh = async () => {
     reconcile(byId("events"), eventRows, event => `${event.at} ${event.text}`, event => {
       const time = el("button", { type: "button", className: "link", title: "Show in the chart" }, formatTime(event.at));
       time.onclick = () => highlight(event);
-      return el("li", { className: event.tone }, el("time", {}, time), ...withLinks(event.text));
+      return el("li", { className: event.tone }, el("time", {}, time), withLinks(event.text));
     });
     showCounts();
     showSelection(jobs, shownBatches);

@@ -173,7 +173,7 @@ const showDetails = () => {
   setText(byId("node-title"), nameOf(node));
   byId("node-problems").className = `warnings ${toneOf(node)}`;
   const problems = [node.quarantine, node.failure, node.refusal, ...node.alive ? node.warnings : []].filter(Boolean).map(String);
-  reconcile(byId("node-problems"), problems, String, text => el("li", {}, ...withLinks(text)));
+  reconcile(byId("node-problems"), problems, String, text => el("li", {}, withLinks(text)));
   showFacts(byId("node-facts"), [
     { label: "State", text: stateOf(node) || "alive" },
     { label: "Role", text: node.role },

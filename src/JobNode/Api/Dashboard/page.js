@@ -109,7 +109,7 @@ const showVerdict = ({ health, headline, headlineParts, detail, findings, urgent
   setText(byId("verdict-work"), isWell && work ? ` ${workText}` : "");
   // The remark goes below the headline, which must fit one line on a phone.
   setMessage(byId("reason"), (isWell ? [remarkText, detail] : [cause, workText, remarkText]).filter(Boolean).join(" "));
-  reconcile(byId("findings"), findings.slice(isCauseInFindings ? 1 : 0), text => text, text => el("li", {}, ...withLinks(text)));
+  reconcile(byId("findings"), findings.slice(isCauseInFindings ? 1 : 0), text => text, text => el("li", {}, withLinks(text)));
   byId("findings").className = health === "down" ? "bad" : "wait";
   // The other sections have only a banner.
   byId("banner").hidden = isWell;

@@ -1,5 +1,5 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
-import { announce, buttonsOf, byId, el, nameList, newKey, plural, save, setText, toast } from "./common.js";
+import { announce, buttonsOf, byId, el, nameList, nameOrId, newKey, plural, save, setText, toast } from "./common.js";
 import { defaultHash, hashNames, hashTitleOf } from "./functions.js";
 import { ApiError, caller, request } from "./api.js";
 import { isShortened, sumLine } from "./names.js";
@@ -335,7 +335,7 @@ byId("pull").onsubmit = async event => {
     isWarned = false;
     const proofs = jobs.some(job => job.proof) ? "The proofs of these results expire with them: save each from its job." : "";
     setText(byId("pull-error"), jobs.length === 0 ? "There are no results to pull." : proofs);
-    byId("pulled").prepend(...jobs.map(job => el("li", {}, el("span", {}, job.name ?? job.id), el("code", {}, job.result))));
+    byId("pulled").prepend(...jobs.map(job => el("li", {}, el("span", {}, nameOrId(job)), el("code", {}, job.result))));
     byId("save").hidden = pulls.length === 0;
     announce(`${plural(jobs.length, "result")} pulled`);
   } catch (error) {

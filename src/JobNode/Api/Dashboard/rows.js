@@ -1,6 +1,6 @@
 // Table rows for jobs, and the cells that batch rows share with them.
 import { mayChange, mayOnlyCancel, ownersOf } from "./api.js";
-import { bind, compact, copy, el, formatTime, setText } from "./common.js";
+import { bind, compact, copy, el, formatTime, setText, shortId } from "./common.js";
 import { defaultHash, hashTitleOf } from "./functions.js";
 import { cancelJob } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
@@ -47,7 +47,7 @@ export const rowButton = (label, name) => el("button", { type: "button", ariaLab
 /** When space is short, the directory is truncated before the file name. @param {string | null} name @param {string} href */
 export const linkTo = (name, href, id = "") => {
   const text = name ?? id, cut = text.lastIndexOf("/") + 1;
-  return el("a", { className: "name", title: text, ariaLabel: text, href }, ...name === null ? [el("code", {}, id)]
+  return el("a", { className: "name", title: text, ariaLabel: text, href }, ...name === null ? [el("code", {}, shortId(id))]
     : [el("span", { className: "soft" }, text.slice(0, cut)), el("b", {}, text.slice(cut))]);
 };
 

@@ -1,12 +1,15 @@
 // Signing in and out. A token is stored only once the node has accepted it.
 import { ApiError, caller, exchange, isAnonymous, request } from "./api.js";
-import { buttonsOf, byId, setText } from "./common.js";
+import { buttonsOf, byId, setMessage, setText } from "./common.js";
 import { findMisuse, parseInvitation, redeem, resemblesInvitation } from "./invitation.js";
 import { forgetToken, isFromInvitation, parseToken, readAnonymousName, readToken, storeToken } from "./token.js";
 
 const dialog = byId("login-dialog", HTMLDialogElement), field = byId("token", HTMLInputElement), close = byId("login-close");
 const submit = byId("login-submit", HTMLButtonElement);
 const logoutTimeoutMs = 5000;
+const tokenFile = navigator.userAgent.includes("Windows") ? "%APPDATA%\\jobnode\\login\\token" : "~/.config/jobnode/login/token";
+const useToken = "Without a quorum, an invitation cannot sign you in, but a token can: "
+  + `'jobnode login' keeps one in ${tokenFile}.`;
 
 const signOut = async () => {
   try {
@@ -59,7 +62,7 @@ field.oninput = () => { byId("login-expiry").hidden = !parseInvitation(field.val
 
 /** @param {string} message */
 const askAgain = message => {
-  setText(byId("login-error"), message);
+  setMessage(byId("login-error"), message);
   field.select();
 };
 
@@ -101,6 +104,7 @@ byId("login").onsubmit = async event => {
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (error.status === 401) reject(text, "The cluster does not know this token. Check that you copied all of it.");
+    else if (error.type === "/problems/no-quorum" && parseInvitation(text)) askAgain(`${useToken} ${error.message}`);
     else askAgain(error.message);
   } finally {
     submit.disabled = false;

@@ -3,7 +3,7 @@ import { ApiError, caller, mayEnqueue, ownNames } from "./api.js";
 import {
   batchColumns, batchStateOf, byUrgency, completedOf, isPaused, isUnfinished, keyOf, makeBatchRow, readBatches, resultsOf,
 } from "./batches.js";
-import { byId, listOf, plural, reconcile, setText, setTitle } from "./common.js";
+import { byId, listOf, nameOrId, plural, reconcile, setText, setTitle } from "./common.js";
 import { about, steady } from "./estimate.js";
 import { isNotifying, notify } from "./notify.js";
 import { readJobs } from "./paging.js";
@@ -46,7 +46,7 @@ const ofBatch = batch => ({
 
 /** @param {Job} job @returns {Work} */
 const ofJob = job => ({
-  key: job.id, name: job.name ?? job.id, isOpen: isOpen(job), isPaused: job.paused, etaSeconds: job.etaSeconds,
+  key: job.id, name: nameOrId(job), isOpen: isOpen(job), isPaused: job.paused, etaSeconds: job.etaSeconds,
   outcome: job.result ? "Completed" : "", job,
 });
 
