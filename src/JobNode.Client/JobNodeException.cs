@@ -46,6 +46,9 @@ public sealed class JobNodeException : Exception
     /// <summary>The delay that the response asked for.</summary>
     internal TimeSpan? RetryAfter { get; init; }
 
+    /// <summary>Why there was no answer at all, such as "Connection refused"; null if something did answer.</summary>
+    internal string? Silence { get; init; }
+
     /// <summary>Whether the same request may succeed later, or on another node. 501 means that a voter is too old.</summary>
     internal bool IsTransient => Kind == Unreachable || Status is 429 or (>= 500 and not 501);
 
@@ -76,5 +79,6 @@ public sealed class JobNodeException : Exception
         Problem = Problem,
         Node = Node,
         RetryAfter = RetryAfter,
+        Silence = Silence,
     };
 }

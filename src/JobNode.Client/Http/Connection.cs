@@ -130,7 +130,9 @@ internal sealed class Connection : IDisposable
 
             if (!Nodes.IsGiven(node) || tried.Contains(node))
             {
-                throw failures.MaxBy(Failures.RankOf)!;
+                throw Failures.OfSilence(failures) is { } silence
+                    ? _transport.WithOrigin(silence)
+                    : failures.MaxBy(Failures.RankOf)!;
             }
         }
     }

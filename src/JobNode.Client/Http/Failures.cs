@@ -36,8 +36,22 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
         _ => 0,
     };
 
-    public static JobNodeException Unreachable(Uri node, string message, Exception? cause = null) =>
-        new(JobNodeException.Unreachable, message, cause) { Node = NodeAddress.NameOf(node) };
+    public static JobNodeException Unreachable(Uri node, string message, Exception? cause = null, string? silence = null) =>
+        new(JobNodeException.Unreachable, message, cause) { Node = NodeAddress.NameOf(node), Silence = silence };
+
+    /// <summary>Sums up the failures at several addresses, or returns null unless all were silent.</summary>
+    public static JobNodeException? OfSilence(List<JobNodeException> failures)
+    {
+        if (failures.Count < 2 || failures.Exists(failure => failure.Silence is null))
+        {
+            return null;
+        }
+
+        string nodes = string.Join(", ", failures.Select(failure => failure.Node));
+        string reasons = string.Join("; ", failures.Select(failure => failure.Silence).Distinct());
+        return failures[0].Copy(
+            $"none of the {failures.Count} nodes answers: {nodes} ({reasons}). Check that they are running.");
+    }
 
     /// <summary>Returns the failure that a request would meet at a node whose status names no leader.</summary>
     public static JobNodeException NoLeader(Uri node, string advice) =>
@@ -134,7 +148,8 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
             _ => $"{silence} Start a node with 'jobnode serve', or choose another with {settings.Node} (https://HOST:PORT for "
                 + "HTTPS).",
         };
-        return Unreachable(node, message, error);
+        bool isSilent = error.HttpRequestError is HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError;
+        return Unreachable(node, message, error, isSilent ? reason : null);
     }
 
     public JobNodeException OfResponse(Uri node, HttpResponseMessage response, string body)

@@ -53,11 +53,17 @@ internal sealed class HttpTransport : IDisposable
             _hasSucceeded = true;
             return result;
         }
-        catch (JobNodeException failure) when (_settings.Origin is not null && ConcernsOrigin(failure))
+        catch (JobNodeException failure) when (ConcernsOrigin(failure))
         {
-            string? advice = failure.Kind == JobNodeException.Unreachable ? _settings.Login?.UnreachableAdvice : null;
-            throw failure.Copy($"{failure.Message} {_settings.Origin} {advice}".TrimEnd());
+            throw WithOrigin(failure);
         }
+    }
+
+    /// <summary>Adds where the address and the credentials came from, if that may explain the failure.</summary>
+    public JobNodeException WithOrigin(JobNodeException failure)
+    {
+        string? advice = failure.Kind == JobNodeException.Unreachable ? _settings.Login?.UnreachableAdvice : null;
+        return ConcernsOrigin(failure) ? failure.Copy($"{failure.Message} {_settings.Origin} {advice}".TrimEnd()) : failure;
     }
 
     public void Dispose()
@@ -70,8 +76,8 @@ internal sealed class HttpTransport : IDisposable
     }
 
     /// <summary>A login explains only the address and the credentials. Any other hint applies until a node answers.</summary>
-    private bool ConcernsOrigin(JobNodeException failure) =>
-        _settings.Login is null ? !_hasSucceeded : failure is { Problem: null } or { Status: 401 or 403 };
+    private bool ConcernsOrigin(JobNodeException failure) => _settings.Origin is not null
+        && (_settings.Login is null ? !_hasSucceeded : failure is { Problem: null } or { Status: 401 or 403 });
 
     /// <summary>If the token is rejected and its file has a new one, this sends the request again.</summary>
     private async Task<T> SendWithTokenAsync<T>(Uri node, Request request, ResponseReader<T> read, CancellationToken cancellation)
@@ -160,7 +166,7 @@ internal sealed class HttpTransport : IDisposable
         {
             // The caller's own HttpClient may have a shorter timeout.
             string limit = timeout.IsCancellationRequested ? $"within {(long)request.Timeout.TotalSeconds} s" : "in time";
-            throw Failures.Unreachable(node, $"no answer from {NodeAddress.NameOf(node)} {limit}.");
+            throw Failures.Unreachable(node, $"no answer from {NodeAddress.NameOf(node)} {limit}.", silence: "timed out");
         }
     }
 

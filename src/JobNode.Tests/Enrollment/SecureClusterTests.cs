@@ -260,6 +260,21 @@ public sealed class SecureClusterTests
     }
 
     [Fact]
+    public async Task If_no_node_of_a_login_answers_the_error_names_them_all_first()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 3);
+        await cluster.UntilPrintedAsync("status", "All is well");
+        await cluster.Nodes.CrashAsync(0, 1, 2);
+
+        CliRun run = await cluster.RunAsync("status");
+
+        Assert.Equal(3, run.Code);
+        Assert.StartsWith("jobnode: none of the 3 nodes answers: ", run.Errors);
+        Assert.All([0, 1, 2], node => Assert.Contains(cluster.ApiOf(node), run.Errors.Split(". ")[0]));
+        Assert.DoesNotContain("--node", run.Errors);
+    }
+
+    [Fact]
     public async Task A_saved_login_is_private_goes_only_to_its_cluster_and_ends_with_logout()
     {
         await using SecureCluster cluster = await StartAsync(voters: 1);

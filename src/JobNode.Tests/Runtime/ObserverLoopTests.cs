@@ -65,7 +65,7 @@ public sealed class ObserverLoopTests : IDisposable
         await stop.CancelAsync();
 
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
-        Assert.Equal(["This node failed to count, and will try again"], _log.Lines);
+        Assert.Equal(["This node failed to count"], _log.Lines);
 
         Task FailAsync(CancellationToken token)
         {

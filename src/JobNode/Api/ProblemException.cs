@@ -54,6 +54,13 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
     public static Problem NoQuorum(HttpContext http)
     {
         Condition condition = http.RequestServices.GetRequiredService<NodeConditions>().Current;
+
+        // The advice for a missing quorum is long, and meant for the operator.
+        if (condition.Kind == ConditionKind.NoQuorum && (http.IsJobRoute() || http.Request.Path == "/login"))
+        {
+            return Problems.NoQuorum("'jobnode status' has the remedy.");
+        }
+
         bool isCause = !condition.Traits.IsReady && condition.Kind != ConditionKind.NoLeader;
         return Problems.NoQuorum(isCause ? condition.Reason : null);
     }

@@ -58,7 +58,7 @@ internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLo
         }
     }
 
-    /// <summary>Logs at most once per <see cref="LogInterval"/>. Work that has retries of its own calls this directly.</summary>
+    /// <summary>Logs at most once per <see cref="LogInterval"/>. Work without rounds calls this directly.</summary>
     public void LogFailure(string activity, Exception error)
     {
         if (!_loggedAt.TryGetValue(activity, out long loggedAt) || time.GetElapsedTime(loggedAt) >= LogInterval)
@@ -68,6 +68,6 @@ internal sealed partial class ObserverLoop(TimeProvider time, ILogger<ObserverLo
         }
     }
 
-    [LoggerMessage(6, LogLevel.Error, "This node failed to {Activity}, and will try again", EventName = "LogObserverFailed")]
+    [LoggerMessage(6, LogLevel.Error, "This node failed to {Activity}", EventName = "LogObserverFailed")]
     private static partial void LogObserverFailed(ILogger logger, Exception error, string activity);
 }
