@@ -25,7 +25,7 @@ def save_by_timer(server: Machine) -> None:
 
 def restore(cluster: Cluster, first: Machine) -> None:
     """Takes the steps under 'Restoring a backup'."""
-    first.run(f"sudo jobnode restore {OTHER_DISK} --data-dir restore-test")
+    first.run(f"sudo sh -c 'jobnode check $(ls {OTHER_DISK}/*.backup | tail -n 1)'")
     for node in cluster.nodes:
         node.run("sudo systemctl disable --now jobnode")
     for node in cluster.nodes:

@@ -129,7 +129,7 @@ internal static partial class ReferenceCommands
 
     private static string[] RowOf(Argument argument) =>
     [
-        Code(argument.Name),
+        Code(argument.HelpName ?? argument.Name),
         "",
         argument.HasDefaultValue ? Code($"{argument.GetDefaultValue()}") : "",
         Prose(argument.Description),

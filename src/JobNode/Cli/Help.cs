@@ -28,7 +28,7 @@ internal sealed class Help(IReadOnlyList<(string Task, Command[] Commands)> grou
 
     public static string UsageOf(Argument argument)
     {
-        string name = argument.Arity.MaximumNumberOfValues > 1 ? $"{argument.Name}..." : argument.Name;
+        string name = $"{argument.HelpName ?? argument.Name}{(argument.Arity.MaximumNumberOfValues > 1 ? "..." : "")}";
         return argument.Arity.MinimumNumberOfValues == 0 || argument.HasDefaultValue ? $"[{name}]" : name;
     }
 

@@ -16,7 +16,7 @@ using JobNode.Storage.Legacy;
 
 namespace JobNode.Raft;
 
-/// <summary>Operations on the data directory of a stopped node. Each returns a message to print.</summary>
+/// <summary>Operations on backups, and on the data directory of a stopped node. Each returns a message to print.</summary>
 internal static class OfflineData
 {
     /// <summary>The log index of a restored state. The new log starts after it.</summary>
@@ -35,11 +35,21 @@ internal static class OfflineData
             return LegacyDirectory.Repair(directory);
         }
 
-        using DataDirectory data = Open(directory);
+        using DataDirectory data = Open(directory, otherUse: ", or the file of a backup");
         (JobTables tables, long lastIndex, _) = await ReadAsync(data, salvage: false, token);
         return $"{directory} is intact: {Describe(tables)}, {HumanFormat.Count(lastIndex, "log entry", "log entries")}."
             + (data.ClusterId is { Length: > 0 } cluster ? $" It belongs to cluster {cluster}." : "")
             + (warning is null ? "" : $"\n{warning}");
+    }
+
+    /// <summary>Reads a backup as a restore does, and writes nothing.</summary>
+    /// <exception cref="InvalidDataException">It cannot be restored.</exception>
+    public static async Task<string> CheckBackupAsync(string backupFile)
+    {
+        JobTables tables = await ReadBackupAsync(backupFile, choice: "");
+        string name = backupFile == "-" ? "The backup" : backupFile;
+        return $"{name} can be restored: {Describe(tables)}, {HumanFormat.Count(tables.Batches.Count, "batch", "batches")}, "
+            + $"{HumanFormat.Count(tables.Config.Current.Tokens.Count, "stored token")}.";
     }
 
     /// <summary>Creates the data directory of a new single-node cluster from a backup, or a directory's latest.</summary>
@@ -60,24 +70,7 @@ internal static class OfflineData
             backupFile = Path.Combine(backupFile, latest);
         }
 
-        JobTables tables;
-        try
-        {
-            await using Stream backup = UserFile.OpenRead(backupFile);
-            tables = await ReadBackupAsync(backup);
-        }
-        catch (NewerDataException error)
-        {
-            throw DataDirectory.Explain(backupFile, error);
-        }
-        catch (InvalidDataException error)
-        {
-            throw new InvalidDataException(
-                $"{backupFile} cannot be restored: {error.Message.TrimEnd('.')}. Use another copy, or another backup. If it is "
-                + $"encrypted, or compressed with anything but gzip, decode it first. {choice}".TrimEnd(),
-                error);
-        }
-
+        JobTables tables = await ReadBackupAsync(backupFile, choice);
         using var data = new DataDirectory(directory);
         string access = DescribeAccess(tables.Config.Current, directory);
         SaveConfig(data, tables);
@@ -210,6 +203,28 @@ internal static class OfflineData
         _ => false,
     };
 
+    /// <param name="backupFile">A path, or "-" for standard input.</param>
+    /// <param name="choice">Names the other backups, if this one was chosen from a directory.</param>
+    private static async Task<JobTables> ReadBackupAsync(string backupFile, string choice)
+    {
+        try
+        {
+            await using Stream backup = UserFile.OpenRead(backupFile);
+            return await ReadBackupAsync(backup);
+        }
+        catch (NewerDataException error)
+        {
+            throw DataDirectory.Explain(backupFile, error);
+        }
+        catch (InvalidDataException error)
+        {
+            throw new InvalidDataException(
+                $"{backupFile} cannot be restored: {error.Message.TrimEnd('.')}. Use another copy, or another backup. If it is "
+                + $"encrypted, or compressed with anything but gzip, decode it first. {choice}".TrimEnd(),
+                error);
+        }
+    }
+
     /// <summary>Reads a backup of any version, optionally gzip-compressed.</summary>
     private static async Task<JobTables> ReadBackupAsync(Stream file)
     {
@@ -232,11 +247,11 @@ internal static class OfflineData
         return JobSnapshot.Read(stream);
     }
 
-    private static DataDirectory Open(string directory)
+    private static DataDirectory Open(string directory, string otherUse = "")
     {
         if (!DataDirectory.Exists(directory) && !LegacyDirectory.Is(directory))
         {
-            throw new IOException($"{directory} is not a jobnode data directory. Use the node's --data-dir.");
+            throw new IOException($"{directory} is not a jobnode data directory. Use the node's --data-dir{otherUse}.");
         }
 
         return new DataDirectory(directory);

@@ -45,10 +45,33 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.26")]
     [InlineData("0.28")]
     [InlineData("0.30")]
-    public async Task A_backup_is_restored_whole(string version)
+    public async Task A_backup_is_checked_and_restored_whole(string version)
     {
-        await OfflineData.RestoreAsync(FormatSamples.PathOf($"{version}.backup"), DataPath);
+        string backup = FormatSamples.PathOf($"{version}.backup");
+        CliRun check = await CliRun.OfAsync(["check", backup]);
+        await OfflineData.RestoreAsync(backup, DataPath);
         Assert.Equal(JobsOfBackup(version), ListJobs(ReadState()));
+        Assert.Equal(0, check.Code);
+        Assert.Contains($"can be restored: {ReadState().Jobs.Count} jobs", check.Output);
+    }
+
+    [Theory]
+    [InlineData("0.1")]
+    [InlineData("0.30")]
+    public async Task A_check_fails_as_a_restore_does_for_a_cut_or_damaged_backup_and_writes_nothing(string version)
+    {
+        byte[] whole = await File.ReadAllBytesAsync(FormatSamples.PathOf($"{version}.backup"));
+        byte[] damaged = [.. whole];
+        damaged[whole.Length / 2] ^= 0xff;
+        string file = Path.Combine(_root, "jobs.backup");
+        foreach (byte[] copy in (byte[][])[[], whole[..(whole.Length / 2)], whole[..^1], damaged])
+        {
+            await File.WriteAllBytesAsync(file, copy);
+            CliRun check = await CliRun.OfAsync(["check", file]);
+            Assert.Equal([file], Directory.GetFileSystemEntries(_root));
+            CliRun restore = await CliRun.OfAsync(["restore", file, "--data-dir", DataPath]);
+            Assert.Equal((1, restore.Errors), (check.Code, check.Errors));
+        }
     }
 
     [Theory]

@@ -6,7 +6,7 @@ using JobNode.Storage;
 
 namespace JobNode.Cli.Operations;
 
-/// <summary>The offline commands that operate on a stopped node's data.</summary>
+/// <summary>The offline commands that operate on backups and on a stopped node's data.</summary>
 internal static class DataVerbs
 {
     public static Verb CreateRestore()
@@ -47,14 +47,28 @@ internal static class DataVerbs
     {
         var verb = new Verb(
             "check",
-            "Check a stopped node's data for corruption.",
+            "Check a backup, or a stopped node's data, for corruption.",
+            "jobnode check jobs.backup",
             "jobnode check /var/lib/jobnode");
-        Argument<string> dataDir = verb.Define(new Argument<string>("DIR") { Description = "The node's data directory." });
+        Argument<string> target = verb.Define(new Argument<string>("DIR")
+        {
+            HelpName = "PATH",
+            Description = "A backup, or - for standard input; or a node's data directory.",
+        });
         Option<bool> yes = verb.Define(
             Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it.").Alias("-y"));
         verb.DefineJson();
-        return verb.WithAction((parsed, cancellation) => RunOfflineAsync(
-            parsed, parsed.GetPath(dataDir), dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue(yes))));
+        return verb.WithAction(async (parsed, cancellation) =>
+        {
+            string path = parsed.GetPath(target);
+            if (File.Exists(path) || (path == "-" && !Directory.Exists(path)))
+            {
+                await parsed.WriteDetailAsync(await OfflineData.CheckBackupAsync(path));
+                return;
+            }
+
+            await RunOfflineAsync(parsed, path, dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue(yes)));
+        });
     }
 
     /// <summary>
