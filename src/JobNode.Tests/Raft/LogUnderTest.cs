@@ -57,6 +57,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
         try
         {
             await log._raft.LoadAsync();
+            await log._raft.CommitIfSoleVoterAsync();
             await log._raft.InitializeAsync();
             return log;
         }

@@ -59,8 +59,13 @@ internal sealed class BareCluster(int nodes) : IHttpMessageHandlerFactory, IAsyn
     /// <param name="log">Its log, which it disposes of. The default one is in memory, and keeps only the terms.</param>
     /// <param name="voters">Its configuration; by default, all nodes.</param>
     /// <param name="configure">Changes its options.</param>
+    /// <param name="beforeStart">Gets the node before it starts.</param>
     public async Task<BareNode> StartAsync(
-        int node, IPersistentState? log = null, int[]? voters = null, Action<HttpClusterMemberConfiguration>? configure = null)
+        int node,
+        IPersistentState? log = null,
+        int[]? voters = null,
+        Action<HttpClusterMemberConfiguration>? configure = null,
+        Action<BareNode>? beforeStart = null)
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
@@ -93,8 +98,10 @@ internal sealed class BareCluster(int nodes) : IHttpMessageHandlerFactory, IAsyn
         WebApplication app = builder.Build();
         _apps.Add(app);
         app.UseConsensusProtocolHandler();
+        var started = new BareNode(this, app.Services);
+        beforeStart?.Invoke(started);
         await app.StartAsync();
-        return new BareNode(this, app.Services);
+        return started;
     }
 
     HttpMessageHandler IHttpMessageHandlerFactory.CreateHandler(string name) => new Link(this);

@@ -24,6 +24,32 @@ public sealed class ElectionFaultTests
     }
 
     [Fact]
+    public async Task A_sole_voter_that_gains_a_member_as_it_starts_never_leads()
+    {
+        await using var cluster = new BareCluster(2);
+        await cluster.StartAsync(1);
+        using var becomingLeader = new Gate();
+        BareNode? sole = null;
+        Task starting = Task.Run(
+            () => cluster.StartAsync(0, voters: [0], configure: raft => raft.Standby = false, beforeStart: Hold));
+        await becomingLeader.Reached;
+
+        await sole!.Storage.SaveConfigurationAsync(cluster.ConfigurationOf(0, 1), configurationVersion: 1);
+        await Wait.UntilAsync(() => sole.Members.Count == 2, "it has adopted the second member");
+        becomingLeader.Open();
+        await starting;
+        await BareCluster.OutlastElectionTimeoutAsync();
+
+        Assert.Empty(cluster.Sent);
+
+        void Hold(BareNode node)
+        {
+            sole = node;
+            node.Raft.LeaderChanged += (_, _) => becomingLeader.Pass();
+        }
+    }
+
+    [Fact]
     public async Task A_candidate_two_terms_behind_never_learns_the_term()
     {
         await using var cluster = new BareCluster(2);

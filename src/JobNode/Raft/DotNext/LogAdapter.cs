@@ -15,8 +15,8 @@ namespace JobNode.Raft.DotNext;
 /// <remarks>
 /// Works around: DotNext's log acknowledges entries that are only in memory, truncates acknowledged entries when a stale message
 /// arrives, and syncs four times per entry. Its interface has an internal setter, so only a subclass of that log can implement
-/// it; the base log stays empty. The members below note four more workarounds: a sole voter's term, commits that must not wait
-/// for the disk, reads of a truncated entry, and skipped configuration entries.
+/// it; the base log stays empty. The members below note four more workarounds: a sole voter's start, commits that must not
+/// wait for the disk, reads of a truncated entry, and skipped configuration entries.
 /// </remarks>
 internal sealed class LogAdapter(
     DataDirectory directory,
@@ -59,23 +59,33 @@ internal sealed class LogAdapter(
         }
     }
 
-    /// <summary>Applies the committed entries.</summary>
+    /// <summary>
+    /// Commits and applies the whole log of a sole voter. This must precede DotNext's start: the log may promote a second voter,
+    /// and DotNext never starts a leader whose configuration grows meanwhile.
+    /// </summary>
+    /// <exception cref="LogFailedException">The disk cannot be written, or an entry cannot be applied.</exception>
+    public async Task CommitIfSoleVoterAsync()
+    {
+        if (!voters.IsSoleVoter)
+        {
+            return;
+        }
+
+        // DotNext makes a sole voter leader without an election, in its old term. Entries that it lost in a crash may survive on
+        // a learner, so a new term is needed to tell new entries from those.
+        await log.VoteAsync(log.Term + 1, []);
+        string clusterId = directory.NodeId + (jobs.IsRestored ? ClusterIdentity.RestoredSuffix : "");
+        await DedicatedThread.RunAsync(() => log.SetClusterId(clusterId));
+        log.AdvanceCommitIndex(log.LastIndex);
+        await ApplyCommittedAsync();
+    }
+
+    /// <summary>Applies the committed entries, and opens the log. DotNext calls this as it starts.</summary>
     /// <exception cref="LogFailedException">The disk cannot be written, or an entry cannot be applied.</exception>
     public override async Task InitializeAsync(CancellationToken token = default)
     {
-        if (voters.IsSoleVoter)
-        {
-            // DotNext makes a sole voter leader without an election, in its old term. Entries that it lost in a crash may survive
-            // on a learner, so a new term is needed to tell new entries from those.
-            await log.VoteAsync(log.Term + 1, []);
-            string clusterId = directory.NodeId + (jobs.IsRestored ? ClusterIdentity.RestoredSuffix : "");
-            await DedicatedThread.RunAsync(() => log.SetClusterId(clusterId));
-            log.AdvanceCommitIndex(log.LastIndex);
-        }
-
         log.MarkLeaderTerm();
-        await DedicatedThread.RunAsync(applier.ApplyAsync).Unwrap();
-        log.RequireOpen();
+        await ApplyCommittedAsync();
         log.OnCommitted = () => ThreadPool.UnsafeQueueUserWorkItem(
             applier => _ = applier.ApplyAsync(), applier, preferLocal: false);
         log.IsOpen = true;
@@ -184,6 +194,12 @@ internal sealed class LogAdapter(
         byte[] bytes = new byte[ClusterMemberId.Size];
         member.Format(bytes);
         return bytes;
+    }
+
+    private async Task ApplyCommittedAsync()
+    {
+        await DedicatedThread.RunAsync(applier.ApplyAsync).Unwrap();
+        log.RequireOpen();
     }
 
     /// <summary>

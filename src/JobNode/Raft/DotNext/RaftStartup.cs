@@ -50,6 +50,7 @@ internal sealed class RaftStartup(
 
         if (Corruption is null)
         {
+            await ((LogAdapter)state).CommitIfSoleVoterAsync();
             _isStarted = true;
             await ((IHostedService)cluster).StartAsync(cancellationToken);
         }
