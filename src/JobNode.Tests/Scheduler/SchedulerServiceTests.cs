@@ -63,8 +63,9 @@ public sealed class SchedulerServiceTests
     public async Task A_second_result_that_differs_from_the_first_is_logged()
     {
         await using var cluster = new ClusterUnderTest(1);
-        await cluster.StartAsync();
-        await cluster.WaitForLeaderAsync();
+
+        // The scheduler refuses runners until its loop runs. An election does not wait for that, and nor does a finished job.
+        await cluster.StartIdleAsync();
         var log = new RecordedLog();
         cluster.Get<ILoggerFactory>(0).AddProvider(log);
         Assert.True(JobId.TryParse(await cluster.EnqueueAsync(0, iterations: 1), out JobId id));
