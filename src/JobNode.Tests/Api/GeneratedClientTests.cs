@@ -92,7 +92,9 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal(["iterations"], enqueue.GetProperty("parameters").EnumerateArray()
             .Where(parameter => parameter.TryGetProperty("required", out JsonElement required) && required.GetBoolean())
             .Select(parameter => parameter.GetProperty("name").GetString()));
-        Assert.Equal(["200", "default"], enqueue.GetProperty("responses").EnumerateObject().Select(response => response.Name));
+        Assert.Equal(
+            "200 400 401 403 404 409 413 415 422 429 500 501 503 507".Split(' '),
+            enqueue.GetProperty("responses").EnumerateObject().Select(response => response.Name));
         Assert.Equal("bearer", description.RootElement.GetProperty("components").GetProperty("securitySchemes")
             .GetProperty("token").GetProperty("scheme").GetString());
 

@@ -23,8 +23,11 @@ internal static class ApiDescription
 
     private const string ProblemResponseId = "Problem";
 
-    /// <summary>An endpoint cannot declare a default response, so it declares this status, which is then renamed.</summary>
+    /// <summary>An endpoint declares its problems under this status, which then stands for all.</summary>
     private const int ProblemStatus = StatusCodes.Status500InternalServerError;
+
+    /// <summary>Each is listed, because one generator takes "default" for a success, and another fails on "4XX".</summary>
+    private static readonly int[] _problemStatuses = [400, 401, 403, 404, 409, 413, 415, 422, 429, 500, 501, 503, 507];
 
     /// <summary>Generated clients name their classes after the tags, so those stay. These are what readers see.</summary>
     private static readonly Dictionary<string, (string Title, string Text)> _tags = new()
@@ -131,8 +134,15 @@ internal static class ApiDescription
             {
                 problem.Description = "An error. Its type says what has failed, and its detail what to do.";
                 document.Components!.Responses ??= new Dictionary<string, IOpenApiResponse> { [ProblemResponseId] = problem };
-                operation.Responses["default"] = new OpenApiResponseReference(ProblemResponseId, document);
-                operation.Responses.Remove($"{ProblemStatus}");
+
+                // The successes come first, for generators that go by the order.
+                var successes = operation.Responses.Where(response => response.Value != problem).ToList();
+                operation.Responses.Clear();
+                successes.ForEach(success => operation.Responses.Add(success.Key, success.Value));
+                foreach (int status in _problemStatuses)
+                {
+                    operation.Responses[$"{status}"] = new OpenApiResponseReference(ProblemResponseId, document);
+                }
             }
         }
     }
