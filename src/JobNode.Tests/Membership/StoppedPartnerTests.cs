@@ -1,4 +1,5 @@
 using System.Net;
+using JobNode.Api;
 using JobNode.Client.Settings;
 using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
@@ -257,6 +258,7 @@ public sealed class StoppedPartnerTests
         await cluster.StartAsync(0);
 
         await cluster.UntilSaysAsync(0, $"To keep this node separate, run 'jobnode {removal}'.");
+        await cluster.UntilSaysAsync(0, "if that was only a trial, stop it.");
         SecureCluster.Succeed(await CliRun.OfAsync($"{removal} --node {cluster.OptionsOf(0).Listen}"));
         await cluster.EnqueueAsync(0);
     }
@@ -287,6 +289,64 @@ public sealed class StoppedPartnerTests
         cluster.Network.OnRequest = null;
         Assert.Empty(await greeting.Task);
         await cluster.EnqueueAsync(0);
+    }
+
+    [Fact]
+    public async Task A_job_waits_for_the_first_greeting_instead_of_being_refused()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.StopAsync(0);
+        cluster.Wipe(1);
+        await cluster.StartAsync(1);
+        var silence = new TaskCompletionSource();
+        cluster.Network.Hold = _ => silence.Task;
+        await cluster.StartAsync(0);
+
+        Task<HttpResponseMessage> job = cluster.Http.PutAsync(cluster.Api(0, "/enqueue?iterations=1"), new StringContent("a"));
+        await Wait.UntilAsync(() => cluster.Get<Backpressure>(0).HasSingleJobs || job.IsCompleted, "the job has arrived");
+        Assert.True(cluster.Get<NodeConditions>(0).Has(ConditionKind.AwaitsPeers));
+        silence.SetResult();
+
+        Assert.Equal(HttpStatusCode.OK, (await job).StatusCode);
+    }
+
+    [Fact]
+    public async Task A_restarted_last_voter_ignores_another_cluster_at_its_partners_address()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        await StopPartnerAsync(cluster, "/drain");
+        await cluster.EnqueueAsync(0);
+        await cluster.StopAsync(0);
+        cluster.Wipe(1);
+        cluster.Change(1, options => options with { Peers = [] });
+        await cluster.StartAsync(1);
+        await cluster.EnqueueAsync(1);
+
+        await cluster.StartAsync(0);
+
+        await cluster.Get<SingleNodeJoiner>(0).FirstRound;
+        Assert.Null(cluster.Get<SingleNodeJoiner>(0).Blocker);
+        await cluster.EnqueueAsync(0);
+    }
+
+    [Fact]
+    public async Task A_partners_address_that_shows_another_CA_is_no_longer_greeted()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 2);
+        await cluster.UntilPrintedAsync("status", "All is well");
+        SecureCluster.Succeed(await cluster.RunOnAsync(1, "drain"));
+        await cluster.Nodes.UntilVotersAsync(0);
+        await cluster.Nodes.WaitForExitAsync(1);
+        Assert.Single(cluster.Nodes.Get<SingleNodeJoiner>(0).Peers);
+        cluster.Nodes.Wipe(1);
+        await cluster.InitAsync(1);
+
+        await cluster.ServeAsync(1);
+
+        await Wait.UntilAsync(() => cluster.Nodes.Get<SingleNodeJoiner>(0).Peers.Length == 0, "the address is given up");
+        await Wait.UntilAsync(
+            () => cluster.Nodes.Log.Lines.Any(line => line.Text.Contains("another CA answers")), "it is logged");
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using JobNode.Health;
+using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -21,8 +22,12 @@ internal sealed class Backpressure(
     VoterSet voterSet,
     OwnAddresses self,
     ClusterView view,
+    SingleNodeJoiner singleNode,
     TimeProvider time)
 {
+    /// <summary>A silent peer takes a second.</summary>
+    private static readonly TimeSpan MaxGreetingWait = TimeSpan.FromSeconds(3);
+
     /// <summary>The timestamp of the last single enqueue, plus one second.</summary>
     private long _singleJobsUntil = long.MinValue;
 
@@ -31,14 +36,22 @@ internal sealed class Backpressure(
 
     public bool IsOnlyNode => view.Report is { Members.Count: 1 };
 
-    public void CheckSingleJob()
+    public ValueTask CheckSingleJobAsync(CancellationToken token)
     {
         Volatile.Write(ref _singleJobsUntil, time.GetTimestamp() + time.TimestampFrequency);
-        Check();
+        return CheckAsync(token);
     }
 
-    public void Check()
+    /// <summary>Waits for a sole voter's first round of greetings, during which its status already succeeds.</summary>
+    /// <exception cref="ProblemException">New jobs are refused.</exception>
+    public async ValueTask CheckAsync(CancellationToken token)
     {
+        if (!singleNode.FirstRound.IsCompleted && conditions.Refusal is { Kind: ConditionKind.AwaitsPeers })
+        {
+            await singleNode.FirstRound.WaitAsync(MaxGreetingWait, time, token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
         if (FindRejection() is { } problem)
         {
             throw new ProblemException(problem);

@@ -313,7 +313,7 @@ internal sealed class Certificates(
             $"{certificate.Subject}, issued by {certificate.Issuer}".Select(c => char.IsControl(c) ? ' ' : c));
         if (isUntrusted)
         {
-            return $"its certificate ({names}) was not signed by the cluster's CA. {remedies.UseSameCa}";
+            return $"its certificate ({names}) {PeerAuthFailures.OtherCa}. {remedies.UseSameCa}";
         }
 
         if (early is not null)

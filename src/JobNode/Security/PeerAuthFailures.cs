@@ -23,6 +23,9 @@ internal sealed class PeerAuthFailures(TimeProvider time)
     /// </summary>
     public const int MaxReasonLength = 1_024;
 
+    /// <summary>What a reason says of a certificate from another CA.</summary>
+    public const string OtherCa = "was not signed by the cluster's CA";
+
     /// <summary>Peers retry within a second, so an ongoing failure never expires.</summary>
     private static readonly TimeSpan Ttl = TimeSpan.FromSeconds(10);
 
@@ -36,6 +39,8 @@ internal sealed class PeerAuthFailures(TimeProvider time)
     public Dictionary<string, string> Current => _failures
         .Where(failure => time.GetElapsedTime(failure.Value.At) < Ttl)
         .ToDictionary(failure => failure.Key, failure => failure.Value.Reason);
+
+    public bool HasOtherCa(string node) => Current.GetValueOrDefault(node)?.Contains(OtherCa, StringComparison.Ordinal) == true;
 
     /// <summary>Returns the key for an inbound peer.</summary>
     public static string NameOf(IPAddress? address) =>

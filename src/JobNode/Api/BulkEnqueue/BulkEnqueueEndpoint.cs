@@ -54,7 +54,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         TimeProvider time)
     {
         NodeOptions options = settings.Current;
-        backpressure.Check();
+        await backpressure.CheckAsync(http.RequestAborted);
         JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.BulkQuery);
         PipeReader rawBody = http.Request.BodyReader;
         var memory = RequestMemory.Of(http);

@@ -41,7 +41,9 @@ internal static class JobEndpoints
             .WithMetadata(JobField.ParametersOf(Places.Query))
             .WithName("Enqueue")
             .WithSummary("Enqueue a job")
-            .WithDescription("Responds once a majority of the voters has the job on disk. The body is hashed as it streams in.")
+            .WithDescription("Responds once a majority of the voters has the job on disk. The body is hashed as it streams in. "
+                + "A generated client should pass the bare file where it can: some send a form's object as text or JSON, and "
+                + "the node would hash that.")
             .Produces<EnqueuedJob>();
         routes.MapDelete("/jobs/{id}", CancelAsync).RequireScope("enqueue", needsToken: true)
             .WithName("CancelJob")
@@ -65,7 +67,8 @@ internal static class JobEndpoints
         reads.MapGet("/batches", ListBatchesAsync)
             .WithName("ListBatches")
             .WithSummary("List batches")
-            .WithDescription("With any parameter but client, returns a page instead: an object with batches and nextCursor.")
+            .WithDescription("With any parameter but client, returns a page instead: an object with batches and nextCursor, "
+                + "although the schema is an array.")
             .Produces<List<BatchView>>();
         reads.MapGet(
                 "/batches/{name}",
@@ -114,7 +117,7 @@ internal static class JobEndpoints
             job = fields.ToJob(options.MaxIterations);
         }
 
-        backpressure.CheckSingleJob();
+        await backpressure.CheckSingleJobAsync(http.RequestAborted);
         await http.Request.ReserveDecodersAsync();
         http.Request.Decompress();
         (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);

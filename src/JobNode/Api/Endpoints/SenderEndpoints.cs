@@ -69,7 +69,7 @@ internal static class SenderEndpoints
         TimeSpan duration = string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease);
         sender.LeaseMs = (uint)duration.TotalMilliseconds;
         var options = RunOptions.Parse(run, sender.Files, machine, replace, ownKeys);
-        backpressure.Check();
+        await backpressure.CheckAsync(http.RequestAborted);
         string? warning = null;
         if (options is not null)
         {

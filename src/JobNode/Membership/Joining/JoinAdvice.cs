@@ -3,6 +3,7 @@ using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Settings.Text;
+using JobNode.Transport;
 
 namespace JobNode.Membership.Joining;
 
@@ -61,9 +62,11 @@ internal static class JoinAdvice
                 ? $"That one has no jobs{loss}. To let each of its nodes join this one, {startAfresh}. Stop them all "
                     + "first, or they rejoin each other."
                 : $"To join it, {giveUp}.";
+            bool mayBeTrial = setup.Partner is not null && ClusterIdentity.IsRestoredId(other.ClusterId);
+            string trial = mayBeTrial ? "It was restored or recovered: if that was only a trial, stop it. " : "";
             return new(
                 ConditionKind.HoldsOwnJobs,
-                $"{past}, but {setup.PeersHave} another cluster, led by {other.Leader}. {remedy} {separate}");
+                $"{past}, but {setup.PeersHave} another cluster, led by {other.Leader}. {trial}{remedy} {separate}");
         }
 
         if (outranked.Length > 0)
