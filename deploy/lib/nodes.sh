@@ -7,13 +7,20 @@ command_seconds=900
 # must not contain double quotes or backslashes. Waits up to $command_seconds, and succeeds only if every invocation has. Sets
 # $command_id, and $missed to the instances whose invocation has not.
 run_command() {
-    local status second
+    local status second unfinished
     missed=''
     command_id=$(run aws ssm send-command --document-name AWS-RunShellScript --output text --query Command.CommandId "${@:2}" \
         --parameters "{\"commands\": [\"set -ae; . /etc/jobnode/ec2.env; $1\"]}") || return
     for ((second = 0; second < command_seconds; second += 5)); do
         status=$(run aws ssm list-commands --command-id "$command_id" --query 'Commands[0].Status' --output text) || return
-        case $status in Pending | InProgress | None) sleep 5 ;; *) break ;; esac
+        if [ "$status" = Success ]; then
+            # Systems Manager is eventually consistent, so its list of invocations may lag behind.
+            unfinished=$(run aws ssm list-command-invocations --command-id "$command_id" --output text \
+                --query "CommandInvocations[?Status=='Pending' || Status=='InProgress' || Status=='Delayed'].[InstanceId]") ||
+                return
+        fi
+        case $status in Pending | InProgress | None) ;; Success) [ -n "$unfinished" ] || break ;; *) break ;; esac
+        sleep 5
     done
     # A command is a Success even if some invocations were undeliverable (Systems Manager, "Understanding command statuses").
     missed=$(run aws ssm list-command-invocations --command-id "$command_id" --output text \

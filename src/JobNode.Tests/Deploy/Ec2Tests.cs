@@ -109,6 +109,8 @@ public sealed class Ec2Tests : IDisposable
                     [ -z "${IS_TERMINATED:-}" ] || echo "$MISSED" >~/terminated
                     echo undelivered ;;
                 *send-command*) echo sent ;;
+                # Its list lags behind once, for the instance $LATE.
+                *"Status=='InProgress'"*) [ -z "${LATE:-}" ] || [ -e ~/lagged ] || echo "$LATE" | tee ~/lagged ;;
                 *"--command-id undelivered"*"Status!="*StatusDetails*) printf '%s\tUndeliverable\n' "$MISSED" ;;
                 *"--command-id undelivered"*"Status!="*) echo "$MISSED" ;;
                 *"CommandInvocations[]"*)
@@ -644,6 +646,15 @@ public sealed class Ec2Tests : IDisposable
 
         Assert.True(run.Code == 0, run.Output);
         Assert.Contains("i-4\tUndeliverable", run.Output);
+    }
+
+    [Fact]
+    public async Task A_restore_waits_for_an_invocation_that_is_still_listed_as_in_progress()
+    {
+        Shell run = await RunAsync($"{Deployed} LATE=i-3 deploy/restore.sh --yes README.md");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Matches("Status=='InProgress'.*\n.*list-commands", File.ReadAllText(Calls));
     }
 
     [Theory]
