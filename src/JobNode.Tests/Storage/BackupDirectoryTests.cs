@@ -37,6 +37,20 @@ public sealed class BackupDirectoryTests : IDisposable
     }
 
     [Fact]
+    public void A_backup_takes_the_next_name_if_its_own_is_saved_or_being_saved()
+    {
+        DateTimeOffset now = DateTimeOffset.UnixEpoch;
+        File.WriteAllText(PathOf(BackupDirectory.NameOf(now)), "saved");
+
+        (string Name, IDisposable Claim)[] running =
+            [.. Enumerable.Range(0, 2).Select(_ => BackupDirectory.ClaimName(_directory, now))];
+
+        Assert.Equal(["jobnode-19700101T000001Z.backup", "jobnode-19700101T000002Z.backup"], running.Select(each => each.Name));
+        Array.ForEach(running, each => each.Claim.Dispose());
+        Assert.Single(Directory.GetFiles(_directory));
+    }
+
+    [Fact]
     public async Task A_backup_deletes_what_a_killed_one_has_left_but_not_the_file_of_a_running_one()
     {
         string killed = BackupDirectory.PartialPathOf(PathOf(Old));

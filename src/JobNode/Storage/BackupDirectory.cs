@@ -1,5 +1,6 @@
 using System.Globalization;
 using JobNode.Platform;
+using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Storage;
 
@@ -38,6 +39,34 @@ internal static class BackupDirectory
     }
 
     public static string NameOf(DateTimeOffset time) => time.UtcDateTime.ToString(NameFormat, CultureInfo.InvariantCulture);
+
+    /// <summary>
+    /// Returns the name of this second, or else the next free one. Two clusters may be saved in the same second, even at once, so
+    /// an empty file claims the name until it is disposed.
+    /// </summary>
+    public static (string Name, IDisposable Claim) ClaimName(string directory, DateTimeOffset time)
+    {
+        for (; ; time = time.AddSeconds(1))
+        {
+            string path = Path.Combine(directory, NameOf(time));
+            string claimPath = $"{path}.name{PartialSuffix}";
+            try
+            {
+                SafeFileHandle claim = File.OpenHandle(
+                    claimPath, FileMode.CreateNew, FileAccess.Write, FileShare.None, FileOptions.DeleteOnClose);
+                if (!File.Exists(path))
+                {
+                    return (NameOf(time), claim);
+                }
+
+                claim.Dispose();
+            }
+            catch (IOException) when (File.Exists(claimPath) || File.Exists(path))
+            {
+                // Another backup has that name.
+            }
+        }
+    }
 
     /// <summary>Returns the names of the backups, with the latest date first.</summary>
     public static string[] List(string directory) =>

@@ -103,11 +103,26 @@ internal static class BackupVerb
 
         // Partial backups go first, because they may hold the space that this one needs.
         BackupDirectory.DeletePartial(directory, parsed.WriteNotice);
-        string name = BackupDirectory.NameOf(api.Time.GetUtcNow());
-        string path = Path.Combine(directory, name);
-        SavedBackup saved = await SaveAsync(new BackupDownload(parsed, api), path, series, cancellation);
-        await ReportAsync(parsed, saved with { File = path });
-        series.Prune(name);
+        (string name, IDisposable claim) = ClaimName(directory, api.Time.GetUtcNow());
+        using (claim)
+        {
+            string path = Path.Combine(directory, name);
+            SavedBackup saved = await SaveAsync(new BackupDownload(parsed, api), path, series, cancellation);
+            await ReportAsync(parsed, saved with { File = path });
+            series.Prune(name);
+        }
+    }
+
+    private static (string Name, IDisposable Claim) ClaimName(string directory, DateTimeOffset time)
+    {
+        try
+        {
+            return BackupDirectory.ClaimName(directory, time);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            throw new IOException($"no backup was saved to {directory}: {Explain(error)}", error);
+        }
     }
 
     /// <summary>If the disk is full, prunes the series and tries once more.</summary>
