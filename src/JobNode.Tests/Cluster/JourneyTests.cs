@@ -332,12 +332,12 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
     private static Task StopAsync(ClusterUnderTest cluster) => Task.WhenAll(cluster.Running.ToArray().Select(cluster.StopAsync));
 
-    /// <summary>Gives stopped nodes new addresses and updates <c>--peers</c> on all nodes, as an operator would.</summary>
     /// <summary>A node that searches for the leader would reveal its new address to a partitioned voter.</summary>
     private static Task UntilSearchesEndAsync(ClusterUnderTest cluster, params int[] nodes) => Wait.UntilAsync(
         () => nodes.Select(node => cluster.Get<LeaderDiscovery>(node).Current).Distinct().ToArray() is [not null],
         "they agree on the leader");
 
+    /// <summary>Gives stopped nodes new addresses and updates <c>--peers</c> on all nodes, as an operator would.</summary>
     private static void Move(ClusterUnderTest cluster, params int[] nodes)
     {
         int[] ports = FreePorts.Take(nodes.Length);
