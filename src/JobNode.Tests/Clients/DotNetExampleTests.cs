@@ -54,7 +54,7 @@ public sealed partial class DotNetExampleTests : IAsyncLifetime
     [Theory]
     [InlineData("README.md", "")]
     [InlineData("clients/dotnet/README.md", "")]
-    [InlineData("clients/dotnet.md", "2 results\na.txt is done\nb.txt is done\n")]
+    [InlineData("clients/dotnet.md", "Cancelled\n400 priority-invalid\n2 results\na.txt is done\nb.txt is done\n")]
     public async Task The_blocks_of_a_page_print_the_right_result(string page, string rest)
     {
         string text = await File.ReadAllTextAsync(Repository.PathOf(page));
