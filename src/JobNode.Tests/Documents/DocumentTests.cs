@@ -7,7 +7,8 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Documents;
 
 /// <summary>
-/// Everything that the docs mention exists. The changelog is exempt, because it also mentions what was removed.
+/// Everything that the docs mention exists. Of the changelog, only the links are checked, because it also mentions
+/// what was removed.
 /// </summary>
 public sealed partial class DocumentTests
 {
@@ -75,16 +76,14 @@ public sealed partial class DocumentTests
     [Fact]
     public void Links_lead_to_a_file_and_a_heading()
     {
-        foreach ((string path, string text) in Pages)
-        {
-            foreach (string link in Links().Matches(text).Select(match => match.Groups["target"].Value))
-            {
-                string[] parts = link.Split('#');
-                string target = parts[0].Length == 0 ? path : Path.GetFullPath(parts[0], Path.GetDirectoryName(path)!);
-                Assert.True(Path.Exists(target), $"{path}: {link}");
-                Assert.True(parts.Length == 1 || AnchorsOf(File.ReadAllText(target)).Contains(parts[1]), $"{path}: {link}");
-            }
-        }
+        IEnumerable<string> broken = Pages.Keys.Append(Repository.PathOf("CHANGELOG.md"))
+            .SelectMany(path => Links().Matches(File.ReadAllText(path))
+                .Select(match => match.Groups["target"].Value)
+                .Where(link => !Resolves(path, link))
+                .Select(link => $"{path}: {link}"));
+
+        string report = string.Join('\n', broken);
+        Assert.True(report.Length == 0, report);
     }
 
     [Fact]
@@ -153,6 +152,13 @@ public sealed partial class DocumentTests
             .Select(method => method.Name);
 
         Assert.Equal(tests.Order(), rows.Order());
+    }
+
+    private static bool Resolves(string page, string link)
+    {
+        string[] parts = link.Split('#');
+        string target = parts[0].Length == 0 ? page : Path.GetFullPath(parts[0], Path.GetDirectoryName(page)!);
+        return Path.Exists(target) && (parts.Length == 1 || AnchorsOf(File.ReadAllText(target)).Contains(parts[1]));
     }
 
     /// <summary>Also accepts a bare command without its required arguments.</summary>
