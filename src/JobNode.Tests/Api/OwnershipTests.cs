@@ -14,7 +14,7 @@ public sealed class OwnershipTests
     {
         string[][] rows =
         [
-            .. (await File.ReadAllLinesAsync(Repository.PathOf("docs/security.md")))
+            .. (await File.ReadAllLinesAsync(Repository.PathOf("docs/security-reference.md")))
                 .SkipWhile(line => !line.StartsWith("| request | `Prefer: own-jobs` |", StringComparison.Ordinal))
                 .Skip(2)
                 .TakeWhile(line => line.Length > 0)

@@ -11,7 +11,7 @@ using static JobNode.Tests.Enrollment.SecureCluster;
 
 namespace JobNode.Tests.Documents;
 
-/// <summary>The statements of docs/security.md that the tests of their mechanisms do not cover.</summary>
+/// <summary>The statements of docs/security.md and its reference that the tests of their mechanisms do not cover.</summary>
 public sealed class SecurityPageTests
 {
     [Fact]
