@@ -95,7 +95,8 @@ internal static class NodeApp
             .AddSingleton(options)
             .AddSingleton<EffectiveSettings>()
             .AddSingleton<IHostLifetime, NoopLifetime>()
-            .AddSingleton<IMemoryPoolFactory<byte>, ReceiveBuffers>()
+            .AddSingleton<IMemoryPoolFactory<byte>>(
+                provider => new ReceiveBuffers(ReadAhead.BlockBytes, provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<IConnectionListenerFactory, ReadAhead>()
             .AddRuntime(clock, failureClock ?? clock)
             .AddStorage(directory)

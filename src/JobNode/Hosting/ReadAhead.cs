@@ -20,6 +20,12 @@ internal sealed class ReadAhead(NodeOptions options, IOptionsFactory<SocketTrans
     /// <summary>More is slower for concurrent uploads, whose bytes have left the CPU cache when they are hashed.</summary>
     private const int MaxSocketBytes = 128 << 10;
 
+    /// <summary>
+    /// The size of the <see cref="ReceiveBuffers"/>. A small node takes small ones, so that they suffice for a crowd: the garbage
+    /// of unpooled buffers would make it refuse jobs.
+    /// </summary>
+    public static int BlockBytes => AffordableBytes < MaxSocketBytes ? MinBytes / 4 : MaxSocketBytes;
+
     /// <summary>What the node can afford per upload: 64 KiB in a container of 512 MiB, and 256 KiB in one of 1 GiB.</summary>
     private static long AffordableBytes => Math.Max((MemoryShares.HeapBytes - (256 << 20)) / 2048, MinBytes);
 

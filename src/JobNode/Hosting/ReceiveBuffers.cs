@@ -14,10 +14,9 @@ namespace JobNode.Hosting;
 /// </remarks>
 internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
 {
-    public const int LargeBytes = 128 << 10;
-
-    /// <summary>These take 32 MiB, which is enough for the uploads in all lanes of several cores, and those queued.</summary>
-    public const int MaxLargeBlocks = 256;
+    /// <summary>All large blocks together. That is enough for the uploads in all lanes of several cores, and those queued.
+    /// </summary>
+    public const int MaxBytes = 32 << 20;
 
     public static readonly TimeSpan TrimInterval = TimeSpan.FromSeconds(30);
 
@@ -29,12 +28,17 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
     /// <summary>This is a stack, because the most recently returned block is the most likely to be in the CPU cache.</summary>
     private readonly Stack<Block> _free = new();
     private readonly ITimer _trimming;
+    private readonly int _largeBytes;
     private int _rented;
 
     /// <summary>The peak number of rented blocks since the last trim.</summary>
     private int _peak;
 
-    public ReceiveBuffers(TimeProvider time) => _trimming = time.CreateTimer(_ => Trim(), null, TrimInterval, TrimInterval);
+    public ReceiveBuffers(int largeBytes, TimeProvider time)
+    {
+        _largeBytes = largeBytes;
+        _trimming = time.CreateTimer(_ => Trim(), null, TrimInterval, TrimInterval);
+    }
 
     /// <summary>The number of large blocks, rented or free.</summary>
     public int LargeBlocks
@@ -57,7 +61,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
     {
         lock (_lock)
         {
-            if (_rented == MaxLargeBlocks)
+            if (_rented == MaxBytes / _largeBytes)
             {
                 return MemoryPool<byte>.Shared.Rent(SmallBytes);
             }
@@ -111,8 +115,8 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
 
     private sealed class Block(ReceiveBuffers buffers) : IMemoryOwner<byte>
     {
-        public Memory<byte> Memory { get; } =
-            MemoryMarshal.CreateFromPinnedArray(GC.AllocateUninitializedArray<byte>(LargeBytes, pinned: true), 0, LargeBytes);
+        public Memory<byte> Memory { get; } = MemoryMarshal.CreateFromPinnedArray(
+            GC.AllocateUninitializedArray<byte>(buffers._largeBytes, pinned: true), 0, buffers._largeBytes);
 
         public void Dispose() => buffers.Return(this);
     }
