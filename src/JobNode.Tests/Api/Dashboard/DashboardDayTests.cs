@@ -61,10 +61,10 @@ public sealed class DashboardDayTests
     }
 
     [Fact]
-    public async Task The_average_of_a_minute_is_drawn_as_a_step()
+    public async Task The_average_of_a_minute_is_a_step_that_does_not_lead_to_the_present_rate()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        node.Status = node.Status with { IterationsPerSecondNow = 0 };
+        node.Status = node.Status with { IterationsPerSecondNow = 5e6 };
         DateTime now = DateTime.UtcNow;
         double[] rates = [0, 9e6, 0, 9e6];
         node.EventsResponse = new(

@@ -53,7 +53,7 @@ public sealed class DashboardInvitationTests
         await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/");
 
         await PasteAsync(open, cluster.ClientInvitation);
-        await Expect(open.Dialog).ToContainTextAsync("a token can: 'jobnode login' keeps one in ~/.config/jobnode/login/token.");
+        await Expect(open.Dialog).ToContainTextAsync("'jobnode login' before, yours is in ~/.config/jobnode/login/token.");
         await Expect(open.Dialog).ToContainTextAsync("'jobnode status' has the remedy.");
         await Expect(open.Dialog).Not.ToContainTextAsync("--peers");
 

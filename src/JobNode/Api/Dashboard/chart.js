@@ -59,13 +59,13 @@ const isMinute = point => "jobs" in point;
 const startOf = point => isMinute(point) ? point.at - minuteMs / 2 : point.at;
 
 /**
- * The longest gap between two points that the line bridges. The node reports a minute only once it is over, so up to two may be
- * missing before the page's first sample.
+ * The longest gap between two points that the line bridges. The node reports a minute only once it is over, so the rate between
+ * its last one and the page's first sample is unknown.
  * @param {Sample} before
  * @param {Sample} after
  */
 const maxGapMs = (before, after) => {
-  if (isMinute(before) !== isMinute(after)) return 2.5 * minuteMs;
+  if (isMinute(before) !== isMinute(after)) return 0;
   return isMinute(before) ? minuteMs : 10000;
 };
 
@@ -82,16 +82,11 @@ const runsOf = points => {
 
 /**
  * The corners of the line of rates. An average is a step that covers exactly its minute: a slope would show a short job as a
- * long decline. The page's own samples extend to the steps beside them.
+ * long decline.
  * @param {Sample[]} run
  */
-const cornersOf = run => run.flatMap((each, index) => {
-  if (!isMinute(each)) return [each];
-  const start = startOf(each), end = Math.min(start + minuteMs, Date.now());
-  /** @param {Sample | undefined} neighbor @param {number} at */
-  const extend = (neighbor, at) => neighbor && !isMinute(neighbor) ? [{ ...neighbor, at }] : [];
-  return [...extend(run[index - 1], start), { ...each, at: start }, { ...each, at: end }, ...extend(run[index + 1], end)];
-});
+const cornersOf = run => run.flatMap(each => !isMinute(each) ? [each]
+  : [{ ...each, at: startOf(each) }, { ...each, at: Math.min(startOf(each) + minuteMs, Date.now()) }]);
 
 /** The top of an axis: a round number whose half is round too. @param {number} peak */
 const roundUp = peak => {

@@ -1,6 +1,6 @@
 // Table rows for jobs, and the cells that batch rows share with them.
 import { mayChange, mayOnlyCancel, ownersOf } from "./api.js";
-import { bind, compact, copy, el, formatTime, setText, shortId } from "./common.js";
+import { bind, compact, copy, el, formatTime, nameOrId, setText, shortId } from "./common.js";
 import { defaultHash, hashTitleOf } from "./functions.js";
 import { cancelJob } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
@@ -22,7 +22,7 @@ export const expectedEndOf = work => Date.now() + 1000 * (work.etaSeconds ?? Inf
 
 /** The sort keys of a table of jobs. @type {Record<string, (job: Job) => string | number>} */
 export const jobColumns = {
-  name: job => job.name ?? job.id,
+  name: nameOrId,
   batch: job => job.batch ?? "",
   client: job => job.client ?? "",
   state: stateOf,

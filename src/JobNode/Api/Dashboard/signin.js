@@ -8,8 +8,8 @@ const dialog = byId("login-dialog", HTMLDialogElement), field = byId("token", HT
 const submit = byId("login-submit", HTMLButtonElement);
 const logoutTimeoutMs = 5000;
 const tokenFile = navigator.userAgent.includes("Windows") ? "%APPDATA%\\jobnode\\login\\token" : "~/.config/jobnode/login/token";
-const useToken = "Without a quorum, an invitation cannot sign you in, but a token can: "
-  + `'jobnode login' keeps one in ${tokenFile}.`;
+const useToken = "Without a quorum, an invitation cannot sign you in, but a token can. "
+  + `If you have used 'jobnode login' before, yours is in ${tokenFile}.`;
 
 const signOut = async () => {
   try {
