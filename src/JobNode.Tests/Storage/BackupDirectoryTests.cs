@@ -64,6 +64,21 @@ public sealed class BackupDirectoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_file_that_a_running_backup_has_yet_to_lock_is_not_deleted()
+    {
+        string created = BackupDirectory.PartialPathOf(PathOf(Old));
+        await File.WriteAllTextAsync(created, "");
+
+        Task deleting = BackupDirectory.DeletePartialAsync(_directory, Assert.Fail, CancellationToken.None);
+        using (File.OpenHandle(created, FileMode.Open, FileAccess.Write, FileShare.None))
+        {
+            await deleting;
+        }
+
+        Assert.True(File.Exists(created));
+    }
+
+    [Fact]
     public async Task A_backup_that_breaks_off_starts_over_even_if_the_next_attempt_gets_no_answer()
     {
         int attempts = 0;

@@ -14,26 +14,40 @@ internal static class BackupDirectory
 
     private const string PartialSuffix = ".partial";
 
+    private static readonly TimeSpan MaxUnlockedTime = TimeSpan.FromSeconds(1);
+
     /// <summary>Where a backup is written until it is complete. It is unique, so concurrent backups cannot interleave.</summary>
     public static string PartialPathOf(string path) => $"{path}.{Guid.NewGuid():N}{PartialSuffix}";
 
-    /// <summary>Deletes what killed backups have left behind. A backup that is still running has its file locked.</summary>
-    public static void DeletePartial(string directory, Action<string> notify)
+    /// <summary>
+    /// Deletes what killed backups have left behind. A backup that is running has its files locked, except for a moment after it
+    /// has created one, and before it renames one. So a file must be unlocked twice, with a pause in between.
+    /// </summary>
+    public static async Task DeletePartialAsync(string directory, Action<string> notify, CancellationToken token)
     {
-        foreach (string path in Directory.GetFiles(directory, $"jobnode-*Z.backup.*{PartialSuffix}"))
+        string[] unlocked = Array.FindAll(Directory.GetFiles(directory, $"jobnode-*Z.backup.*{PartialSuffix}"), IsUnlocked);
+        if (unlocked.Length > 0)
+        {
+            await Task.Delay(MaxUnlockedTime, TimeProvider.System, token);
+            Array.ForEach(Array.FindAll(unlocked, IsUnlocked), path => TryDelete(path, notify));
+        }
+
+        bool IsUnlocked(string path)
         {
             try
             {
                 File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.None).Dispose();
-                TryDelete(path, notify);
+                return true;
             }
             catch (IOException error) when (error is FileNotFoundException || FileSystem.Current.IsLocked(error))
             {
                 // Its backup is running, or has just finished.
+                return false;
             }
             catch (UnauthorizedAccessException)
             {
                 notify($"kept {path}, which this user may not read. Delete it unless another user's backup is running.");
+                return false;
             }
         }
     }

@@ -102,7 +102,7 @@ internal static class BackupVerb
         }
 
         // Partial backups go first, because they may hold the space that this one needs.
-        BackupDirectory.DeletePartial(directory, parsed.WriteNotice);
+        await BackupDirectory.DeletePartialAsync(directory, parsed.WriteNotice, cancellation);
         (string name, IDisposable claim) = ClaimName(directory, api.Time.GetUtcNow());
         using (claim)
         {
