@@ -129,7 +129,7 @@ internal static partial class ReferenceCommands
 
     private static string[] RowOf(Argument argument) =>
     [
-        Code(argument.HelpName ?? argument.Name),
+        Code(Help.NameOf(argument)),
         "",
         argument.HasDefaultValue ? Code($"{argument.GetDefaultValue()}") : "",
         Prose(argument.Description),

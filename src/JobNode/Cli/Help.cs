@@ -26,9 +26,12 @@ internal sealed class Help(IReadOnlyList<(string Task, Command[] Commands)> grou
 
     public override bool ClearsParseErrors => true;
 
+    /// <summary>An argument keeps its name when it comes to accept more, and is then shown under another.</summary>
+    public static string NameOf(Symbol symbol) => (symbol as Argument)?.HelpName ?? symbol.Name;
+
     public static string UsageOf(Argument argument)
     {
-        string name = $"{argument.HelpName ?? argument.Name}{(argument.Arity.MaximumNumberOfValues > 1 ? "..." : "")}";
+        string name = $"{NameOf(argument)}{(argument.Arity.MaximumNumberOfValues > 1 ? "..." : "")}";
         return argument.Arity.MinimumNumberOfValues == 0 || argument.HasDefaultValue ? $"[{name}]" : name;
     }
 
@@ -93,7 +96,7 @@ internal sealed class Help(IReadOnlyList<(string Task, Command[] Commands)> grou
     }
 
     private static string LabelOf(Symbol symbol) =>
-        symbol is Option flag ? string.Join(", ", flag.Aliases.Append(UsageOf(flag))) : symbol.Name;
+        symbol is Option flag ? string.Join(", ", flag.Aliases.Append(UsageOf(flag))) : NameOf(symbol);
 
     /// <summary>Lays out the sections in two columns. The descriptions get at least half the width.</summary>
     private static List<string> Tabulate(List<(string Heading, IEnumerable<Symbol> Symbols)> sections, int width)

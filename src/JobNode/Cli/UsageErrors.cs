@@ -142,7 +142,7 @@ internal static class UsageErrors
         {
             OptionResult flag => flag.Option.Name,
             ArgumentResult { Parent: OptionResult flag } => flag.Option.Name,
-            ArgumentResult argument => argument.Argument.Name,
+            ArgumentResult argument => Help.NameOf(argument.Argument),
             _ => null,
         };
         return error.Message switch

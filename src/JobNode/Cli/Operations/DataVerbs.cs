@@ -61,7 +61,7 @@ internal static class DataVerbs
         return verb.WithAction(async (parsed, cancellation) =>
         {
             string path = parsed.GetPath(target);
-            if (File.Exists(path) || (path == "-" && !Directory.Exists(path)))
+            if (!Directory.Exists(path))
             {
                 await parsed.WriteDetailAsync(await OfflineData.CheckBackupAsync(path));
                 return;
