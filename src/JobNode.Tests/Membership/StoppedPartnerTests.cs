@@ -258,7 +258,7 @@ public sealed class StoppedPartnerTests
         await cluster.StartAsync(0);
 
         await cluster.UntilSaysAsync(0, $"To keep this node separate, run 'jobnode {removal}'.");
-        await cluster.UntilSaysAsync(0, "if that was only a trial, stop it.");
+        await cluster.UntilSaysAsync(0, "if that was only a trial, stop that cluster.");
         SecureCluster.Succeed(await CliRun.OfAsync($"{removal} --node {cluster.OptionsOf(0).Listen}"));
         await cluster.EnqueueAsync(0);
     }

@@ -63,7 +63,7 @@ internal static class JoinAdvice
                     + "first, or they rejoin each other."
                 : $"To join it, {giveUp}.";
             bool mayBeTrial = setup.Partner is not null && ClusterIdentity.IsRestoredId(other.ClusterId);
-            string trial = mayBeTrial ? "It was restored or recovered: if that was only a trial, stop it. " : "";
+            string trial = mayBeTrial ? "It was restored or recovered: if that was only a trial, stop that cluster. " : "";
             return new(
                 ConditionKind.HoldsOwnJobs,
                 $"{past}, but {setup.PeersHave} another cluster, led by {other.Leader}. {trial}{remedy} {separate}");

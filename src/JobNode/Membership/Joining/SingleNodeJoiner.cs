@@ -171,7 +171,8 @@ internal sealed partial class SingleNodeJoiner(
 
     [LoggerMessage(2, LogLevel.Warning,
         "A node with another CA answers at {Address}, where this node's partner was, so it is not greeted again until the next "
-        + "start. If the partner is gone for good, run 'jobnode members remove' with that address",
+        + "start. If this cluster was restored there, stop this node. Otherwise, 'jobnode members remove ADDRESS' forgets the "
+        + "partner",
         EventName = "LogPartnerReplaced")]
     private static partial void LogPartnerReplaced(ILogger logger, string address);
 }
