@@ -63,7 +63,7 @@ stress: ## repeat the tests beside busy loops, and count the failures of each (R
 test-tools:
 ifeq ($(SYSTEM),Linux)
 	@command -v chromium >/dev/null || bash scripts/install-tools.sh --optional chromium-headless-shell
-	@bash scripts/install-tools.sh --optional age busybox curl dash gcc git ip=iproute2 node=nodejs npm openssl \
+	@bash scripts/install-tools.sh --optional age busybox curl dash gcc git ip=iproute2 jq node=nodejs npm openssl \
 		promtool=prometheus python3 readelf=binutils script=bsdutils strace systemctl=systemd zsh \
 		/usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 endif

@@ -203,8 +203,8 @@ public sealed partial class DocumentTests
     [GeneratedRegex("`(?<code>[^`\n]+)`|^ {4}(?<code>.+)$", RegexOptions.ExplicitCapture | RegexOptions.Multiline)]
     private static partial Regex Spans();
 
-    /// <summary>Excludes comments, file names, and the user name after sudo -u.</summary>
-    [GeneratedRegex(@"(?<!#.*|-u |[\w./-])jobnode (?<line>[a-z](\$\([\w .+%]+\)|[^;|&)#>])*)", RegexOptions.ExplicitCapture)]
+    /// <summary>Excludes comments, file names, the user name after sudo -u, and the advice in a status.</summary>
+    [GeneratedRegex(@"(?<!#.*|-u |Restart |[\w./-])jobnode (?<line>[a-z](\$\([\w .+%]+\)|[^;|&)#>])*)", RegexOptions.ExplicitCapture)]
     private static partial Regex Invocations();
 
     [GeneratedRegex(@"\$\w+|\$\(.*?\)")]
