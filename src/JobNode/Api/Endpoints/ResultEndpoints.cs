@@ -94,6 +94,7 @@ internal static class ResultEndpoints
         UInt128[] batches = legacy.AddTo(pull, caller, key, batch);
         PullKeyKind keyKind = KindOfKey(key, clientKey);
         var memory = RequestMemory.Of(http);
+        long bytes = count * RequestMemory.BytesPerItem;
         var call = new PullOperation(pull, leaseMs, keyKind);
         while (true)
         {
@@ -103,8 +104,15 @@ internal static class ResultEndpoints
                 pull.Key = NewKey().ToBytes();
             }
 
+            // A renewal must not wait, or its results would be delivered again. Only the state can tell it from a new pull.
+            if (bytes > RequestMemory.FreeBytes && !memory.TryReserve(bytes) && call.ToRenewal() is { } renewal
+                && await router.SendAsync(renewal, http) is { Jobs.Count: > 0 } renewed)
+            {
+                return Respond(renewed);
+            }
+
             // A pull that has removed its results can no longer be refused.
-            bool hasWaited = await memory.ReserveAsync(count * RequestMemory.BytesPerItem, time.GetElapsedTime(startedAt));
+            bool hasWaited = await memory.ReserveAsync(bytes, time.GetElapsedTime(startedAt));
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
 
@@ -115,7 +123,7 @@ internal static class ResultEndpoints
             switch (call.Handle(outcome))
             {
                 case PullStep.Respond:
-                    return ToResponse(outcome, leaseMs != 0, keyKind == PullKeyKind.Once && gate.Allows(LogProtocol.Nacks));
+                    return Respond(outcome);
                 case PullStep.ContinueIfConnected when time.GetElapsedTime(startedAt) > HalfOpenTimeout:
                     return hasWaited ? Problems.Overloaded() : ProblemException.NoQuorum(http);
                 case PullStep.Wait:
@@ -129,6 +137,9 @@ internal static class ResultEndpoints
                     break;
             }
         }
+
+        JsonResponse Respond(Outcome outcome) =>
+            ToResponse(outcome, leaseMs != 0, keyKind == PullKeyKind.Once && gate.Allows(LogProtocol.Nacks));
 
         async Task WaitAsync(TimeSpan remaining)
         {

@@ -78,6 +78,23 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
         return new Command { Lease = new Lease { Pull = next, DurationMs = leaseMs } };
     }
 
+    /// <summary>
+    /// Returns a command that renews the key's lease if it has one, and otherwise takes nothing and leaves no record. It is null
+    /// if this pull cannot be a renewal.
+    /// </summary>
+    public Command? ToRenewal()
+    {
+        if (leaseMs == 0 || keyKind == PullKeyKind.None || _attempts > 0)
+        {
+            return null;
+        }
+
+        // No batch has this key.
+        var renewal = new Pull(pull) { BatchKey = pull.Key, IsOnce = keyKind == PullKeyKind.Once, MayForget = true };
+        renewal.OldBatchKeys.Clear();
+        return new Command { Lease = new Lease { Pull = renewal, DurationMs = leaseMs } };
+    }
+
     /// <summary>Decides the next step from the outcome of the latest command.</summary>
     public PullStep Handle(Outcome outcome)
     {
