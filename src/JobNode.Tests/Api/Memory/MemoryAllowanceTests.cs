@@ -37,6 +37,14 @@ public sealed class MemoryAllowanceTests
     }
 
     [Fact]
+    public void Uploads_leave_room_for_answers()
+    {
+        Hold(80);
+        Assert.False(_allowance.CreateShare(isUpload: true).TryGrow(20));
+        Assert.True(_allowance.CreateShare().TryGrow(20));
+    }
+
+    [Fact]
     public void A_share_that_gives_up_lets_those_behind_it_proceed()
     {
         Hold(60);

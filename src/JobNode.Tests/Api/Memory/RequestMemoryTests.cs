@@ -105,13 +105,32 @@ public sealed class RequestMemoryTests
             Files(count: 5, bytes: 1_000_000),
             Post("/pullCompleted?top=100", ""),
             Post("/ack", $"[{ids}]"),
-            .. "/jobs /results?batch=b0 /batches?limit=100 /clients /events?last=1h".Split(' ').Select(Get),
+            .. "/jobs /jobs?batch=b0&limit=1000 /results?batch=b0 /batches?limit=100 /clients /events?last=1h".Split(' ').Select(Get),
             .. "/backup /status /metrics /readyz /openapi.json /".Split(' ').Select(Get),
         ];
         foreach (HttpRequestMessage request in requests)
         {
             await AssertServedAsync(SendAsync(cluster, 0, request));
         }
+    }
+
+    [Theory]
+    [InlineData("once:")]
+    [InlineData("reusable-")]
+    public async Task A_lease_is_renewed_without_a_wait_whereas_a_new_one_waits(string prefix)
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        List<PulledJob> leased = await LeaseAsync("first");
+        MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+
+        Assert.Equal(leased, await LeaseAsync("first"));
+        Task<List<PulledJob>> other = LeaseAsync("second");
+        await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == 1, "the new lease waits");
+        crowd.Dispose();
+        Assert.Equal(Results, leased.Union(await other).Count());
+
+        Task<List<PulledJob>> LeaseAsync(string key) => cluster.RequestAsync(
+            HttpMethod.Post, 0, "/pullCompleted?top=400&lease=1h", ApiJson.Default.ListPulledJob, key: prefix + key);
     }
 
     [Fact]

@@ -222,8 +222,7 @@ internal static class JobEndpoints
             reader = reader.OfList();
         }
 
-        int candidates = reader.Ids?.Length ?? jobs.Read(tables => tables.Jobs.Count);
-        await RequestMemory.Of(http).ReserveListAsync(Math.Min(count, candidates));
+        await RequestMemory.Of(http).ReserveListAsync(Math.Min(count, jobs.Read(reader.CountCandidates)));
         var found = new List<LabeledJob>();
         PageCursor? next = from is null ? reader.Start : reader.Seek(from.Value);
         for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)

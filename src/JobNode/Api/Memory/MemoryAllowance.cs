@@ -41,9 +41,8 @@ internal sealed class MemoryAllowance(long capacity)
     public static MemoryAllowance Of(NodeOptions options) =>
         new(options.AllowanceBytes ?? Math.Max(MemoryShares.HeapBytes / 8, MinCapacity));
 
-    public Share CreateShare() => new(this);
-
-    private bool Fits(Share share, long bytes) => _usedBytes - share.Bytes + bytes <= capacity;
+    /// <param name="isUpload">An upload leaves an eighth free, so that a few slow ones cannot block all lists and pulls.</param>
+    public Share CreateShare(bool isUpload = false) => new(this, isUpload ? capacity - (capacity / 8) : capacity);
 
     private void GrantInOrder()
     {
@@ -54,7 +53,7 @@ internal sealed class MemoryAllowance(long capacity)
                 continue;
             }
 
-            if (node != _shares.First && !Fits(node.Value, bytes))
+            if (node != _shares.First && !node.Value.Fits(bytes))
             {
                 return;
             }
@@ -64,7 +63,9 @@ internal sealed class MemoryAllowance(long capacity)
     }
 
     /// <summary>A part of the allowance. It keeps its place in the order until it has released everything.</summary>
-    internal sealed class Share(MemoryAllowance allowance) : IDisposable
+    /// <param name="allowance">Its owner.</param>
+    /// <param name="limit">How much all shares together may hold after this one has grown.</param>
+    internal sealed class Share(MemoryAllowance allowance, long limit) : IDisposable
     {
         private LinkedListNode<Share>? _node;
         private TaskCompletionSource? _granted;
@@ -78,7 +79,7 @@ internal sealed class MemoryAllowance(long capacity)
         public bool TryGrow(long bytes)
         {
             using Lock.Scope scope = allowance._lock.EnterScope();
-            if (bytes > Bytes && allowance._waiting == 0 && allowance.Fits(this, bytes))
+            if (bytes > Bytes && allowance._waiting == 0 && Fits(bytes))
             {
                 Set(bytes);
             }
@@ -116,6 +117,9 @@ internal sealed class MemoryAllowance(long capacity)
         }
 
         public void Dispose() => Resize(0);
+
+        /// <summary>The caller holds the lock.</summary>
+        internal bool Fits(long bytes) => allowance._usedBytes - Bytes + bytes <= limit;
 
         /// <summary>The caller holds the lock.</summary>
         internal void Set(long bytes)

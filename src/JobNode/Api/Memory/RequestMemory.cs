@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api.Memory;
 
@@ -31,7 +32,8 @@ internal sealed class RequestMemory
     {
         _http = http;
         Allowance = http.RequestServices.GetRequiredService<MemoryAllowance>();
-        _share = Allowance.CreateShare();
+        _share =
+            Allowance.CreateShare(isUpload: http.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == true);
     }
 
     /// <summary>For memory that only speeds the request up, and so is never waited for.</summary>

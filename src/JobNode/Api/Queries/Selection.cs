@@ -196,6 +196,10 @@ internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client,
         return hidesSuperseded ? this with { Filter = Filter with { IsSuperseded = false } } : this;
     }
 
+    /// <summary>Returns an upper bound of the selected jobs, without a scan.</summary>
+    public int CountCandidates(JobTables tables) =>
+        Ids?.Length ?? Filter.Batches?.Sum(key => tables.Batches.Find(key)?.Totals.Retained ?? 0) ?? tables.Jobs.Count;
+
     public JobReader IgnoringPauses() => this with { Filter = Filter with { IsPausedOnly = false } };
 
     public (List<JobRecord> Jobs, PageCursor? Next) Read(JobTables tables, int limit, PageCursor from) =>
