@@ -44,7 +44,7 @@ internal sealed class AcceptedTokens(NodeOptions options, ApiTokenFile file, Kno
     {
         string warning = "The cluster requires tokens, but anybody can bypass them through the open cluster port "
             + $"{options.ClusterListen}. Restart all nodes with the same --join-token-file, or move to TLS: see "
-            + $"{Manual.Link("docs/growing.md")}.";
+            + $"{Manual.Link("docs/security-reference.md#tokens-without-tls")}.";
         conditions.AddWarning(WarningKind.OpenClusterPort, () => options.IsClusterPortOpen && AreRequired ? warning : null);
     }
 
