@@ -435,7 +435,7 @@ public sealed class CommandLineTests
         {
             CliRun run = await CliRun.OfAsync($"check {name}");
             Assert.Equal(1, run.Code);
-            Assert.Contains($"{name.Split(' ')[^1]} is not a jobnode data directory", run.Errors, StringComparison.Ordinal);
+            Assert.Contains($"{name.Split(' ')[^1]} does not exist", run.Errors, StringComparison.Ordinal);
         }
     }
 

@@ -204,7 +204,8 @@ public sealed partial class DocumentTests
     private static partial Regex Spans();
 
     /// <summary>Excludes comments, file names, the user name after sudo -u, and the advice in a status.</summary>
-    [GeneratedRegex(@"(?<!#.*|-u |Restart |[\w./-])jobnode (?<line>[a-z](\$\([\w .+%]+\)|[^;|&)#>])*)", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(
+        @"(?<!#.*|-u |Restart |[\w./-])jobnode (?<line>[a-z](\$\([\w .+%]+\)|[^;|&)#>])*)", RegexOptions.ExplicitCapture)]
     private static partial Regex Invocations();
 
     [GeneratedRegex(@"\$\w+|\$\(.*?\)")]

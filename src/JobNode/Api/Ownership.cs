@@ -23,7 +23,8 @@ internal enum JobAction
 
 /// <summary>
 /// Decides whose jobs a request is about. The request first gets the filter that it asks for (<see cref="OwnerFilter"/>), which
-/// <see cref="Authorize"/> then narrows or refuses. The table in docs/security-reference.md is the specification, and a test runs it.
+/// <see cref="Authorize"/> then narrows or refuses. The table in docs/security-reference.md is the specification, and a test
+/// runs it.
 /// </summary>
 /// <remarks>
 /// Clients ask for their own jobs in a header, because nodes ignore an unknown header but reject an unknown parameter.

@@ -105,7 +105,9 @@ public sealed class RequestMemoryTests
             Files(count: 5, bytes: 1_000_000),
             Post("/pullCompleted?top=100", ""),
             Post("/ack", $"[{ids}]"),
-            .. "/jobs /jobs?batch=b0&limit=1000 /results?batch=b0 /batches?limit=100 /clients /events?last=1h".Split(' ').Select(Get),
+            .. "/jobs /jobs?batch=b0&limit=1000 /results?batch=b0 /batches?limit=100 /clients /events?last=1h"
+                .Split(' ')
+                .Select(Get),
             .. "/backup /status /metrics /readyz /openapi.json /".Split(' ').Select(Get),
         ];
         foreach (HttpRequestMessage request in requests)

@@ -47,7 +47,7 @@ internal static class DataVerbs
     {
         var verb = new Verb(
             "check",
-            "Check a backup, or a stopped node's data, for corruption.",
+            "Check a backup or a stopped node's data for corruption.",
             "jobnode check jobs.backup",
             "jobnode check /var/lib/jobnode");
         Argument<string> target = verb.Define(new Argument<string>("DIR")
